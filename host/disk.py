@@ -206,10 +206,10 @@ class RealFile:
                 self._on_failed_sync()
                 raise
 
-    def forget_cached(self) -> None:
-        if hasattr(os, "posix_fadvise"):
+    def forget_cached(self, size: int) -> None:
+        if size > 0 and hasattr(os, "posix_fadvise"):
             with suppress(OSError):
-                os.posix_fadvise(self._fd, 0, 0, os.POSIX_FADV_DONTNEED)
+                os.posix_fadvise(self._fd, 0, size, os.POSIX_FADV_DONTNEED)
 
     def truncate(self, size: int) -> None:
         if not 0 <= size <= self._size:

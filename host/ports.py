@@ -75,8 +75,8 @@ class DiskFile(Protocol):
         """
         ...
 
-    def forget_cached(self) -> None:
-        """Let later reads come from the medium, if memory holds nothing else than that. It may do nothing."""
+    def forget_cached(self, size: int) -> None:
+        """Let later reads of the first `size` bytes come from the medium, if they are synced. It may do nothing."""
         ...
 
     def truncate(self, size: int) -> None:

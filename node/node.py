@@ -206,6 +206,7 @@ class Node:
             replica_lag_time_max_s=config.replica_lag_time_max_ms / 1000,
             checkpoint_interval_bytes=config.checkpoint_interval_bytes,
             fsync=config.flush_policy == "fsync",
+            caches_followers=config.follower_page_cache == "keep",
         )
         replicas = Replicas(
             node_id=config.node_id,

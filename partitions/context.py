@@ -30,6 +30,7 @@ class PartitionSettings:
     producer_id_expiration_s: float = 86_400.0
     producers_max: int = 10_000  # known at once; the least recently active one is forgotten first
     fsync: bool = True  # False: acknowledge what the operating system has, as Kafka does by default
+    caches_followers: bool = False  # True: synced records of followers stay in the page cache
     decompressed_bytes_max: int = 64 << 20  # of one batch whose records are read
 
 
@@ -66,6 +67,7 @@ class PartitionContext:
         self.synced_offset = recovery.log_end_offset
         self.synced_log_start_offset = log.start_offset  # the log start that this replica's disk has
         self.is_matched = False  # as a follower: the leader, now connected, has found this log to be a prefix of its own
+        self.has_consumers = False  # as a follower: one has read here in this leader epoch (KIP-392)
         self.flush_limit = 0  # the running flush proves nothing above it: the log was truncated meanwhile
         self.replica = ReplicaCore(
             node_id,

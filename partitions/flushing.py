@@ -8,6 +8,7 @@ from quorumlog.wire.ids import Offset
 
 from .context import PartitionContext
 from .keys import Checkpoint, Keys, put_checkpoint
+from .page_cache import PageCache, Unneeded
 
 
 @dataclass(slots=True, eq=False)
@@ -25,6 +26,7 @@ class Flush:
     truncations: int  # the store believes no checkpoint that is older than a truncation beyond it
     high_watermark: Callable[[], Offset]
     start_offset: Offset = 0  # of the log when the flush began: durable after `sync_together` if `store` is given
+    unneeded: Unneeded | None = None  # released from the page cache after the sync
 
     def checkpoint(self, batch: WriteBatch) -> None:
         """Add what the next start may rely on."""
@@ -37,6 +39,7 @@ class Flushes:
 
     def __init__(self, context: PartitionContext) -> None:
         self._context = context
+        self._page_cache = PageCache(context)
         self._flush: Flush | None = None
         self.is_running = False
 
@@ -73,6 +76,7 @@ class Flushes:
             log.truncations,
             lambda: context.replica.high_watermark,
             log.start_offset,
+            self._page_cache.take_unneeded(),
         )
         return self._flush
 
@@ -122,3 +126,6 @@ def sync_together(flushes: Sequence[Flush]) -> None:
     store = next((flush.store for flush in flushes if flush.store is not None), None)
     if store is not None:
         store.sync()
+    for flush in flushes:
+        if flush.unneeded is not None:
+            flush.unneeded.file.forget_cached(flush.unneeded.size)

@@ -21,7 +21,7 @@ class Follower:
 
     def begin_epoch(self) -> None:
         """The leader epoch or the role has changed."""
-        self._has_fetched = self._context.is_matched = False
+        self._has_fetched = self._context.is_matched = self._context.has_consumers = False
 
     def position(self) -> Position:
         """The position that this replica sends to its leader."""

@@ -37,6 +37,7 @@ class Reader:
         context, log = self._context, self._context.log
         if from_follower and context.role is Role.FOLLOWER:
             self._check_serves_as_follower(offset, current_leader_epoch)
+            context.has_consumers = True
         else:
             context.check_leads(current_leader_epoch)
             if last_fetched_epoch >= 0 and (diverging := context.divergence(last_fetched_epoch, offset)) is not None:

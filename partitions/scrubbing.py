@@ -53,7 +53,7 @@ class SegmentCheck:
 
     def _read(self) -> Iterator[Read]:
         segment, size, batches = self._segment, 0, 0
-        segment.file.forget_cached()  # what counts is what the medium holds
+        segment.file.forget_cached(segment.file.size())  # what counts is what the medium holds
         expected = segment.base_offset
         for found in walk(segment, position=0, offset=expected):
             header = found.header
@@ -65,7 +65,7 @@ class SegmentCheck:
                 size = batches = 0
         if expected != segment.next_offset:
             raise DamagedBatch(segment, segment.size, expected, f"the segment ends there, not at offset {segment.next_offset}")
-        segment.file.forget_cached()  # others need the memory more
+        segment.file.forget_cached(segment.file.size())  # others need the memory more
         yield Read(size, batches)
 
 

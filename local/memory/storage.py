@@ -150,7 +150,7 @@ class MemoryFile:
             medium.fails_next_sync, medium.has_failed_sync = False, True
             raise StorageError(f"cannot sync {self.path}: input/output error (injected)")
 
-    def forget_cached(self) -> None:
+    def forget_cached(self, size: int) -> None:
         """There is no cache."""
 
     def truncate(self, size: int) -> None:

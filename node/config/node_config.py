@@ -110,6 +110,12 @@ class NodeConfig(AccessSettings):
         "fsync",
         choices=("fsync", "os"),
     )
+    follower_page_cache: str = setting(
+        "`release`: synced records of followers leave the page cache, unless consumers read there or the topic is compacted. "
+        "`keep`: appends cost more, but a consumer that is far behind need not wait for the disk after a fail-over.",
+        "release",
+        choices=("release", "keep"),
+    )
     disk_free_min_bytes: int = setting(
         "The node refuses records if its disk has fewer free bytes than this. -1: a twentieth of the disk, at most 1 GiB.",
         -1,

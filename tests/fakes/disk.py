@@ -312,7 +312,7 @@ class SimFile:
         self._check_usable()
         self._disk.sync(self.path, self._content)
 
-    def forget_cached(self) -> None:
+    def forget_cached(self, size: int) -> None:
         """All reads here see what the medium holds."""
 
     def truncate(self, size: int) -> None:

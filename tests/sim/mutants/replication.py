@@ -297,7 +297,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.flushing:Flushes.begin",
-                "0b8f85a7f118",
+                "77244bd1a294",
                 (" or log.start_offset > context.synced_log_start_offset else None", " else None"),
             ),
             edit("quorumlog.partitions.flushing:Flushes.end", "190398a594ba", ("if flush.store is not None:", "if True:")),

@@ -56,7 +56,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.reading:Reader.read",
-                "9f7cb38bc7c0",
+                "96bdd1fd4df2",
                 (
                     "limit = log.end_offset if up_to_end else self._readable_end(isolation_committed)",
                     "limit = log.end_offset",

@@ -13,7 +13,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="skips-the-fsync",
         breaks="What is said to be flushed is on the disk.",
         needs="Any record, if the disk is asked; for clients, power cuts of all, or of one that leads afterwards.",
-        edits=(edit(f"{FLUSH}:sync_together", "0f408dc094cb", ("for file in flush.files]", "for file in flush.files[:0]]")),),
+        edits=(edit(f"{FLUSH}:sync_together", "2bd58e4ded7b", ("for file in flush.files]", "for file in flush.files[:0]]")),),
         seeds=40,
     ),
     Mutant(
@@ -23,7 +23,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{FLUSH}:sync_together",
-                "0f408dc094cb",
+                "2bd58e4ded7b",
                 ("for directory in flush.directories)", "for directory in flush.directories[:0])"),
             ),
         ),

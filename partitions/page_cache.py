@@ -1,0 +1,50 @@
+"""Which bytes of a log the operating system need not keep in memory.
+
+Two thirds of what a node writes are the records of followers, which are rarely read. If their pages are released after the
+sync, the next records are written to the same pages. Otherwise each record needs a page that was not used for long, which the
+kernel must reclaim or, in a virtual machine, obtain from the host. That can cost more than all other work on the record.
+"""
+
+from typing import NamedTuple
+
+from quorumlog.host.ports import DiskFile
+
+from .context import PartitionContext
+from .log.segment import Segment
+from .results import Role
+
+KEPT_BYTES = 64 << 10  # at the end of the log: the next append continues the last page
+RELEASED_BYTES_MIN = 256 << 10  # with one system call
+
+
+class Unneeded(NamedTuple):
+    """The first `size` bytes of a file."""
+
+    file: DiskFile
+    size: int
+
+
+class PageCache:
+    """Owned by the flushes of a partition."""
+
+    def __init__(self, context: PartitionContext) -> None:
+        self._context = context
+        self._segment: Segment | None = None
+        self._released_bytes = 0  # of that segment
+
+    def take_unneeded(self) -> Unneeded | None:
+        """What can be released after the flush that begins now."""
+        segment = self._context.log.active
+        if segment is not self._segment:
+            self._segment, self._released_bytes = segment, 0
+        size = segment.size - KEPT_BYTES
+        if size < self._released_bytes + RELEASED_BYTES_MIN or self._has_readers():
+            return None
+        self._released_bytes = size
+        return Unneeded(segment.file, size)
+
+    def _has_readers(self) -> bool:
+        """A compaction reads every replica, and a coordinator reads its whole compacted log after a fail-over."""
+        context = self._context
+        is_read = context.role is not Role.FOLLOWER or context.has_consumers or context.config.is_compacted
+        return is_read or context.settings.caches_followers
