@@ -173,6 +173,11 @@ class Core:
         """Let time pass: elections, the commit rule, then the owner's `apply_committed`, `replicate` and `compact_log`."""
         self._library._onTick()
 
+    @property
+    def timer(self) -> float:
+        """The time of a leader's next heartbeat, or at which the election timer of another voter fires."""
+        return self._library._SyncObj__newAppendEntriesTime if self.is_leader else self._library._SyncObj__raftElectionDeadline
+
     def replicate_soon(self) -> None:
         """Do not wait for the next heartbeat: a leader's next tick calls `replicate`."""
         self._library._SyncObj__newAppendEntriesTime = AT_ONCE

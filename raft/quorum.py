@@ -76,6 +76,10 @@ class Quorum:
         with self._entered():
             self._engine.tick()
 
+    def rest_s(self) -> float:
+        """For how many seconds no tick is needed, unless another method is called."""
+        return self._engine.rest_s()
+
     def on_message(self, sender: NodeId, frame: bytes) -> None:
         """A frame from a peer, as authenticated by its connection. A bad one raises BadFrame and changes nothing."""
         envelope = decode(frame, sender, self.config)

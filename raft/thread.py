@@ -1,6 +1,7 @@
 """A quorum on its own thread, as it runs in production.
 
-The thread wakes when something arrives, and at least every `period_s`. `deliver` is `loop.call_soon_threadsafe`.
+The thread wakes when something arrives, and every `period_s` unless the quorum is at rest.
+`deliver` is `loop.call_soon_threadsafe`.
 """
 
 import threading
@@ -41,4 +42,4 @@ class QuorumThread(QuorumDriver):
     def _wait(self) -> None:
         with self._lock:
             if not self._inbox and not self._stopping:
-                self._arrived.wait(self._period_s)
+                self._arrived.wait(max(self._period_s, self._quorum.rest_s()))

@@ -47,6 +47,7 @@ class Engine:
     def __init__(self, parts: Parts) -> None:
         config = parts.config
         self._journal, self._snapshots, self._clock = parts.journal, parts.snapshots, parts.clock
+        self._heartbeat_s = config.heartbeat_s
         self._standing = Standing(parts.identity, config.peers, now=parts.clock.now())
         newcomers = Newcomers()
         self._followers = followers = Followers(config.heartbeat_s)
@@ -125,6 +126,14 @@ class Engine:
             self._standing.log_lack(self._journal.admitted, core.leader, self._clock.now())
         self._reads.serve()
         self.announce_leader()
+
+    def rest_s(self) -> float:
+        """For how many seconds no tick is needed, unless something arrives. Slow timeouts may be late by one heartbeat."""
+        core = self.core
+        has_work = core.applied_index < self._journal.last.index or self._outbox.must_send or self._transfer.is_under_way
+        if has_work or core.leader is None:
+            return 0.0
+        return max(0.0, min(self._heartbeat_s, core.timer - self._clock.now()))
 
     def _follow_voters(self) -> None:
         """The newest entry that names the voters applies, committed or not. It may also have been truncated."""

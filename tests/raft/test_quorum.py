@@ -13,7 +13,7 @@ from quorumlog.raft.quorum import Quorum
 from tests.fakes.clock import SimClock
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
-from tests.raft.cluster import Cluster, EventListener, ListMachine
+from tests.raft.cluster import Cluster, EventListener, ListMachine, core_of
 
 COMMITTED = ProposeOutcome.COMMITTED
 
@@ -319,3 +319,27 @@ class TestStorage:
             format_quorum(store, cluster_id="d", node_id=2, storage_id="t", voters=[2])
         identity = read_identity(store)
         assert identity is not None and (identity.cluster_id, identity.node_id, identity.voters) == ("c", 1, (1, 2, 3))
+
+
+def test_a_quiet_quorum_rests_until_its_next_timer() -> None:
+    """The leader wakes for its heartbeat, and a follower exactly when its election timer fires."""
+    cluster = led_by_one()
+    leader, follower = cluster.nodes[1], cluster.nodes[2]
+    heartbeat_s = leader.config.heartbeat_s
+    cluster.clock.advance(heartbeat_s / 4)
+    assert leader.rest_s() == pytest.approx(heartbeat_s * 3 / 4)
+    assert follower.rest_s() == heartbeat_s
+    while (rest_s := follower.rest_s()) > 1e-9:
+        cluster.tick(2, seconds=rest_s)
+    assert cluster.clock.now() == pytest.approx(core_of(follower).timer)
+
+
+def test_a_quorum_with_work_does_not_rest() -> None:
+    """Neither without a leader, nor with an entry that is not applied."""
+    assert Cluster().start_all().nodes[1].rest_s() == 0
+    cluster = led_by_one()
+    cluster.propose(1, "a")
+    cluster.tick(1)
+    assert cluster.nodes[1].rest_s() == 0
+    cluster.settle()
+    assert cluster.nodes[1].rest_s() > 0

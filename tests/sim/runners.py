@@ -11,7 +11,7 @@ from quorumlog.raft.quorum import Quorum
 from tests.fakes.loop import LANE, SimLoop
 
 T = TypeVar("T")
-ROUND_EVERY_S = 0.05  # production lets time pass every 10 ms; elections take ten times this
+ROUND_EVERY_S = 0.05  # production lets time pass every 10 ms, unless the quorum rests; elections take ten times this
 
 
 class NodeClock:
@@ -43,7 +43,7 @@ class QuorumOnLoop(QuorumDriver):
     def begin(self, context: Context) -> None:
         self._context = context
         self._loop = asyncio.get_running_loop()
-        self._loop.call_soon(self._on_time, context=self._context)
+        self._timer = self._loop.call_soon(self._run_round, context=self._context)
 
     def stop(self, timeout_s: float) -> bool:
         self._stopping = True
@@ -58,13 +58,14 @@ class QuorumOnLoop(QuorumDriver):
 
     def _on_call(self) -> None:
         self._is_due = False
-        if not self._is_over:
-            self._is_over = self._round()
+        self._timer.cancel()
+        self._run_round()
 
-    def _on_time(self) -> None:
+    def _run_round(self) -> None:
+        self._is_over = self._is_over or self._round()
         if not self._is_over:
-            self._is_over = self._round()
-            self._loop.call_later(ROUND_EVERY_S, self._on_time, context=self._context)
+            wait_s = max(ROUND_EVERY_S, self._quorum.rest_s())
+            self._timer = self._loop.call_later(wait_s, self._run_round, context=self._context)
 
 
 class SlowWorker:
