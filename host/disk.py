@@ -140,12 +140,11 @@ class RealDisk:
             _write_holder(self._lock, sync_failed=False)
 
     def _sync_file_system(self) -> None:
-        with _storage_errors("sync", self.root):
-            try:
-                self._file_system.sync()
-            except OSError:
-                self._note_failed_sync()
-                raise
+        try:
+            self._file_system.sync()
+        except OSError as error:
+            self._note_failed_sync()
+            raise _failure("sync", self.root, error) from error
 
     def _device_of(self, path: str) -> int:
         with _storage_errors("check", path):
@@ -188,23 +187,26 @@ class RealFile:
         return self._fd
 
     def append(self, buffers: Sequence[Buffer]) -> None:
-        with _storage_errors("append to", self.path):
+        try:  # entering `_storage_errors` would cost as much as the write of a small batch
             self._size += _write_all(self._fd, buffers)
+        except OSError as error:
+            raise _failure("append to", self.path, error) from error
 
     def read(self, offset: int, size: int) -> bytes:
-        with _storage_errors("read", self.path):
+        try:
             data = os.pread(self._fd, size, offset)
             while len(data) < size and (more := os.pread(self._fd, size - len(data), offset + len(data))):
                 data += more
+        except OSError as error:
+            raise _failure("read", self.path, error) from error
         return data
 
     def sync(self) -> None:
-        with _storage_errors("sync", self.path):
-            try:
-                os.fdatasync(self._fd)
-            except OSError:
-                self._on_failed_sync()
-                raise
+        try:
+            os.fdatasync(self._fd)
+        except OSError as error:
+            self._on_failed_sync()
+            raise _failure("sync", self.path, error) from error
 
     def forget_cached(self, size: int) -> None:
         if size > 0 and hasattr(os, "posix_fadvise"):
@@ -226,22 +228,21 @@ class RealFile:
 
 def _write_all(fd: int, buffers: Sequence[Buffer]) -> int:
     """Write everything, however often the kernel takes only a part. The number of bytes."""
-    written = 0
-    for start in range(0, len(buffers), _BUFFERS_PER_CALL):
-        pending = [memoryview(buffer).cast("B") for buffer in buffers[start : start + _BUFFERS_PER_CALL] if len(buffer)]
-        while pending:
-            count = os.writev(fd, pending)
-            written += count
-            pending = _behind(pending, count)
-    return written
+    size = missing = sum(map(len, buffers))
+    while missing:
+        count = os.writev(fd, buffers[:_BUFFERS_PER_CALL])
+        missing -= count
+        if missing:
+            buffers = _behind(buffers, count)
+    return size
 
 
-def _behind(views: list[memoryview], count: int) -> list[memoryview]:
-    """What is left of the views after their first `count` bytes."""
-    for index, view in enumerate(views):
-        if count < len(view):
-            return [view[count:], *views[index + 1 :]]
-        count -= len(view)
+def _behind(buffers: Sequence[Buffer], count: int) -> list[Buffer]:
+    """What is left of the buffers after their first `count` bytes."""
+    for index, buffer in enumerate(buffers):
+        if count < len(buffer):
+            return [memoryview(buffer)[count:], *buffers[index + 1 :]]
+        count -= len(buffer)
     return []
 
 
@@ -299,5 +300,9 @@ def _storage_errors(action: str, path: str, but: type[OSError] | tuple[()] = ())
     except but:
         raise
     except OSError as error:
-        name = errno.errorcode.get(error.errno or 0, "?")
-        raise StorageError(f"cannot {action} {path}: {name} ({error.strerror})") from error
+        raise _failure(action, path, error) from error
+
+
+def _failure(action: str, path: str, error: OSError) -> StorageError:
+    name = errno.errorcode.get(error.errno or 0, "?")
+    return StorageError(f"cannot {action} {path}: {name} ({error.strerror})")
