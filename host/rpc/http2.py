@@ -7,7 +7,7 @@ Only streams limit the other side. The window of the connection is as large as p
 
 import struct
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -111,10 +111,14 @@ class Http2:
             assert len(block) <= DEFAULT_FRAME_BYTES, fields
             self._write(frames.HEADERS, END_HEADERS | flags, stream_id, block)
 
-    def send_data(self, stream_id: int, buffers: Iterable[Buffer]) -> bool:
+    def send_data(self, stream_id: int, buffers: Sequence[Buffer]) -> bool:
         """False if a part waits for a window; the event `Sent` follows then. The buffers are not copied."""
         stream = self._streams.get(stream_id)
         if stream is None:
+            return True
+        size = sum(map(len, buffers))
+        if not stream.unsent and stream.trailers is None and 0 < size <= self._room_in(stream):
+            self._write_data(stream_id, stream, buffers, size)
             return True
         stream.unsent.extend(filter(None, buffers))
         return self._drain(stream_id, stream)
@@ -141,16 +145,22 @@ class Http2:
     def _drain(self, stream_id: int, stream: _Stream) -> bool:
         """Write as much as the windows allow. True if nothing is left."""
         while stream.unsent:
-            room = min(self._send_window, stream.send_window, self._frame_bytes)
+            room = self._room_in(stream)
             if room <= 0:
                 return False
-            pieces, size = _take(stream.unsent, room)
-            self._output += [frame_head(DATA, 0, stream_id, size), *pieces]
-            self._send_window -= size
-            stream.send_window -= size
+            self._write_data(stream_id, stream, *_take(stream.unsent, room))
         if stream.trailers is not None:
             self._write_end(stream_id, stream.trailers)
         return True
+
+    def _room_in(self, stream: _Stream) -> int:
+        """The bytes that the next frame of data may have."""
+        return min(self._send_window, stream.send_window, self._frame_bytes)
+
+    def _write_data(self, stream_id: int, stream: _Stream, pieces: Sequence[Buffer], size: int) -> None:
+        self._output += [frame_head(DATA, 0, stream_id, size), *pieces]
+        self._send_window -= size
+        stream.send_window -= size
 
     def _write_end(self, stream_id: int, trailers: Fields) -> None:
         if self._is_client:

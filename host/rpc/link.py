@@ -5,7 +5,7 @@ nothing for three seconds (a cut cable, SIGSTOP) gives the connection up.
 """
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from typing import Protocol, assert_never, cast
 
 from quorumlog.host.ports import Buffer
@@ -63,7 +63,7 @@ class Link(asyncio.BufferedProtocol):
         self._http2.send_headers(stream_id, fields)
         self._flush()
 
-    def send_data(self, stream_id: int, buffers: Iterable[Buffer]) -> bool:
+    def send_data(self, stream_id: int, buffers: Sequence[Buffer]) -> bool:
         is_sent = self._http2.send_data(stream_id, buffers)
         self._flush()
         return is_sent
@@ -72,7 +72,7 @@ class Link(asyncio.BufferedProtocol):
         self._http2.finish(stream_id, trailers)
         self._flush()
 
-    def respond(self, stream_id: int, headers: Fields, buffers: Iterable[Buffer], trailers: Fields) -> None:
+    def respond(self, stream_id: int, headers: Fields, buffers: Sequence[Buffer], trailers: Fields) -> None:
         """A whole response in one write."""
         self._http2.send_headers(stream_id, headers)
         self._http2.send_data(stream_id, buffers)

@@ -61,6 +61,10 @@ class MessageReader:
         """The messages that are complete now. Raises RpcError."""
         while data:
             if not self._missing:
+                if not self._prefix and len(data) >= PREFIX.size and (end := PREFIX.size + _size_of(data)) <= len(data):
+                    yield bytes(data[PREFIX.size : end])  # a small message arrives in one piece
+                    data = data[end:]
+                    continue
                 wanted = PREFIX.size - len(self._prefix)
                 self._prefix, data = self._prefix + data[:wanted], data[wanted:]
                 if len(self._prefix) < PREFIX.size:
@@ -73,8 +77,8 @@ class MessageReader:
                 yield message.getvalue()
 
 
-def _size_of(prefix: bytes) -> int:
-    is_compressed, size = PREFIX.unpack(prefix)
+def _size_of(prefix: Buffer) -> int:
+    is_compressed, size = PREFIX.unpack_from(prefix)
     if is_compressed:
         raise RpcError(Status.UNIMPLEMENTED, "compressed messages are not supported")
     if size > MESSAGE_BYTES_MAX:
