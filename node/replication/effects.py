@@ -82,11 +82,11 @@ class Effects:
     def perform(self, partition: Partition, appended: Sequence[Appended] = ()) -> Progress:
         """Perform what follows from all changes since the last call. `appended`: the batches that the leader here has added."""
         progress = partition.take_progress()
-        if progress.needs_flush:
-            self.flusher.mark(partition)
-        if appended:
+        if appended:  # before the flusher, because the way to the followers' disks is the longer one
             for listener in self._of_appends:
                 listener.on_appended(partition, appended)
+        if progress.needs_flush:
+            self.flusher.mark(partition)
         if progress.role_before is not None:
             self._change_role(partition, progress.role_before)
         elif progress.has_new_state:

@@ -162,7 +162,8 @@ class ReplicaFetcher:
         try:
             while self._handles:
                 message = self._next_message()
-                self._add_pauses(message)
+                if self._pauses or self._resumes:
+                    self._add_pauses(message)
                 self._sent_at = loop.time()
                 await stream.send([message.SerializeToString()])
                 await self._wake.wait()
@@ -186,7 +187,7 @@ class ReplicaFetcher:
 
     def _next_message(self) -> FollowerMessage:
         self._wake.clear()
-        message = FollowerMessage(ends=self._ends)
+        message = FollowerMessage(ends=self._ends) if self._ends else FollowerMessage()
         self._ends.clear()
         for partition in self._begins:
             self._add_begin(message, partition)

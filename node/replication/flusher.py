@@ -80,8 +80,8 @@ class Flusher:
                 if begun or checkpoints:
                     await self._worker.run(partial(self._sync, [flush for _, flush in begun], checkpoints))
                 self.rounds += 1
-                over, self._round_over = self._round_over, asyncio.Event()
-                over.set()
+                self._round_over.set()  # wakes those that wait now
+                self._round_over.clear()
                 for partition, flush in begun:
                     partition.flushes.end(flush)
                     self._on_flushed(partition)

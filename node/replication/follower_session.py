@@ -22,6 +22,7 @@ from quorumlog.proto.replication_pb2 import Acknowledgment, Begin, Divergence, F
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, Offset
 
+from ..alarm import Alarm
 from ..tasks import beside
 from .fresh_batches import FreshBatches, Room
 from .messages import DAMAGED, encode_leader_message
@@ -103,13 +104,14 @@ class FollowerSession:
         self._due_watermarks: dict[Following, None] = {}
         self._held: dict[Following, None] = {}
         self._unacknowledged: dict[Following, None] = {}  # has not flushed all that was sent
-        self._records_sent_at = float("-inf")
+        self._loop = asyncio.get_running_loop()
+        self._records_sent_at = float("-inf")  # by the loop's time
         self._release_timer: asyncio.TimerHandle | None = None
-        self._wake_timer: asyncio.TimerHandle | None = None
-        self._wake_at = 0.0  # by the loop's time
         self._refusals: list[Section] = []
         self._fresh_room = Room(FRESH_BYTES_MAX)
         self._wake = asyncio.Event()
+        self._alarm = Alarm(self._wake.set)
+        self._is_collecting = False  # the sender waits for an acknowledgment or for the alarm, because little is due
 
     async def run(self) -> None:
         async with beside(self._send_due(), f"replication to node {self.follower}") as sender:
@@ -120,7 +122,7 @@ class FollowerSession:
                 logger.info("replication stream of node %d ended: %s", self.follower, error)
 
     def end(self) -> None:
-        self._cancel_wake()
+        self._alarm.close()
         if self._release_timer is not None:
             self._release_timer.cancel()
         for partition in list(self._by_partition):
@@ -261,13 +263,14 @@ class FollowerSession:
         if following.is_held or following.is_paused:
             return
         self._due_records[following] = None
-        self._wake.set()
+        if not (self._is_collecting and following.fresh and self._is_little_due()):
+            self._wake.set()
 
     def queue_watermarks(self, partition: Partition) -> None:
         following = self._by_partition[partition]
         if following.watermarks_sent != _watermarks(partition):
             self._due_watermarks[following] = None
-            self._wake_after(QUIET_WATERMARKS_S)  # records may follow, and take them along
+            self._alarm.set_within(QUIET_WATERMARKS_S)  # records may follow, and take them along
 
     # --- sending
 
@@ -276,7 +279,12 @@ class FollowerSession:
             while True:
                 await self._wake.wait()
                 self._wake.clear()
-                while self._has_something_to_send() and not self._waits_for_company():
+                self._is_collecting = False
+                while self._has_something_to_send():
+                    if (wait_s := self._collecting_s()) > 0:
+                        self._is_collecting = True
+                        self._alarm.set_within(wait_s)
+                        break
                     await self._stream.send(self._next_message())
         except PeerGone:
             pass
@@ -290,33 +298,15 @@ class FollowerSession:
                 self._hold(following, bucket)
         return bool(self._refusals or self._due_records or self._due_watermarks)
 
-    def _waits_for_company(self) -> bool:
-        """Whether so little is due that it should wait for more records until the follower has acknowledged the last ones."""
-        if not self._unacknowledged or not self._due_records or self._refusals:
-            return False
-        is_little = FRESH_BYTES_MAX - self._fresh_room.left < LITTLE_BYTES
-        if not is_little or not all(following.fresh for following in self._due_records):  # otherwise the follower is catching up
-            return False
-        wait_s = self._records_sent_at + LITTLE_WAITS_S - asyncio.get_running_loop().time()
-        if wait_s > 0:
-            self._wake_after(wait_s)
-        return wait_s > 0
+    def _collecting_s(self) -> float:
+        """For how long the records that are due should wait for more, unless the follower acknowledges the last ones."""
+        if not self._unacknowledged or not self._due_records or self._refusals or not self._is_little_due():
+            return 0.0
+        is_catching_up = not all(following.fresh for following in self._due_records)
+        return 0.0 if is_catching_up else self._records_sent_at + LITTLE_WAITS_S - self._loop.time()
 
-    def _wake_after(self, wait_s: float) -> None:
-        loop = asyncio.get_running_loop()
-        wake_at = loop.time() + wait_s
-        if self._wake_timer is None or wake_at < self._wake_at:
-            self._cancel_wake()
-            self._wake_timer, self._wake_at = loop.call_later(wait_s, self._on_wake_timer), wake_at
-
-    def _cancel_wake(self) -> None:
-        if self._wake_timer is not None:
-            self._wake_timer.cancel()
-            self._wake_timer = None
-
-    def _on_wake_timer(self) -> None:
-        self._wake_timer = None
-        self._wake.set()
+    def _is_little_due(self) -> bool:
+        return FRESH_BYTES_MAX - self._fresh_room.left < LITTLE_BYTES
 
     def _bucket_for(self, following: Following) -> TokenBucket | None:
         return self._throttle.bucket_for(following.partition, self.follower, self._clock.now())
@@ -327,8 +317,7 @@ class FollowerSession:
         following.is_held = True
         self._held[following] = None
         if self._release_timer is None:
-            loop = asyncio.get_running_loop()
-            self._release_timer = loop.call_later(bucket.wait_s(self._clock.now()), self._release)
+            self._release_timer = self._loop.call_later(bucket.wait_s(self._clock.now()), self._release)
 
     def _release(self) -> None:
         self._release_timer = None
@@ -340,8 +329,9 @@ class FollowerSession:
     def _next_message(self) -> list[Buffer]:
         message = LeaderMessage()
         records: list[Buffer] = []
-        message.sections.extend(self._refusals)
-        self._refusals.clear()
+        if self._refusals:
+            message.sections.extend(self._refusals)
+            self._refusals.clear()
         room = self._message_bytes
         for following in list(self._due_records):
             if room <= 0:
@@ -350,7 +340,7 @@ class FollowerSession:
         if room > 0:
             for following in list(self._due_watermarks):
                 self._add_section(message, following, 0)
-            self._cancel_wake()
+            self._alarm.clear()
         return encode_leader_message(message, records)
 
     def _add_records(self, message: LeaderMessage, records: list[Buffer], following: Following, room: int) -> int:
@@ -374,7 +364,7 @@ class FollowerSession:
             self._add_section(message, following, size)
             following.next_offset = next_offset
             self._unacknowledged[following] = None
-            self._records_sent_at = asyncio.get_running_loop().time()
+            self._records_sent_at = self._loop.time()
         if following.next_offset >= partition.log_end_offset:
             self._due_records.pop(following, None)
         return size

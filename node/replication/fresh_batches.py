@@ -53,7 +53,7 @@ class FreshBatches:
 
 def unpinned(batch: Appended) -> Appended:
     """The batch, copied where it would keep much more memory than its own: a small one of a large request."""
-    if all(_held(buffer) <= PINNED_MAX * batch.size for buffer in batch.buffers):
+    if max(map(_held, batch.buffers), default=0) <= PINNED_MAX * batch.size:
         return batch
     return replace(batch, buffers=[bytes(buffer) for buffer in batch.buffers])
 
@@ -61,4 +61,4 @@ def unpinned(batch: Appended) -> Appended:
 def _held(buffer: Buffer) -> int:
     """Bytes that the buffer keeps in memory."""
     owner = buffer.obj if isinstance(buffer, memoryview) else buffer
-    return len(owner) if isinstance(owner, bytes | bytearray) else len(buffer)
+    return len(owner) if isinstance(owner, (bytes, bytearray)) else len(buffer)

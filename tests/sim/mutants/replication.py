@@ -87,7 +87,7 @@ REPLICATION: tuple[Mutant, ...] = (
             ),
             edit(
                 f"{FETCHER}._next_message",
-                "f3acdde6ca7f",
+                "8284612fc2fa",
                 ("flushed_offset=partition.flushed_offset", "flushed_offset=partition.log_end_offset"),
             ),
         ),
