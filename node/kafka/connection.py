@@ -75,11 +75,12 @@ class KafkaConnection(asyncio.Protocol):
         self._now, self._times = clients.now, clients.times
         self._frames: deque[tuple[memoryview, float]] = deque()  # with the time when each was received
         self._queued_bytes = 0  # of _frames
+        self._accounted_bytes = 0  # of requests, at the last check
         self._slots: deque[Slot] = deque()
         self._ready_bytes = 0  # of answers in _slots
         self._pieces: deque[list[Buffer]] = deque()  # of a large response over TLS, of which the client has read the beginning
         self._unsent_bytes = 0  # of answers, at the last check
-        self._tasks: dict[asyncio.Task[None], Slot] = {}
+        self._tasks: dict[Slot, asyncio.Task[None]] = {}
         self._is_alone = False  # no other request may start before the response to the last one has been sent
         self._alone_bytes = 0  # of its frame, if that is kept until then
         self._quick_apis: set[int] = set()  # whose last request from this client took little time
@@ -116,7 +117,7 @@ class KafkaConnection(asyncio.Protocol):
         if self._must_authenticate is not None:
             self._must_authenticate.cancel()
         self._drop_all()
-        for task, slot in self._tasks.items():
+        for slot, task in self._tasks.items():
             if slot.started:
                 task.cancel()
 
@@ -130,11 +131,12 @@ class KafkaConnection(asyncio.Protocol):
             self.refuse(error)
             return
         now = self._now()
-        self._frames.extend([(frame, now) for frame in frames])
-        self._queued_bytes += sum(map(len, frames))
-        self._account_requests(progress=bool(frames))
+        for frame in frames:
+            self._frames.append((frame, now))
+            self._queued_bytes += len(frame)
         if frames:
             self._pump()
+        self._account_requests(progress=bool(frames))
 
     def pause_writing(self) -> None:
         self._writable = False
@@ -151,13 +153,12 @@ class KafkaConnection(asyncio.Protocol):
 
     # --- the way in
 
-    @property
-    def _held_bytes(self) -> int:
-        return self._reader.unfinished_bytes + self._queued_bytes + self._alone_bytes
-
     def _account_requests(self, *, progress: bool) -> None:
-        self._clients.requests.hold(self, self._held_bytes, progress=progress)
-        self._clients.check_bounds()
+        held = self._reader.unfinished_bytes + self._queued_bytes + self._alone_bytes
+        if (held or self._accounted_bytes) and not self._gone:
+            self._accounted_bytes = held
+            self._clients.requests.hold(self, held, progress=progress)
+            self._clients.check_bounds()
 
     def _pump(self) -> None:
         """Start requests as long as this connection may have more at a time, a few in each turn of the loop."""
@@ -225,15 +226,13 @@ class KafkaConnection(asyncio.Protocol):
         if isinstance(result, Response):
             self._answer(slot, result)
             return
-        task = self._loop.create_task(self._finish(slot, result))
-        self._tasks[task] = slot
-        task.add_done_callback(self._tasks.pop)
+        self._tasks[slot] = self._loop.create_task(self._finish(slot, result))
 
     async def _finish(self, slot: Slot, result: Awaitable[Response]) -> None:
         # A task that is cancelled before its first step would drop the coroutine that it was to await.
         slot.started = True
         if self._gone:
-            cast("asyncio.Task[None]", asyncio.current_task()).cancel()
+            self._tasks[slot].cancel()
         try:
             response = await result
             slot.answered = self._now()
@@ -248,6 +247,8 @@ class KafkaConnection(asyncio.Protocol):
         except Exception:
             logger.exception("a request of %s could not be handled: a bug", self.client.host)
             self.refuse("internal error")
+        finally:
+            del self._tasks[slot]
 
     # --- authentication
 
@@ -276,10 +277,10 @@ class KafkaConnection(asyncio.Protocol):
     def _answer(self, slot: Slot, response: Response) -> None:
         if self._gone:
             return
-        self.account_answers()  # the state before this response; otherwise its progress would not be seen
+        if self._unsent_bytes:
+            self.account_answers()  # the state before this response; otherwise its progress would not be seen
         slot.response = response
         self._ready_bytes += response.size
-        self.account_answers()
         self._send_ready()
 
     def _send_ready(self) -> None:
@@ -301,16 +302,20 @@ class KafkaConnection(asyncio.Protocol):
             self._times.add(slot.api_key, slot.received, slot.dispatched, slot.returned, slot.answered, self._now())
         if not self._slots and not self._pieces:
             self._is_alone, self._alone_bytes = False, 0
-        self._clients.check_bounds()
+        self.account_answers()
+        if self._unsent_bytes:
+            self._clients.check_bounds()
 
     def account_answers(self) -> None:
         """Update how much of the responses the client has not read yet."""
         if self._gone or self._transport is None:
             return
         unsent = self._ready_bytes + self._transport.get_write_buffer_size()
-        unsent += sum(len(part) for piece in self._pieces for part in piece)
-        self._clients.answers.hold(self, unsent, progress=unsent < self._unsent_bytes)
-        self._unsent_bytes = unsent
+        for piece in self._pieces:
+            unsent += sum(map(len, piece))
+        if unsent != self._unsent_bytes:
+            self._clients.answers.hold(self, unsent, progress=unsent < self._unsent_bytes)
+            self._unsent_bytes = unsent
 
     def _read_if_room(self) -> None:
         has_room = len(self._frames) < self._pipelined_max and self._queued_bytes < QUEUED_BYTES_MAX

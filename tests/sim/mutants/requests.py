@@ -113,7 +113,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{CONNECTION}._start",
-                "a9d2548c8e7f",
+                "f195ce34120f",
                 ("self._is_alone, self._alone_bytes = True, len(frame)", "self._alone_bytes = len(frame)"),
             ),
         ),
