@@ -46,14 +46,15 @@ def admit(tp: TopicPartition, records: Buffer, config: TopicConfig, *, by_coordi
             ErrorCode.message_too_large, f"{tp}: a batch of {len(records)} bytes, max.message.bytes is {config.max_message_bytes}"
         )
     header = _read(tp, records)
-    if header.size > len(records):
-        raise _invalid(tp, f"{len(records)} bytes of records are the beginning of a batch of {header.size}")
+    size = header.size
+    if size > len(records):
+        raise _invalid(tp, f"{len(records)} bytes of records are the beginning of a batch of {size}")
     try:
-        check_crc(memoryview(records)[: header.size], header)
+        check_crc(memoryview(records)[:size], header)
     except CorruptBatch as error:
         raise ClusterError(ErrorCode.corrupt_message, f"{tp}: {error}") from error
-    if header.size < len(records):
-        raise _invalid(tp, f"{len(records)} bytes of records hold more than a batch of {header.size}; exactly one is allowed")
+    if size < len(records):
+        raise _invalid(tp, f"{len(records)} bytes of records hold more than a batch of {size}; exactly one is allowed")
     if header.record_count != header.last_offset_delta + 1 or header.record_count < 1:
         raise _invalid(tp, f"{header.record_count} records with a last offset delta of {header.last_offset_delta}")
     _check_attributes(tp, header)
@@ -82,9 +83,8 @@ def admit_fetched(
     compaction may have removed what was there. Into an empty log a batch may come that begins before its start: records were
     deleted up to the middle of it.
     """
-    first = read_header(view)
     expected, epoch = end_offset, last_epoch
-    if start_offset == end_offset and first.base_offset < end_offset < first.next_offset:
+    if start_offset == end_offset and (first := read_header(view)).base_offset < end_offset < first.next_offset:
         expected = first.base_offset
     found: list[Found] = []
     has_gaps = False

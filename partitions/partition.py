@@ -35,7 +35,7 @@ from .log.rolling import segment_bytes_max
 from .log.scan import DamagedBatch
 from .producers.states import ProducerState, ProducerStates
 from .reading import Reader
-from .results import Progress, Role
+from .results import NO_PROGRESS, ONLY_UNSYNCED, Progress, Role
 from .scrubbing import Scrubbing
 
 __all__ = ["Partition", "PartitionSettings", "Role"]
@@ -164,14 +164,12 @@ class Partition(PartitionContext):
         """What has changed since the last call."""
         replica, before = self.replica, self._taken
         now = self.role, replica.leader_epoch, self.partition_epoch, replica.high_watermark, self.log.start_offset
+        needs_flush = not self.flushes.is_running and self.flushes.is_due
+        if now == before:
+            return ONLY_UNSYNCED if needs_flush else NO_PROGRESS
         self._taken = now
-        return Progress(
-            None if before[:2] == now[:2] else before[0],
-            before[2] != now[2],
-            before[3] != now[3],
-            before[4] != now[4],
-            not self.flushes.is_running and self.flushes.is_due,
-        )
+        role_before = None if before[:2] == now[:2] else before[0]
+        return Progress(role_before, before[2] != now[2], before[3] != now[3], before[4] != now[4], needs_flush)
 
     # --- metadata
 

@@ -318,7 +318,7 @@ class ReplicaCore:
         """Raise the high watermark to what the effective in-sync set has flushed."""
         if not self.is_leader or len(self.isr) < self.min_insync_replicas:
             return False
-        committed = min(self._flushed_offset_of(node) for node in {self.node_id, *self.effective_isr})
+        committed = min(map(self._flushed_offset_of, {self.node_id, *self.effective_isr}))
         if committed <= self.high_watermark:
             return False
         self.high_watermark = committed

@@ -26,6 +26,10 @@ class Progress(NamedTuple):
     needs_flush: bool
 
 
+NO_PROGRESS = Progress(None, has_new_state=False, high_watermark_moved=False, start_moved=False, needs_flush=False)
+ONLY_UNSYNCED = NO_PROGRESS._replace(needs_flush=True)
+
+
 class Batches(NamedTuple):
     """Whole batches as they are stored."""
 
@@ -34,7 +38,7 @@ class Batches(NamedTuple):
     next_offset: Offset  # behind the last record
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Appended:
     """Where a batch went. It is safe when the record at `last_offset` is."""
 
@@ -79,7 +83,7 @@ class Position:
     log_start_offset: Offset = 0  # the start of its log, as its disk has it
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ReadResult:
     """Whole batches as stored, with the present watermarks. The first batch may begin before the requested offset."""
 

@@ -166,10 +166,11 @@ def iterate_headers(buffer: Buffer) -> Iterator[tuple[int, BatchHeader]]:
     position, end = 0, len(buffer)
     while position < end:
         header = read_header(buffer, position)
-        if position + header.size > end:
-            raise BatchError(f"batch of {header.size} bytes at {position}, but only {end - position} are there")
+        size = header.size
+        if position + size > end:
+            raise BatchError(f"batch of {size} bytes at {position}, but only {end - position} are there")
         yield position, header
-        position += header.size
+        position += size
 
 
 def check_crc(batch: Buffer, header: BatchHeader) -> None:

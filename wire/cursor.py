@@ -6,6 +6,7 @@ claim of a stranger reserves memory. What does not fit raises DecodeError with a
 
 import struct
 from collections.abc import Callable, Iterator
+from functools import lru_cache
 from typing import Any
 from uuid import UUID
 
@@ -123,7 +124,7 @@ class Cursor:
 
     def uuid(self, name: str) -> UUID:
         raw = self.blob(16, name)
-        return UUID(bytes=raw) if any(raw) else NO_TOPIC_ID
+        return _uuid(raw)
 
     def length(self, *, flexible: bool, name: str) -> int:
         """The length of bytes, or the count of an array: int32, or varint less one. -1 is null."""
@@ -192,6 +193,9 @@ class Cursor:
 
     def skip_tags(self) -> None:
         """Steps over tagged fields, none of which this version knows."""
+        if self.position < self.end and not self.frame[self.position]:  # nearly always there is none
+            self.position += 1
+            return
         for _ in range(self._tag_count()):
             self.unsigned_varint("tag")
             self.take(self.unsigned_varint("size of a tagged field"), "tagged field")
@@ -234,6 +238,12 @@ class FirstItems(Cursor):
         kept = max(0, min(count, self.items_left))
         self.items_left -= kept
         return kept
+
+
+@lru_cache(maxsize=1024)
+def _uuid(raw: bytes) -> UUID:
+    """The ids of the same few topics come in each request, and the constructor of UUID is slow."""
+    return UUID(bytes=raw) if any(raw) else NO_TOPIC_ID
 
 
 def _replaced(raw: Buffer) -> str:

@@ -46,7 +46,7 @@ NO_TAGS = b"\x00"
 UNKNOWN_HIGH_WATERMARK = 2**63 - 1
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class FetchPartition:
     partition: int
     fetch_offset: Offset
@@ -59,7 +59,7 @@ class FetchPartition:
     """What a follower holds for it (KIP-1166)."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class FetchTopic:
     name: str | None
     """None from v13 on, where there is an id."""
@@ -74,7 +74,7 @@ class ForgottenTopic:
     partitions: tuple[int, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class FetchRequest:
     replica_id: NodeId
     """-1 for a consumer."""
@@ -112,7 +112,7 @@ class SnapshotId:
     epoch: LeaderEpoch
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class FetchedPartition:
     """The answer for one partition. What a version cannot say is left out."""
 
@@ -130,14 +130,14 @@ class FetchedPartition:
     snapshot_id: SnapshotId | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class FetchedTopic:
     name: str | None
     topic_id: UUID
     partitions: tuple[FetchedPartition, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class FetchResponse:
     topics: tuple[FetchedTopic, ...]
     throttle_time_ms: int = 0

@@ -48,7 +48,8 @@ class FrameReader:
                 break
             frames.append(view[start:end])
             position = end
-        self._keep(view[position:])
+        if position < len(view):
+            self._keep(view[position:])
         return frames
 
     def _continue_unfinished(self, view: memoryview, frames: list[memoryview]) -> int:
@@ -71,10 +72,9 @@ class FrameReader:
             self._wanted = SIZE.size
 
     def _keep(self, rest: memoryview) -> None:
-        if rest:
-            self._unfinished += rest
-            if len(rest) >= SIZE.size:
-                self._wanted = SIZE.size + self._frame_size(rest, 0)
+        self._unfinished += rest
+        if len(rest) >= SIZE.size:
+            self._wanted = SIZE.size + self._frame_size(rest, 0)
 
     def _frame_size(self, buffer: Buffer, position: int) -> int:
         size: int = SIZE.unpack_from(buffer, position)[0]
@@ -93,7 +93,7 @@ def _foreign(start: bytes) -> str | None:
 
 def framed(parts: Sequence[Buffer]) -> list[Buffer]:
     """The parts of one frame, with the size in front. Nothing is copied: hand the list to a gathering write."""
-    return [SIZE.pack(sum(len(part) for part in parts)), *parts]
+    return [SIZE.pack(sum(map(len, parts))), *parts]
 
 
 def divided(parts: Sequence[Buffer], bytes_max: int) -> Iterator[list[Buffer]]:

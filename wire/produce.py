@@ -32,16 +32,17 @@ INT32 = struct.Struct(">i")
 PRODUCED_V3 = struct.Struct(">ihqq")
 PRODUCED_V5 = struct.Struct(">ihqqq")
 NO_TAGS = b"\x00"
+NO_ERRORS = {flexible: count(0, flexible=flexible) + nullable_sentence(None, flexible=flexible) for flexible in (False, True)}
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ProducePartition:
     index: int
     records: memoryview | None
     """The batches as they came: a view of the frame, which it keeps alive."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ProduceTopic:
     name: str | None
     """None from v13 on, where there is an id."""
@@ -49,7 +50,7 @@ class ProduceTopic:
     partitions: tuple[ProducePartition, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ProduceRequest:
     transactional_id: str | None
     acks: int
@@ -63,7 +64,7 @@ class RecordError:
     message: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ProducedPartition:
     """The answer for one partition. What a version cannot say is left out."""
 
@@ -78,14 +79,14 @@ class ProducedPartition:
     current_leader: CurrentLeader | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ProducedTopic:
     name: str | None
     topic_id: UUID
     partitions: tuple[ProducedPartition, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ProduceResponse:
     topics: tuple[ProducedTopic, ...]
     throttle_time_ms: int = 0
@@ -175,6 +176,9 @@ def _add_partition(pieces: list[bytes], produced: ProducedPartition, version: in
 
 
 def _add_errors(pieces: list[bytes], produced: ProducedPartition, *, flexible: bool) -> None:
+    if not produced.record_errors and produced.error_message is None:
+        pieces.append(NO_ERRORS[flexible])
+        return
     pieces.append(count(len(produced.record_errors), flexible=flexible))
     for error in produced.record_errors:
         pieces += (INT32.pack(error.batch_index), nullable_sentence(error.message, flexible=flexible))

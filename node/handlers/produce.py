@@ -13,6 +13,7 @@ import sys
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass
 from itertools import chain
+from types import CoroutineType
 from typing import Any
 from uuid import UUID
 
@@ -81,7 +82,7 @@ class Terms:
     listener: str
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class TopicOutcomes:
     name: str | None
     topic_id: UUID
@@ -146,7 +147,7 @@ async def _append_in_turns(
             _drop(outcome)
         raise
     answer = _answer_appended(services, call, topics)
-    return await answer if isinstance(answer, Coroutine) else answer
+    return await answer if isinstance(answer, CoroutineType) else answer
 
 
 def _outcomes(topics: list[TopicOutcomes]) -> list[Outcome]:
@@ -155,11 +156,11 @@ def _outcomes(topics: list[TopicOutcomes]) -> list[Outcome]:
 
 def _answer_appended(services: Services, call: Call, topics: list[TopicOutcomes]) -> Body | Awaitable[Body]:
     request: ProduceRequest = call.message
-    outcomes = _outcomes(topics)
-    verdicts = [outcome.verified for outcome in outcomes if outcome.verified is not None]
     terms = Terms(request.acks, request.timeout_ms, call.client.listener)
-    if verdicts:
-        return _answer_when_verified(services, terms, topics, verdicts)
+    if request.transactional_id is not None:
+        verdicts = [outcome.verified for outcome in _outcomes(topics) if outcome.verified is not None]
+        if verdicts:
+            return _answer_when_verified(services, terms, topics, verdicts)
     return _answer(services, terms, topics)
 
 
@@ -171,19 +172,19 @@ async def _answer_when_verified(services: Services, terms: Terms, topics: list[T
             verdict.cancel()
         raise
     answer = _answer(services, terms, topics)
-    return await answer if isinstance(answer, Coroutine) else answer
+    return await answer if isinstance(answer, CoroutineType) else answer
 
 
 def _answer(services: Services, terms: Terms, topics: list[TopicOutcomes]) -> Body | Coroutine[Any, Any, Body]:
-    outcomes = _outcomes(topics)
     if terms.acks == NONE:
-        refused = next((outcome.error for outcome in outcomes if outcome.error is not None), None)
+        refused = next((outcome.error for outcome in _outcomes(topics) if outcome.error is not None), None)
         if refused is not None:  # the only way to notify a producer that expects no response
             raise BadRequest(f"produce with acks=0: {refused}")
         return None
     # Also where a wait is over: behind a coordinator's word it may have ended already, and with the leadership.
-    if any(outcome.stored is not None for outcome in outcomes):
-        return _answer_when_stored(services, terms, topics)
+    waiting = [outcome for topic in topics for outcome in topic.partitions if outcome.stored is not None]
+    if waiting:
+        return _answer_when_stored(services, terms, topics, waiting)
     return _respond(services, terms.listener, topics)
 
 
@@ -307,8 +308,11 @@ def _attributes(records: Buffer) -> int:
 
 
 def _is_transactional(request: ProduceRequest) -> bool:
-    views = (one.records for topic in request.topics for one in topic.partitions if one.records is not None)
-    return any(_is_of_transaction(view) for view in views)
+    for topic in request.topics:
+        for one in topic.partitions:
+            if one.records is not None and _is_of_transaction(one.records):
+                return True
+    return False
 
 
 def _may_be_transactional(services: Services, call: Call) -> bool:
@@ -373,23 +377,24 @@ def _stored(services: Services, partition: Partition, acks: int, end_offset: Off
     return None
 
 
-async def _answer_when_stored(services: Services, terms: Terms, topics: list[TopicOutcomes]) -> Body:
+async def _answer_when_stored(services: Services, terms: Terms, topics: list[TopicOutcomes], waiting: list[Outcome]) -> Body:
     """Release the request during the wait: many may wait here, and each frame may be large."""
-    waiting = [outcome for topic in topics for outcome in topic.partitions if outcome.stored is not None]
     # One timer per request: a timeout for each wait would cost a third of the whole response.
     timeout_s = min(TIMEOUT_MAX_S, max(0.0, terms.timeout_ms / 1000))
     expiry = asyncio.get_running_loop().call_later(timeout_s, _expire, waiting, terms.timeout_ms)
     try:
         for outcome in waiting:
             await _wait_stored(outcome)
-    finally:
-        expiry.cancel()
+    except BaseException:
         for outcome in waiting:
             _drop(outcome)
+        raise
+    finally:
+        expiry.cancel()
     if terms.acks == LEADER:
         _recheck_fresh(services, waiting)
     answer = _respond(services, terms.listener, topics)
-    return await answer if isinstance(answer, Coroutine) else answer
+    return await answer if isinstance(answer, CoroutineType) else answer
 
 
 def _recheck_fresh(services: Services, outcomes: list[Outcome]) -> None:
@@ -429,12 +434,15 @@ def _respond(services: Services, listener: str, topics: list[TopicOutcomes]) -> 
 
 
 def _response(services: Services, listener: str, topics: list[TopicOutcomes]) -> ProduceResponse:
-    produced = tuple(
-        ProducedTopic(topic.name, topic.topic_id, tuple(_produced(services, outcome) for outcome in topic.partitions))
-        for topic in topics
-    )
-    hints = [one.current_leader for topic in produced for one in topic.partitions if one.current_leader is not None]
-    return ProduceResponse(produced, node_endpoints=endpoints_of(services.image, listener, hints) if hints else ())
+    produced, hints = [], []
+    for topic in topics:
+        partitions = []
+        for outcome in topic.partitions:
+            partitions.append(one := _produced(services, outcome))
+            if one.current_leader is not None:
+                hints.append(one.current_leader)
+        produced.append(ProducedTopic(topic.name, topic.topic_id, tuple(partitions)))
+    return ProduceResponse(tuple(produced), node_endpoints=endpoints_of(services.image, listener, hints) if hints else ())
 
 
 def _produced(services: Services, outcome: Outcome) -> ProducedPartition:

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from types import CoroutineType
 from typing import Any, Protocol
 
 from quorumlog.host.ports import Buffer
@@ -32,7 +33,7 @@ class BadRequest(ValueError):
     """A request that cannot be answered. As in Kafka, the connection is closed. The message is for the log."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Call:
     """One request as a handler sees it."""
 
@@ -200,20 +201,18 @@ class Alone:
         return self.response.__await__()
 
 
-@dataclass(frozen=True, slots=True)
 class Response:
-    """Header and body, not framed yet; empty if the client expects no response."""
+    """Header and body, not framed yet; empty if the client expects no response. `size`: the bytes of all parts."""
 
-    parts: Sequence[Buffer]
+    __slots__ = ("parts", "size")
 
-    @property
-    def size(self) -> int:
-        """Bytes of all parts."""
-        return sum(map(len, self.parts))
+    def __init__(self, parts: Sequence[Buffer]) -> None:
+        self.parts = parts
+        self.size = sum(map(len, parts))
 
 
 def _is_awaitable(result: Result) -> bool:
-    return asyncio.iscoroutine(result) or isinstance(result, asyncio.Future)
+    return isinstance(result, (CoroutineType, asyncio.Future))
 
 
 async def _joined_later(result: Awaitable[Body], refusals: Body) -> Body:

@@ -31,7 +31,7 @@ class DamagedBatch(Exception):
         self.reason = str(self)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Found:
     """A batch and where it starts in its segment."""
 

@@ -163,7 +163,7 @@ def test_acks_1_is_not_said_by_a_node_that_slept_while_it_synced() -> None:
         outcome = produce.Outcome(0, tp, produced, stored=waits.reached(tp, 4))
         topics = [produce.TopicOutcomes("orders", NO_TOPIC_ID, [outcome])]
         terms = produce.Terms(produce.LEADER, timeout_ms=1_000, listener="PLAINTEXT")
-        answer = asyncio.create_task(produce._answer_when_stored(services, terms, topics))
+        answer = asyncio.create_task(produce._answer_when_stored(services, terms, topics, [outcome]))
         await turns()
         session.is_fresh = False
         waits.release(tp, 4)

@@ -7,7 +7,7 @@ CORE = "quorumlog.partitions.replica:ReplicaCore"
 PARTITION = "quorumlog.partitions.partition:Partition"
 FETCHER = "quorumlog.node.replication.fetcher:ReplicaFetcher"
 
-_SMALLEST = "committed = min(self._flushed_offset_of(node) for node in {self.node_id, *self.effective_isr})"
+_SMALLEST = "committed = min(map(self._flushed_offset_of, {self.node_id, *self.effective_isr}))"
 _FORGET_FOLLOWERS = "self._followers = {node: _Follower() for node in replicas if node != self.node_id}"
 _KEEP_FOLLOWERS = (
     "self._followers = {node: self._followers.get(node) or _Follower() for node in replicas if node != self.node_id}"
@@ -18,7 +18,7 @@ REPLICATION: tuple[Mutant, ...] = (
         name="commits-on-its-own-flush",
         breaks="The high watermark is the smallest flushed offset over the in-sync set, not the leader's own.",
         needs="Any record, looked at between the leader's sync and a follower's; for clients, the leader's end in that moment.",
-        edits=(edit(f"{CORE}._advance", "421b915f4405", (_SMALLEST, "committed = self.flushed_offset")),),
+        edits=(edit(f"{CORE}._advance", "614c33a7ecd9", (_SMALLEST, "committed = self.flushed_offset")),),
         seeds=40,
     ),
     Mutant(
@@ -28,7 +28,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{CORE}._advance",
-                "421b915f4405",
+                "614c33a7ecd9",
                 (
                     _SMALLEST,
                     "flushed = sorted(self._flushed_offset_of(node) for node in {self.node_id, *self.effective_isr})\n"
@@ -53,7 +53,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{CORE}._advance",
-                "421b915f4405",
+                "614c33a7ecd9",
                 (
                     _SMALLEST,
                     "offsets = [self._flushed_offset_of(node) for node in {self.node_id, *self.effective_isr}]\n"
@@ -68,7 +68,7 @@ REPLICATION: tuple[Mutant, ...] = (
         breaks="Nothing is committed while the in-sync set has fewer than min.insync.replicas members (KIP-966).",
         needs="min.insync.replicas=2 and a leader that goes on alone with records appended before the others left; for "
         "clients, its end and the election of an eligible replica.",
-        edits=(edit(f"{CORE}._advance", "421b915f4405", (" or len(self.isr) < self.min_insync_replicas", "")),),
+        edits=(edit(f"{CORE}._advance", "614c33a7ecd9", (" or len(self.isr) < self.min_insync_replicas", "")),),
         seeds=40,
     ),
     Mutant(

@@ -129,8 +129,8 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.handlers.produce:_answer",
-                "43308d455f0e",
-                ("outcome.stored is not None for", "outcome.stored is not None and not outcome.stored.done() for"),
+                "1daf7e6e03ec",
+                ("outcome.stored is not None]", "outcome.stored is not None and not outcome.stored.done()]"),
             ),
         ),
         seeds=len(UNIT_TESTS),
