@@ -12,26 +12,27 @@ from typing import Any
 import click
 
 from tests.bench import compaction, dedup, fairness, groups, opening, report, schemas, security, table, targets, validation
-from tests.bench.contestants import Site, kafka, quorumlog
+from tests.bench.contestants import Contestant, Site, kafka, nats, quorumlog
 from tests.bench.cores import Cores, decide, parse
 from tests.bench.hot_path import hotpath_command
 from tests.bench.load.records import real_lines
 from tests.bench.nodes import nodes_command
 from tests.bench.partitions import partitions_command
-from tests.bench.run import WORKLOADS, Run
+from tests.bench.run import ANY_PROTOCOL, OF_FAULTS, WORKLOADS, Run
 from tests.bench.stream import stream_command
 from tests.bench.versions import versions_command
-from tests.bench.workloads import FULL, QUICK, Scale, yardstick
+from tests.bench.workloads import FULL, QUICK, SHORT, Scale, yardstick
+from tests.clients.cache import LackingError
 
 Command = Callable[..., None]
 
 BUSY = 0.5  # load average a core
 SIZES = ", ".join(f"{field.name} {field.default}" for field in fields(Scale))
 OPTIONS = (
-    click.option("--peer", type=click.Choice(["kafka"]), envvar="PEER", help="Measure it too, in turn with us."),
+    click.option("--peer", type=click.Choice(["kafka", "nats"]), envvar="PEER", help="Measure it too, in turn with us."),
     click.option("--yardstick", envvar="YARDSTICK", help="The yardstick's script: its load on its nodes and on each cluster."),
     click.option("--quick", is_flag=True, help="A smoke run: seconds, and figures that say nothing."),
-    click.option("--rounds", type=click.IntRange(1), help="How often each has its turn; of `failover`, faults of each kind."),
+    click.option("--rounds", type=click.IntRange(1), help="How often each has its turn; of faults, how many of each kind."),
     click.option("--size", "sizes", multiple=True, metavar="NAME=NUMBER", help=f"How much of something: {SIZES}."),
     click.option("--directory", type=click.Path(path_type=Path), help="Where data lies; by default where temporary files do."),
     click.option("--broker-cores", help="As taskset takes them: 0,1 or 0-3."),
@@ -56,8 +57,14 @@ def main(context: click.Context, /, only: str | None, **given: Any) -> None:
     All workloads are run, or those named by --only. JSON and a plot go to .bench/.
     """
     if context.invoked_subcommand is None:
-        names = only.split(",") if only else [name for name in WORKLOADS if name != yardstick.NAME or given["yardstick"]]
-        measure(names, **given)
+        measure(only.split(",") if only else _usual(given["peer"], given["yardstick"]), **given)
+
+
+def _usual(peer: str | None, script: str | None) -> list[str]:
+    """The workloads for any protocol repeat parts of the others, so only a run with NATS has them."""
+    if peer == "nats":
+        return list(ANY_PROTOCOL)
+    return [name for name in WORKLOADS if name not in ANY_PROTOCOL and (name != yardstick.NAME or script)]
 
 
 def measure(names: list[str], *, peer: str | None, yardstick: str | None, quick: bool, write: bool, **given: Any) -> None:
@@ -66,9 +73,11 @@ def measure(names: list[str], *, peer: str | None, yardstick: str | None, quick:
         raise click.UsageError(f"no workload is called {', '.join(unknown)}; there are {', '.join(WORKLOADS)}")
     if "yardstick" in names and not yardstick:
         raise click.UsageError("name the yardstick's script: YARDSTICK=path")
+    if peer == "nats" and not set(names) <= set(ANY_PROTOCOL):
+        raise click.UsageError(f"NATS runs only the workloads {', '.join(ANY_PROTOCOL)}")
     site = _site(**given)
-    contestants = [quorumlog.contestant(site), *([kafka.contestant(site)] if peer else [])]
-    run = Run(site, _scale(QUICK if quick else FULL, names, **given), contestants, real_lines(), yardstick, _say)
+    scale = _scale(QUICK if quick else SHORT if peer == "nats" else FULL, names, **given)
+    run = Run(site, scale, [quorumlog.contestant(site), *_peers(peer, site)], real_lines(), yardstick, _say)
     if run.load_before > BUSY * (os.cpu_count() or 1):
         _say(f"the machine is busy (load average {run.load_before:.1f}): what comes out says little")
     try:
@@ -80,6 +89,15 @@ def measure(names: list[str], *, peer: str | None, yardstick: str | None, quick:
         raise click.ClickException("\n".join(run.failures))
 
 
+def _peers(peer: str | None, site: Site) -> list[Contestant]:
+    if peer != "nats":
+        return [kafka.contestant(site)] if peer else []
+    try:
+        return nats.contestants(site)
+    except LackingError as error:
+        raise click.ClickException(f"NATS cannot be built: {error}") from None
+
+
 def _site(directory: Path | None, broker_cores: str | None, client_cores: str | None, **_: Any) -> Site:
     cores = decide()
     brokers, clients = (parse(text) if text else None for text in (broker_cores, client_cores))
@@ -88,7 +106,7 @@ def _site(directory: Path | None, broker_cores: str | None, client_cores: str | 
 
 def _scale(scale: Scale, names: list[str], rounds: int | None, sizes: tuple[str, ...], **_: Any) -> Scale:
     if rounds:
-        scale = replace(scale, faults=rounds) if names == ["failover"] else replace(scale, rounds=rounds)
+        scale = replace(scale, faults=rounds) if set(names) <= set(OF_FAULTS) else replace(scale, rounds=rounds)
     for size in sizes:
         scale = _sized(scale, size)
     return scale
@@ -113,7 +131,9 @@ def _say(line: str) -> None:
 def _command(name: str) -> click.Command:
     """The workload of that name alone."""
 
-    @click.command(name, help=(sys.modules[WORKLOADS[name].__module__].__doc__ or "").strip())
+    workload = WORKLOADS[name]
+
+    @click.command(name, help=(workload.__doc__ or sys.modules[workload.__module__].__doc__ or "").strip())
     @with_options
     def command(**given: Any) -> None:
         measure([name], **given)

@@ -5,6 +5,7 @@ Only one contestant is up at a time: each block starts an empty cluster, warms i
 
 import os
 import statistics
+import subprocess
 import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -22,6 +23,7 @@ from tests.bench.workloads import (
     growth,
     latency,
     many,
+    publishing,
     start,
     throughput,
     transactions,
@@ -38,14 +40,19 @@ WORKLOADS: dict[str, Workload] = {
     "start": start.measure,
     "growth": growth.measure,
     "yardstick": yardstick.measure,
+    "publish": publishing.publish,
+    "crash": publishing.crash,
+    "restart": publishing.restart,
 }
-LONG = {"many", "start", "growth"}
+ANY_PROTOCOL = ("publish", "crash", "restart")
+OF_FAULTS = ("failover", "crash")
+LONG = {"many", "start", "growth", "restart"}
 PEAK = ("throughput", throughput.ONE_KIB, "rate", RECORDS_S)
 
 
 def rounds_of(workload: str, rounds: int) -> int:
     """Faults are repeated within a turn, and what takes minutes gets a round less, for a whole run to end within the hour."""
-    if workload == "failover":
+    if workload in OF_FAULTS:
         return 1
     return max(rounds - 1, 1) if workload in LONG else rounds
 
@@ -82,7 +89,7 @@ class Run:
         bench = Bench(self.site, self.scale, self.lines, self.yardstick, self.half_peak, self.say)
         try:
             self.figures.add(workload, contestant.name, round_, WORKLOADS[workload](contestant, bench))
-        except (CrewError, RuntimeError, OSError, TimeoutError) as error:
+        except (CrewError, RuntimeError, OSError, TimeoutError, subprocess.TimeoutExpired) as error:
             self.failures.append(f"{workload}, round {round_}: {contestant.name}: {type(error).__name__}: {error}")
             self.say("".join(traceback.format_exception(error)))
         os.sync()  # what one contestant left to the kernel to write is not the next one's burden

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from tests.bench.figures import OURS, Figures, Key
 from tests.bench.table import number
 
-KAFKA, YARDSTICK = "kafka", "yardstick"
+KAFKA, YARDSTICK, NATS, NATS_SYNC = "kafka", "yardstick", "nats", "nats-sync"
 ACKNOWLEDGED, NEW_CLIENT = "to the next acknowledgment", "to a new client's acknowledgment"
 MORE_TIME, MORE_CPU = "time per MB", "brokers' processor time per MB"
 
@@ -59,6 +59,14 @@ TARGETS = (
     ratio("yardstick", "", "rate", 0.7, at_least=True, against=YARDSTICK),
     ratio("yardstick", "", "acknowledged, p50", 1.0, against=YARDSTICK),
     ratio("yardstick", "", "acknowledged, p99", 1.0, against=YARDSTICK),
+    # With its default settings NATS promises less: it acknowledges what no disk has.
+    ratio("publish", "", "rate", 1.0, at_least=True, against=NATS_SYNC),
+    ratio("publish", "", "acknowledged, p50", 1.0, against=NATS_SYNC),
+    ratio("publish", "", "acknowledged, p99", 1.0, against=NATS_SYNC),
+    ratio("publish", "", "brokers' processor time", 1.0, against=NATS_SYNC),
+    ratio("crash", "", ACKNOWLEDGED, 1.0, against=NATS_SYNC),
+    ratio("restart", "", "to ready", 1.0, against=NATS_SYNC),
+    ratio("restart", "", "to the first acknowledged record", 1.0, against=NATS_SYNC),
 )
 
 

@@ -4,6 +4,7 @@
 ~/.cache/quorumlog-clients/classes-HASH/  java/*.java compiled
 ~/.cache/quorumlog-clients/npm-HASH/      `npm ci` on kafkajs/package-lock.json
 ~/.cache/quorumlog-clients/venv-HASH/     a virtual environment with what a requirements.txt pins
+~/.cache/quorumlog-clients/go-HASH/       programs of a Go module, as its go.sum pins them
 """
 
 import hashlib
@@ -155,6 +156,18 @@ def node_modules() -> Path:
     if not directory.exists():
         _build(directory, install)
     return directory / "node_modules"
+
+
+def go_programs(module: Path) -> Path:
+    """A directory with the program of a Go module, and the tools that its go.mod names. Raises LackingError."""
+    sources = b"".join(file.read_bytes() for file in sorted(module.iterdir()) if file.suffix in (".go", ".mod", ".sum"))
+    directory = cache_directory() / f"go-{_sha256(sources)[:16]}"
+    if not directory.exists():
+        go = shutil.which("go")
+        if go is None:
+            raise LackingError(f"there is no go (https://go.dev/doc/install); {module / 'go.mod'} names the version")
+        _build(directory, lambda target: [go, "-C", str(module), "build", "-buildvcs=false", "-o", f"{target}/", ".", "tool"])
+    return directory
 
 
 def _build(directory: Path, command: Callable[[Path], list[str]]) -> None:

@@ -65,7 +65,7 @@ class SteadyClients:
 
     def _wait(self, moments: dict[int, list[Moment]], partitions: Iterable[int], since: float, timeout_s: float) -> float:
         deadline = time.monotonic() + timeout_s
-        return max(_first_after(moments[partition], partition, since, deadline) for partition in partitions) - since
+        return max(first_after(moments[partition], partition, since, deadline) for partition in partitions) - since
 
     def _produce(self) -> None:
         while not self._stop.is_set():
@@ -115,7 +115,7 @@ def first_acknowledgment(bootstrap: str, topic: str, partitions: Iterable[int], 
     raise TimeoutError(f"partitions {sorted(waiting)} have acknowledged nothing to new clients in {timeout_s:g} s")
 
 
-def _first_after(moments: list[Moment], partition: int, since: float, deadline: float) -> float:
+def first_after(moments: list[Moment], partition: int, since: float, deadline: float) -> float:
     seen = 0
     while time.monotonic() < deadline:
         for produced, at in moments[seen:]:

@@ -27,6 +27,7 @@ class Scale:
 
 
 FULL = Scale()
+SHORT = Scale(rounds=2, seconds=4.0, warm_up_s=1.0)  # beside NATS: three systems in five minutes, and none compiles as it runs
 QUICK = Scale(
     rounds=1,
     seconds=1.0,

@@ -43,7 +43,7 @@ def _restarted(case: str, cluster: Cluster, topic: str, end: Callable[..., None]
 
 
 def _figures(case: str, cluster: Cluster, topic: str, started_at: float, ready_at: float) -> list[Figure]:
-    acknowledged_at = _first_acknowledged(cluster.bootstrap_servers, topic)
+    acknowledged_at = first_acknowledged(cluster.bootstrap_servers, topic)
     return [
         Figure(case, "to ready", S, ready_at - started_at),
         Figure(case, "to the first acknowledged record", S, acknowledged_at - started_at),
@@ -51,7 +51,7 @@ def _figures(case: str, cluster: Cluster, topic: str, started_at: float, ready_a
     ]
 
 
-def _first_acknowledged(bootstrap: str, topic: str) -> float:
+def first_acknowledged(bootstrap: str, topic: str) -> float:
     """When a record of partition 0 was acknowledged."""
     answers: list[tuple[object, float]] = []
     producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "log_level": 3})
