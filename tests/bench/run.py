@@ -10,6 +10,8 @@ import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
+from confluent_kafka import KafkaException
+
 from tests.bench.contestants import Contestant, Site
 from tests.bench.crew import CrewError
 from tests.bench.figures import RECORDS_S, Figure, Figures
@@ -37,6 +39,7 @@ WORKLOADS: dict[str, Workload] = {
     "consuming": consuming.measure,
     "many": many.measure,
     "failover": failover.measure,
+    "moves": failover.measure_moves,
     "start": start.measure,
     "growth": growth.measure,
     "yardstick": yardstick.measure,
@@ -45,7 +48,7 @@ WORKLOADS: dict[str, Workload] = {
     "restart": publishing.restart,
 }
 ANY_PROTOCOL = ("publish", "crash", "restart")
-OF_FAULTS = ("failover", "crash")
+OF_FAULTS = ("failover", "moves", "crash")
 LONG = {"many", "start", "growth", "restart"}
 PEAK = ("throughput", throughput.ONE_KIB, "rate", RECORDS_S)
 
@@ -89,7 +92,7 @@ class Run:
         bench = Bench(self.site, self.scale, self.lines, self.yardstick, self.half_peak, self.say)
         try:
             self.figures.add(workload, contestant.name, round_, WORKLOADS[workload](contestant, bench))
-        except (CrewError, RuntimeError, OSError, TimeoutError, subprocess.TimeoutExpired) as error:
+        except (CrewError, KafkaException, RuntimeError, OSError, TimeoutError, subprocess.TimeoutExpired) as error:
             self.failures.append(f"{workload}, round {round_}: {contestant.name}: {type(error).__name__}: {error}")
             self.say("".join(traceback.format_exception(error)))
         os.sync()  # what one contestant left to the kernel to write is not the next one's burden

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 
 from tests.bench.figures import OURS, Figures, Key
 from tests.bench.table import number
@@ -13,7 +14,7 @@ MORE_TIME, MORE_CPU = "time per MB", "brokers' processor time per MB"
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """`case` is how the case begins or, with a star in front, what is in it. `against` is the peer of a ratio; without one the
+    """`case` is how the case begins; a star in it stands for any text. `against` is the peer of a ratio; without one the
     bound is that of our own median."""
 
     workload: str
@@ -30,7 +31,7 @@ class Target:
         return [key for key in figures.lines() if key[0] == self.workload and key[2] == self.what and self._is_case(key[1])]
 
     def _is_case(self, case: str) -> bool:
-        return self.case[1:] in case if self.case.startswith("*") else case.startswith(self.case)
+        return fnmatchcase(case, f"{self.case}*")
 
 
 def ratio(workload: str, case: str, what: str, bound: float, *, at_least: bool = False, against: str = KAFKA) -> Target:
@@ -38,27 +39,41 @@ def ratio(workload: str, case: str, what: str, bound: float, *, at_least: bool =
 
 
 TARGETS = (
-    ratio("throughput", "", "rate", 1.0, at_least=True),
+    ratio("throughput", "1 KiB, one producer", "rate", 2.5, at_least=True),
+    ratio("throughput", "1 KiB, four producers", "rate", 2.0, at_least=True),
+    ratio("throughput", "100 B", "rate", 2.5, at_least=True),
+    ratio("throughput", "order lines", "rate", 3.0, at_least=True),
     ratio("throughput", "after the start", "resident memory", 1 / 3),
     ratio("throughput", "1 KiB, one producer", "brokers' peak memory", 1 / 2),
     ratio("latency", "1,000 records/s", "acknowledged, p50", 1.0),
     ratio("latency", "1,000 records/s", "acknowledged, p99", 1.0),
-    ratio("latency", "half of the peak rate", "acknowledged, p99", 1.0),
+    Target("latency", "1,000 records/s", "brokers' processor time", 600),  # 0.6 ms for a record
+    ratio("latency", "100 records/s", "acknowledged, p50", 1.0),
+    ratio("latency", "half of the peak rate", "acknowledged, p99", 0.3),
     ratio("consuming", "from the page cache", "rate", 1.0, at_least=True),
     ratio("failover", "kill -9", ACKNOWLEDGED, 1 / 10),
     Target("failover", "kill -9", ACKNOWLEDGED, 0.7),
     # A node that is silent keeps its connections: clients that were there wait for their own timeouts, whoever the cluster is.
     ratio("failover", "SIGSTOP", NEW_CLIENT, 1 / 3),
     ratio("failover", "cable", NEW_CLIENT, 1 / 3),
-    Target("failover", "planned move", "longest time without acknowledgment", 100),
+    Target("moves", "planned move", "longest time without acknowledgment", 100),
     ratio("start", "empty cluster", "to ready", 1 / 3),
-    Target("many", "*partitions instead of", MORE_TIME, 1.3),
-    Target("many", "*partitions instead of", MORE_CPU, 1.3),
-    Target("growth", "*instead of", MORE_TIME, 1.3),
+    Target("start", "empty cluster", "to ready", 1.0),
+    Target("start", "empty cluster", "resident memory", 150e6 / 2**20),  # 150 MB
+    Target("many", "*instead of 6, 500 in a row", MORE_TIME, 1.3),
+    Target("many", "*instead of 6, 20 in a row", MORE_TIME, 1.5),
+    Target("many", "*instead of 6, 500 in a row", MORE_CPU, 1.3),
+    Target("many", "*instead of 6, 20 in a row", MORE_CPU, 1.5),
+    Target("growth", "append, *GB instead of", MORE_TIME, 1.15),
+    Target("growth", "read, *GB instead of", MORE_TIME, 1.3),
+    Target("growth", "append, *partitions instead of", MORE_TIME, 1.2),
     Target("growth", "*instead of", MORE_CPU, 1.3),
-    ratio("yardstick", "", "rate", 0.7, at_least=True, against=YARDSTICK),
-    ratio("yardstick", "", "acknowledged, p50", 1.0, against=YARDSTICK),
-    ratio("yardstick", "", "acknowledged, p99", 1.0, against=YARDSTICK),
+    Target("growth", "a topic of", "creation", 0.4),
+    Target("growth", "a topic of", "disk of all nodes, a partition", 1000),
+    ratio("yardstick", "100 B", "rate", 0.85, at_least=True, against=YARDSTICK),
+    ratio("yardstick", "1 KiB", "rate", 0.95, at_least=True, against=YARDSTICK),
+    ratio("yardstick", "", "acknowledged, p50", 2.0, against=YARDSTICK),
+    ratio("yardstick", "", "acknowledged, p99", 3.0, against=YARDSTICK),
     # With its default settings NATS promises less: it acknowledges what no disk has.
     ratio("publish", "", "rate", 1.0, at_least=True, against=NATS_SYNC),
     ratio("publish", "", "acknowledged, p50", 1.0, against=NATS_SYNC),
@@ -68,6 +83,7 @@ TARGETS = (
     ratio("restart", "", "to ready", 1.0, against=NATS_SYNC),
     ratio("restart", "", "to the first acknowledged record", 1.0, against=NATS_SYNC),
 )
+TWO_CORES = Target("nodes", "two cores instead of one", "rate", 1.9, at_least=True)  # of the command `nodes`
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from tests.bench import cores, plot, table, targets
 from tests.bench.__main__ import main
-from tests.bench.figures import MS, OURS, RECORDS_S, Figure, Figures, percentile
+from tests.bench.figures import MS, OURS, RECORDS_S, TIMES, Figure, Figures, percentile
 from tests.bench.load.steady import _longest_gap
 
 CASE = "1 KiB, one producer"
@@ -44,7 +44,7 @@ def test_without_the_peer_there_is_no_ratio() -> None:
     assert table.rows(figures)[1][-1] == "5.00"
 
 
-@pytest.mark.parametrize(("ours", "met"), [(99.0, False), (100.0, True)])
+@pytest.mark.parametrize(("ours", "met"), [(249.0, False), (250.0, True)])
 def test_a_target_is_met_from_its_bound_on(ours: float, met: bool) -> None:
     verdicts = targets.judged(run_of([ours], [100.0]))
     assert [verdict.met for verdict in verdicts] == [met]
@@ -54,8 +54,22 @@ def test_an_absolute_target_looks_at_our_own_figure() -> None:
     figures = Figures()
     for name, value in ((OURS, 99.0), ("kafka", 5.0)):
         case = "planned move of leadership"
-        figures.add("failover", name, 1, [Figure(case, "longest time without acknowledgment", MS, value)])
+        figures.add("moves", name, 1, [Figure(case, "longest time without acknowledgment", MS, value)])
     assert [(verdict.seen, verdict.met) for verdict in targets.judged(figures)] == [(99.0, True)]
+
+
+@pytest.mark.parametrize(
+    ("case", "bound"),
+    [
+        ("append, 2 GB instead of 0.2", "1.15"),
+        ("read, 2 GB instead of 0.2", "1.30"),
+        ("append, 3,000 partitions instead of 10", "1.20"),
+    ],
+)
+def test_a_star_in_the_case_of_a_target_stands_for_the_size(case: str, bound: str) -> None:
+    figures = Figures()
+    figures.add("growth", OURS, 1, [Figure(case, targets.MORE_TIME, TIMES, 1.0)])
+    assert [verdict.wanted for verdict in targets.judged(figures)] == [f"at most {bound} x"]
 
 
 def test_every_target_names_a_workload() -> None:

@@ -1,7 +1,7 @@
 """A producer and a consumer on a fixed schedule: every wait counts from when the record was due, not from when it went out.
 
-The schedule has a tick each millisecond. Of a tick's records the last is followed: it carries the time at which it was due, its
-acknowledgment is awaited, and the consumer looks for it. The others make up the rate.
+The schedule has a tick each millisecond by default. Of a tick's records the last is followed: it carries the time at which it was
+due, its acknowledgment is awaited, and the consumer looks for it. The others make up the rate.
 """
 
 import struct
@@ -29,10 +29,11 @@ class Schedule:
     per_tick: int
     seconds: float
     linger_ms: float
+    tick_s: float = TICK_S
 
     @property
     def followed(self) -> int:
-        return round(self.seconds / TICK_S)
+        return round(self.seconds / self.tick_s)
 
 
 def produce_on_schedule(gate: WorkersGate, bootstrap: str, schedule: Schedule) -> list[float]:
@@ -60,7 +61,7 @@ def produce_on_schedule(gate: WorkersGate, bootstrap: str, schedule: Schedule) -
     answers.start()
     start = time.monotonic() + LEAD_S
     for tick in range(schedule.followed):
-        due, partition = start + tick * TICK_S, tick % schedule.partitions
+        due, partition = start + tick * schedule.tick_s, tick % schedule.partitions
         if (early := due - time.monotonic()) > 0:
             time.sleep(early)
         if others:

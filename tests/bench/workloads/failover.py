@@ -1,4 +1,4 @@
-"""From a fault to the next acknowledged and the next read record: nodes killed, stopped, cut off; leaders moved; nodes restarted.
+"""From a fault to the next acknowledged and the next read record: nodes killed, stopped, cut off, restarted.
 
 Default settings on both sides. Between two faults the node comes back, is in sync again, and gets back what it led.
 """
@@ -20,6 +20,11 @@ ANSWER_TIMEOUT_S = 150.0  # librdkafka gives up on a silent node after 60 s
 SYNC_TIMEOUT_S = 120.0
 CALM_S = 1.0
 MOVE_WATCHED_S = 2.0
+# librdkafka waits 80 to 120 ms before it sends again what a node no longer leads: the second case shows the cluster's own part.
+MOVES: dict[str, dict[str, int]] = {
+    "planned move of leadership": {},
+    "planned move, retry.backoff.ms=10": {"retry.backoff.ms": 10},
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,19 +73,21 @@ def measure(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
         for fault in faults_of_processes(cluster):
             for _ in times:
                 yield from _measure_fault(scene, fault)
-        for _ in times:
-            yield _measure_move(scene, cluster, "planned move of leadership")
         yield from _measure_rolling_restart(scene, cluster)
-    # librdkafka waits 80 to 120 ms before it sends again what a node no longer leads: this shows the cluster's own part.
-    with contestant.fresh() as cluster, _scene(cluster.bootstrap_servers, {"retry.backoff.ms": 10}) as scene:
-        for _ in times:
-            yield _measure_move(scene, cluster, "planned move, retry.backoff.ms=10")
     if contestant.networked is None:
         bench.say("no cable is pulled: this machine makes no network namespaces (that needs root)")
         return
     with contestant.networked() as apart, _scene(apart.bootstrap_servers) as scene:
         for _ in times:
             yield from _measure_fault(scene, pulled_cable(apart))
+
+
+def measure_moves(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
+    """The longest time without an acknowledgment while leadership moves as planned."""
+    for case, settings in MOVES.items():
+        with contestant.fresh() as cluster, _scene(cluster.bootstrap_servers, settings) as scene:
+            for _ in range(bench.scale.faults):
+                yield _measure_move(scene, cluster, case)
 
 
 @contextmanager
