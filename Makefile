@@ -9,7 +9,7 @@ PACKAGES := $(patsubst %/py.typed,quorumlog.%,$(wildcard */py.typed))
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo shop test test-rest test-all verify fix proto bench chaos attacks sim clients reactions streams million nightly compose-test docs tutorials pages wheels release clean
+.PHONY: help demo shop test test-rest test-all verify fix proto bench chaos attacks sim clients reactions streams foreign-suites million nightly compose-test docs tutorials pages wheels release clean
 
 help: ## say what can be made
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1	\2/p' Makefile | expand -t 20
@@ -68,15 +68,18 @@ reactions: $(INSTALLED) ## inject errors into each Kafka API, and check what rea
 streams: $(INSTALLED) ## stream engines and Kafka's copier work while nodes are killed; ARGS="--engine flink,spark --minutes 5 --seed 7"
 	$(BIN)/python -m tests.streams $(ARGS)
 
+foreign-suites: $(INSTALLED) ## run the test suites of kafka-python and confluent-kafka against quorumlog; ARGS=--list names each test
+	$(BIN)/python -m tests.foreign $(ARGS)
+
 million: $(INSTALLED) ## a million rows through change capture and the outbox while everything is killed; then beside Debezium
 	$(BIN)/python -m tests.streams --engine cdc,outbox --rows 1000000
 	$(BIN)/python -m tests.streams.pipelines.measure
 
-nightly: $(INSTALLED) ## what is too long for CI: all engines and connectors, then `make chaos million reactions tutorials pages`; a missing program is a failure
+nightly: $(INSTALLED) ## what is too long for CI: all engines and connectors, then `make chaos million reactions foreign-suites tutorials pages`; a missing program is a failure
 	CI=true $(BIN)/python -m tests.streams --engine all
 	CI=true $(MAKE) chaos MINUTES=10
 	CI=true $(MAKE) million
-	CI=true $(MAKE) reactions tutorials pages
+	CI=true $(MAKE) reactions foreign-suites tutorials pages
 
 compose-test: $(INSTALLED) ## build the image, run three containers, kill the leader's, lose nothing
 	$(BIN)/python -m tests.compose $(ARGS)

@@ -5,6 +5,7 @@
 ~/.cache/quorumlog-clients/npm-HASH/      `npm ci` on kafkajs/package-lock.json
 ~/.cache/quorumlog-clients/venv-HASH/     a virtual environment with what a requirements.txt pins
 ~/.cache/quorumlog-clients/go-HASH/       programs of a Go module, as its go.sum pins them
+~/.cache/quorumlog-clients/source-HASH/   a source archive from PyPI or Debian
 """
 
 import hashlib
@@ -25,6 +26,8 @@ JAVA = HERE / "java"  # *.java, and the jars.sha256 that they stand on
 MAVEN_CENTRAL = "https://repo1.maven.org/maven2"
 DOWNLOAD_TIMEOUT_S = 60
 JAVA_VERSION_MIN = 17
+APT_HELPER = "/usr/lib/apt/apt-helper"
+DEBIAN_POOL = "http://deb.debian.org/debian/pool/main"
 
 
 class LackingError(Exception):
@@ -168,6 +171,37 @@ def go_programs(module: Path) -> Path:
             raise LackingError(f"there is no go (https://go.dev/doc/install); {module / 'go.mod'} names the version")
         _build(directory, lambda target: [go, "-C", str(module), "build", "-buildvcs=false", "-o", f"{target}/", ".", "tool"])
     return directory
+
+
+def pypi_source(requirement: str, digest: str) -> Path:
+    """The source distribution of `name==version`, which must have this sha256. Raises LackingError."""
+
+    def download(target: Path) -> list[str]:
+        pin = target / "pin.txt"
+        pin.write_text(f"{requirement} --hash=sha256:{digest}\n")
+        only_source = ["--no-deps", "--no-binary", requirement.partition("==")[0]]
+        return [sys.executable, "-m", "pip", "download", "--quiet", *only_source, "-r", str(pin), "--dest", str(target)]
+
+    return _source(digest, download)
+
+
+def debian_source(path: str, digest: str) -> Path:
+    """An archive in Debian's pool, which must have this sha256. Raises LackingError."""
+
+    def download(target: Path) -> list[str]:
+        if not Path(APT_HELPER).exists():
+            raise LackingError(f"there is no {APT_HELPER} to download {path}; Debian and Ubuntu have it")
+        return [APT_HELPER, "download-file", f"{DEBIAN_POOL}/{path}", str(target / Path(path).name), f"SHA256:{digest}"]
+
+    return _source(digest, download)
+
+
+def _source(digest: str, download: Callable[[Path], list[str]]) -> Path:
+    directory = cache_directory() / f"source-{digest[:16]}"
+    if not directory.exists():
+        _build(directory, download)
+    [archive] = directory.glob("*.tar.*")
+    return archive
 
 
 def _build(directory: Path, command: Callable[[Path], list[str]]) -> None:

@@ -1,0 +1,1 @@
+"""The tests of other projects that were written for Kafka, run against `Cluster`. See docs/testing.md."""

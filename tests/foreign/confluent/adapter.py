@@ -1,0 +1,11 @@
+"""A pytest plugin for the tests of confluent-kafka 1.7.0 on a later library: 1.7.0 has no wheels for our versions of Python.
+
+Since 1.8.2, the constructors of the Protobuf serializers need a setting that these tests do not know.
+"""
+
+from functools import partialmethod
+
+from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
+
+for kind in (ProtobufSerializer, ProtobufDeserializer):
+    setattr(kind, "__init__", partialmethod(kind.__init__, conf={"use.deprecated.format": False}))  # noqa: B010
