@@ -29,6 +29,7 @@ WRITE_BUFFER_BYTES = 1 << 20
 QUEUED_BYTES_MAX = 4 << 20  # of requests that have not started; then no more is read
 # uvloop encrypts all that it gets at once, and its TLS transport does not count what waits below it.
 TLS_PIECE_BYTES = 256 << 10
+JOINED_BYTES_MAX = 16 << 10  # of responses, after which the next one begins another write
 FAREWELL_S = 0.5  # between the reply that refuses a client and the end of its connection
 REQUESTS_PER_TURN = 8  # of one connection; then the other connections have their turn
 TURN_S = 0.01  # after which no further request is started in this turn
@@ -88,7 +89,7 @@ class KafkaConnection(asyncio.Protocol):
         self._writable = True
         self._reading = True
         self._pause: asyncio.TimerHandle | None = None  # a quota was exceeded
-        self._pump_is_due = False
+        self._pump_is_due = self._send_is_due = False
         self._gone = False
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
@@ -281,30 +282,49 @@ class KafkaConnection(asyncio.Protocol):
             self.account_answers()  # the state before this response; otherwise its progress would not be seen
         slot.response = response
         self._ready_bytes += response.size
+        if not self._slots or slot is self._slots[-1]:
+            self._send_ready()
+        elif not self._send_is_due:  # one commit often ends several requests, and each write wakes the client
+            self._send_is_due = True
+            self._loop.call_soon(self._send_on)
+
+    def _send_on(self) -> None:
+        self._send_is_due = False
         self._send_ready()
+        self._pump()
 
     def _send_ready(self) -> None:
         """Write the responses that are next in order, as long as the client reads them."""
         while self._writable and self._transport is not None:
             if self._pieces:
                 self._transport.writelines(self._pieces.popleft())
-                continue
-            if not self._slots or self._slots[0].response is None:
+            elif not self._slots or self._slots[0].response is None:
                 break
-            slot = self._slots.popleft()
-            response = slot.response
-            assert response is not None
-            self._ready_bytes -= response.size
-            if self._uses_tls and response.size > TLS_PIECE_BYTES:
-                self._pieces.extend(divided(framed(response.parts), TLS_PIECE_BYTES))
-            elif response.parts:
-                self._transport.writelines(framed(response.parts))
-            self._times.add(slot.api_key, slot.received, slot.dispatched, slot.returned, slot.answered, self._now())
+            else:
+                self._write_next(self._transport)
         if not self._slots and not self._pieces:
             self._is_alone, self._alone_bytes = False, 0
         self.account_answers()
         if self._unsent_bytes:
             self._clients.check_bounds()
+
+    def _write_next(self, transport: asyncio.Transport) -> None:
+        """Write the first response, and with it the small ones that are ready behind it."""
+        slots: list[Slot] = []
+        buffers: list[Buffer] = []
+        size = 0
+        while size < JOINED_BYTES_MAX and self._slots and (response := self._slots[0].response) is not None:
+            slots.append(self._slots.popleft())
+            buffers += framed(response.parts) if response.parts else ()
+            size += response.size
+        self._ready_bytes -= size
+        if self._uses_tls and size > TLS_PIECE_BYTES:
+            self._pieces.extend(divided(buffers, TLS_PIECE_BYTES))
+        elif buffers:
+            transport.writelines(buffers)
+        written = self._now()
+        for slot in slots:
+            self._times.add(slot.api_key, slot.received, slot.dispatched, slot.returned, slot.answered, written)
 
     def account_answers(self) -> None:
         """Update how much of the responses the client has not read yet."""

@@ -31,6 +31,7 @@ class FakeTransport:
 
     def __init__(self) -> None:
         self.written = bytearray()
+        self.write_count = 0
         self.stuck = False
         self.buffered = 0
         self.closed = False
@@ -50,6 +51,7 @@ class FakeTransport:
         assert not self.closed, "written after the end"
         data = b"".join(parts)
         self.written += data
+        self.write_count += 1
         if self.stuck:
             self.buffered += len(data)
             if self.buffered > self.high and self.protocol is not None:
@@ -218,6 +220,23 @@ def test_so_many_requests_are_in_work_at_once() -> None:
         waiting[0].set_result(Response((b"0",)))
         await turns()
         assert (len(waiting), transport.answers) == (5, [b"0", b"1"])
+
+    asyncio.run(run())
+
+
+def test_responses_that_are_ready_in_one_turn_leave_in_one_write() -> None:
+    """They do not wait for a later request that is not finished."""
+
+    async def run() -> None:
+        waiting = [asyncio.get_running_loop().create_future() for _ in range(4)]
+        results = iter(waiting)
+        connection, transport = Scene(lambda _frame: next(results)).connect()
+        connection.data_received(request() * 4)
+        await turns()
+        for number, future in enumerate(waiting[:3]):
+            future.set_result(Response((b"%d" % number,)))
+        await turns()
+        assert (transport.answers, transport.write_count) == ([b"0", b"1", b"2"], 1)
 
     asyncio.run(run())
 
