@@ -40,8 +40,9 @@ def decode_batch(data: bytes) -> tuple[tuple[Record, ...], int]:
         raise CorruptRecord(f"metadata command of {len(data)} bytes: {error}") from error
 
 
-def record_messages(records: Iterable[Record]) -> list[metadata_pb2.Record]:
-    return [RECORD.to_message(record) for record in records]  # type: ignore[misc]
+def record_messages(records: Iterable[Record]) -> list[dict[str, Any]]:
+    """For the constructor of the message that has them."""
+    return [RECORD.to_fields(record) for record in records]
 
 
 def records_of(messages: Iterable[metadata_pb2.Record]) -> tuple[Record, ...]:

@@ -20,6 +20,7 @@ from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
 SCALARS = (int, float, str, bytes, bool)
+REQUIRED = object()
 Descriptor = Any  # a FieldDescriptor; its stubs know neither upb's classes nor that some fields always have a message type
 M = TypeVar("M", bound=Message)
 
@@ -36,12 +37,11 @@ class ValueForm:
 class FieldForm:
     name: str
     form: ValueForm
-    has_presence: bool
-    optional: bool
+    if_absent: Any  # its value if a message does not have it, or REQUIRED
 
 
 class MessageForm:
-    """How one dataclass is written as a message."""
+    """How one dataclass is written as a message. Absent fields cost nothing: a decision can have thousands of sparse records."""
 
     def __init__(self, kind: type, message: type[Message]) -> None:
         hints = get_type_hints(kind)
@@ -49,22 +49,28 @@ class MessageForm:
         assert set(hints) == set(descriptors), (kind, set(hints) ^ set(descriptors))
         self._kind = kind
         self._fields = tuple(_field_form(name, hint, descriptors[name]) for name, hint in hints.items())
+        self._if_absent = [field.if_absent for field in self._fields]
+        self._required = [place for place, field in enumerate(self._fields) if field.if_absent is REQUIRED]
+        self._decoders = {descriptors[field.name]: (place, field.form.decode) for place, field in enumerate(self._fields)}
 
     def to_fields(self, value: Any) -> dict[str, Any]:
         """For the constructor of the outer message, which would copy a message."""
-        return {field.name: field.form.encode(held) for field in self._fields if (held := getattr(value, field.name)) is not None}
+        return {
+            field.name: held if field.form.encode is _same else field.form.encode(held)
+            for field in self._fields
+            if (held := getattr(value, field.name)) is not field.if_absent and held is not None
+        }
 
     def from_message(self, message: Message) -> Any:
         """Raises ValueError for a missing part or a value of the wrong kind."""
-        values = {}
-        for field in self._fields:
-            if not field.has_presence or message.HasField(field.name):
-                values[field.name] = field.form.decode(getattr(message, field.name))
-            elif field.optional:
-                values[field.name] = None
-            else:
-                raise ValueError(f"{message.DESCRIPTOR.name} lacks {field.name}")
-        return self._kind(**values)
+        values = self._if_absent.copy()
+        for descriptor, held in message.ListFields():
+            place, decode = self._decoders[descriptor]
+            values[place] = held if decode is _same else decode(held)
+        for place in self._required:
+            if values[place] is REQUIRED:
+                raise ValueError(f"{message.DESCRIPTOR.name} lacks {self._fields[place].name}")
+        return self._kind(*values)
 
 
 class ChoiceForm:
@@ -78,9 +84,9 @@ class ChoiceForm:
         self._by_kind = {kind: (arms[name].name, _message_form(kind, arms[name])) for name, kind in kinds.items()}
         self._by_arm = dict(self._by_kind.values())
 
-    def to_message(self, value: Any) -> Message:
+    def to_fields(self, value: Any) -> dict[str, Any]:
         arm, form = self._by_kind[type(value)]
-        return self._message(**{arm: form.to_fields(value)})
+        return {arm: form.to_fields(value)}
 
     def from_message(self, message: Message) -> Any:
         """Raises ValueError, also for an arm that this version does not know."""
@@ -90,7 +96,7 @@ class ChoiceForm:
         return self._by_arm[arm].from_message(getattr(message, arm))
 
     def encode(self, value: Any) -> bytes:
-        return self.to_message(value).SerializeToString(deterministic=True)
+        return self._message(**self.to_fields(value)).SerializeToString(deterministic=True)
 
     def decode(self, data: bytes) -> Any:
         """Raises ValueError."""
@@ -110,7 +116,12 @@ def _field_form(name: str, hint: Any, descriptor: Descriptor) -> FieldForm:
     if optional:
         hint = next(part for part in get_args(hint) if part is not types.NoneType)
     form = _repeated_form(get_args(hint)[0], descriptor) if descriptor.is_repeated else _value_form(hint, descriptor)
-    return FieldForm(name, form, has_presence=descriptor.has_presence, optional=optional)
+    if descriptor.has_presence:
+        return FieldForm(name, form, None if optional else REQUIRED)
+    try:
+        return FieldForm(name, form, form.decode(descriptor.default_value))
+    except ValueError:  # an id, or a choice without such a value
+        return FieldForm(name, form, REQUIRED)
 
 
 def _value_form(hint: Any, descriptor: Descriptor) -> ValueForm:
