@@ -7,7 +7,7 @@ from typing import TypeVar
 from uuid import UUID
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.ids import NO_TOPIC_ID
+from quorumlog.wire.ids import NO_TOPIC_ID, NodeId
 
 from .configs.alter import checked
 from .configs.broker import broker_value
@@ -118,22 +118,29 @@ class Partitions:
     def add(self, topic_id: UUID, first: int, assignments: Iterable[Replicas]) -> None:
         """In sync are the live replicas, led by the first that is not drained: there is nothing yet that one could miss."""
         records = []
+        cases: dict[Replicas, tuple[Replicas, NodeId]] = {}  # thousands of partitions have the same few replicas
         for partition, replicas in enumerate(assignments, start=first):
-            live = tuple(node for node in replicas if self._draft.may_lead(node))
-            if not live:
-                raise _bad_assignment(partition, replicas, "none of them is live")
+            if replicas not in cases:
+                cases[replicas] = self._isr_and_leader(partition, replicas)
+            isr, leader = cases[replicas]
             state = PartitionState(
                 topic_id=topic_id,
                 partition=partition,
                 replicas=replicas,
-                isr=tuple(sorted(live)),
+                isr=isr,
                 elr=(),
-                leader=next((node for node in live if not self._draft.is_drained(node)), live[0]),
+                leader=leader,
                 leader_epoch=0,
                 partition_epoch=0,
             )
             records.append(PartitionRecord(state))
         self._draft.add_all(records)
+
+    def _isr_and_leader(self, partition: int, replicas: Replicas) -> tuple[Replicas, NodeId]:
+        live = [node for node in replicas if self._draft.may_lead(node)]
+        if not live:
+            raise _bad_assignment(partition, replicas, "none of them is live")
+        return tuple(sorted(live)), next((node for node in live if not self._draft.is_drained(node)), live[0])
 
 
 def create_topics(draft: Draft, request: CreateTopics, new_uuid: Callable[[], UUID]) -> CreateTopicsReply:

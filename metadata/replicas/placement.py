@@ -12,6 +12,7 @@ Kafka: one that is down for an hour must not keep anybody from creating topics; 
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
+from itertools import cycle, islice, permutations
 
 from quorumlog.wire.ids import NodeId
 
@@ -47,12 +48,15 @@ class Placer:
         topic = Load()
         for replicas in existing:
             topic.count(replicas)
-        placed = []
-        for _ in range(count):
+        placed: list[Replicas] = []
+        added = Load()
+        while len(placed) < count:
             replicas = self._next(topic, replication_factor)
-            topic.count(replicas)
-            self._cluster.count(replicas)
+            for load in (topic, added, self._cluster):
+                load.count(replicas)
             placed.append(replicas)
+            if len(placed) % len(self._usable) == 0 and added.is_even(self._usable):
+                return placed + self._repeated(placed, count - len(placed))
         return placed
 
     def substitute(self, topic: "Load", replicas: Replicas, gone: Collection[int]) -> Replicas | None:
@@ -73,6 +77,13 @@ class Placer:
             load.discount(replicas)
             load.count(tuple(placed))
         return tuple(placed)
+
+    def _repeated(self, even: list[Replicas], count: int) -> list[Replicas]:
+        """What has raised the costs of all brokers alike changes no choice: `_next` would choose the same again."""
+        repeated = list(islice(cycle(even), count))
+        for replicas, times in Counter(repeated).items():
+            self._cluster.count(replicas, times)
+        return repeated
 
     def _next(self, topic: "Load", replication_factor: int) -> Replicas:
         replicas = [min(self._undrained(self._live), key=lambda node: self._leader_cost(topic, node))]
@@ -118,7 +129,7 @@ class Load:
     def __init__(self) -> None:
         self.leaders: Counter[int] = Counter()
         self.replicas: Counter[int] = Counter()
-        self.pairs: Counter[tuple[int, int]] = Counter()  # (preferred leader, follower)
+        self.pairs: Counter[Replicas] = Counter()  # (preferred leader, follower)
         self.heirs: Counter[Replicas] = Counter()  # (preferred leader, first follower), if there is one
 
     def count(self, replicas: Replicas, times: int = 1) -> None:
@@ -129,6 +140,12 @@ class Load:
         for follower in replicas[1:]:
             self.replicas[follower] += times
             self.pairs[leader, follower] += times
+
+    def is_even(self, nodes: Sequence[NodeId]) -> bool:
+        """Whether each count is the same for all these brokers, and for all pairs of them."""
+        if any(len({counts[node] for node in nodes}) > 1 for counts in (self.leaders, self.replicas)):
+            return False
+        return all(len({counts[pair] for pair in permutations(nodes, 2)}) <= 1 for counts in (self.pairs, self.heirs))
 
     def discount(self, replicas: Replicas) -> None:
         """Take back what `count` has counted."""

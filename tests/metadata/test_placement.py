@@ -2,6 +2,7 @@
 
 from collections import Counter
 from dataclasses import replace
+from unittest.mock import patch
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -72,6 +73,18 @@ def test_replicas_stand_on_as_many_hosts_as_there_are(hosts: list[str | None], d
             (new,) = set(substituted) - set(replicas)
             others = {places[node][0] for node in places if node not in (*replicas, gone)}
             assert places[new][0] not in kept or others <= kept
+
+
+@given(st.lists(st.sampled_from(["a", "b", None]), min_size=1, max_size=5), st.data(), st.integers(1, 80))
+def test_a_repeated_pattern_is_what_single_choices_give(racks: list[str | None], data: st.DataObject, count: int) -> None:
+    """Also in a cluster that is uneven already, and for the next topic of the request."""
+    factors = st.integers(1, len(racks))
+    topics = [(data.draw(st.integers(1, 4)), data.draw(factors)), (count, data.draw(factors)), (5, data.draw(factors))]
+    quick, simple = Placer(image_with_racks(racks)), Placer(image_with_racks(racks))
+    for partitions, replication_factor in topics:
+        placed = quick.place((), partitions, replication_factor)
+        with patch.object(Load, "is_even", return_value=False):
+            assert placed == simple.place((), partitions, replication_factor)
 
 
 def test_a_death_does_not_burden_one_neighbour() -> None:
