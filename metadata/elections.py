@@ -133,7 +133,7 @@ def _settlement(
     return change_between(old, new)
 
 
-def _settle_all(
+def settle_all(
     draft: Draft, partitions: Iterable[tuple[str, PartitionState]], step: Callable[[str, PartitionState], PartitionState]
 ) -> None:
     """As `settle` for each partition and what `step` makes of it.
@@ -175,12 +175,12 @@ def _candidates(draft: Draft, state: PartitionState, shunned: int | None) -> tup
 
 def release(draft: Draft, node_id: NodeId) -> None:
     """The broker goes (fenced, restarted, or shutting down): it leads nothing and leaves the ISRs that it can leave."""
-    _settle_all(draft, draft.partitions_on(node_id), lambda topic, state: without(state, node_id, draft.min_isr(topic, state)))
+    settle_all(draft, draft.partitions_on(node_id), lambda topic, state: without(state, node_id, draft.min_isr(topic, state)))
 
 
 def release_disk(draft: Draft, node_id: NodeId) -> None:
     """The broker's disk is another one: it is complete nowhere."""
-    _settle_all(draft, draft.partitions_on(node_id), lambda _, state: without_disk(state, node_id))
+    settle_all(draft, draft.partitions_on(node_id), lambda _, state: without_disk(state, node_id))
 
 
 def hand_over(draft: Draft) -> None:
@@ -204,7 +204,7 @@ def hand_back(draft: Draft, node_ids: Collection[NodeId]) -> None:
 def elect_missing(draft: Draft, topic: str | None = None) -> None:
     """Elect a leader for each partition, of all or of one topic, that has none and can have one."""
     leaderless = ((name, state) for name, state in draft.partitions(topic) if state.leader == NO_LEADER)
-    _settle_all(draft, leaderless, lambda _, state: state)
+    settle_all(draft, leaderless, lambda _, state: state)
 
 
 def move_to_preferred(draft: Draft, moves_max: int) -> bool:

@@ -1,6 +1,7 @@
 """In-sync sets as leaders propose them, and replicas that find themselves damaged."""
 
 from dataclasses import replace
+from functools import partial
 from uuid import UUID
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -8,33 +9,46 @@ from quorumlog.wire.ids import BrokerEpoch, NodeId
 
 from ..doubts import with_doubt
 from ..draft import Draft
-from ..elections import settle, with_isr, without_disk
+from ..elections import settle, settle_all, with_isr, without_disk
 from ..image import Doubt, PartitionState
 from ..requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
 
 UNKNOWN_EPOCH = -1
+Accepted = dict[tuple[str, int], tuple[str, PartitionState, frozenset[NodeId]]]
 
 
 def alter_isr(draft: Draft, request: AlterIsr) -> AlterIsrReply:
     """Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH; each partition has a result of its own."""
     draft.registered(request.node_id, request.broker_epoch)
-    return AlterIsrReply(tuple(_result(draft, request.node_id, proposal) for proposal in request.partitions))
+    accepted: Accepted = {}
+    refusals = [draft.attempt(partial(_accept, draft, request.node_id, one, accepted)) for one in request.partitions]
+    by_isr: dict[frozenset[NodeId], list[tuple[str, PartitionState]]] = {}
+    for topic, state, isr in accepted.values():
+        by_isr.setdefault(isr, []).append((topic, state))
+    for isr, partitions in by_isr.items():  # a node that returns joins thousands of equal sets
+        settle_all(draft, partitions, partial(_with_members, draft, isr))
+    return AlterIsrReply(tuple(_result(draft, *pair) for pair in zip(request.partitions, refusals, strict=True)))
 
 
-def _result(draft: Draft, node_id: NodeId, proposal: IsrProposal) -> IsrResult:
-    outcome = draft.attempt(lambda: _alter(draft, node_id, proposal))
-    if isinstance(outcome, ClusterError):
-        return IsrResult(proposal.topic_id, proposal.partition, outcome.code, outcome.message, None)
-    return IsrResult(proposal.topic_id, proposal.partition, ErrorCode.none, None, outcome)
-
-
-def _alter(draft: Draft, node_id: NodeId, proposal: IsrProposal) -> PartitionState:
+def _accept(draft: Draft, node_id: NodeId, proposal: IsrProposal, accepted: Accepted) -> None:
     topic, state = _find(draft, proposal.topic_id, proposal.partition)
     where = f"{topic}-{proposal.partition}"
+    if (topic, proposal.partition) in accepted:
+        raise ClusterError(ErrorCode.invalid_update_version, f"{where}: changed before in the same request")
     _check_epochs(where, node_id, proposal, state)
     _check_members(draft, where, proposal, state)
-    settle(draft, topic, state, with_isr(state, set(proposal.new_isr), draft.min_isr(topic, state)))
-    return _find(draft, proposal.topic_id, proposal.partition)[1]
+    accepted[topic, proposal.partition] = topic, state, frozenset(proposal.new_isr)
+
+
+def _with_members(draft: Draft, isr: frozenset[NodeId], topic: str, state: PartitionState) -> PartitionState:
+    return with_isr(state, set(isr), draft.min_isr(topic, state))
+
+
+def _result(draft: Draft, proposal: IsrProposal, refusal: ClusterError | None) -> IsrResult:
+    if refusal is not None:
+        return IsrResult(proposal.topic_id, proposal.partition, refusal.code, refusal.message, None)
+    _, state = _find(draft, proposal.topic_id, proposal.partition)
+    return IsrResult(proposal.topic_id, proposal.partition, ErrorCode.none, None, state)
 
 
 def _find(draft: Draft, topic_id: UUID, partition: int) -> tuple[str, PartitionState]:

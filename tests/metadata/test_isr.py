@@ -78,6 +78,17 @@ def test_what_does_not_fit_is_refused_alone(
     assert decision.records == (PartitionChange(TOPIC_ID, 1, 10, isr=good.new_isr),)
 
 
+def test_equal_proposals_keep_their_own_epochs_and_a_repeated_one_is_refused(controller_of: ControllerOf) -> None:
+    other = replace(SHRUNK, partition=1, partition_epoch=20)
+    controller = controller_of(image_of(partitions=[SHRUNK, other], min_isr=2))
+    proposals = proposal((1, 2, 3)), proposal((1,)), proposal((1, 2, 3), partition=1, partition_epoch=20)
+    decision = controller.decide(AlterIsr(1, 1, proposals), 0.1)
+    assert decision.records == tuple(PartitionChange(TOPIC_ID, *one, isr=(1, 2, 3)) for one in ((0, 10), (1, 21)))
+    assert isinstance(decision.reply, AlterIsrReply)
+    codes = [result.error_code for result in decision.reply.partitions]
+    assert codes == [ErrorCode.none, ErrorCode.invalid_update_version, ErrorCode.none]
+
+
 def test_fenced_followers_are_not_taken_in(controller_of: ControllerOf) -> None:
     """A leader that has not heard yet of a fencing cannot undo it."""
     controller = controller_of(image_of([1, 2, broker_record(3, 3, fenced=True)], [SHRUNK], min_isr=2))

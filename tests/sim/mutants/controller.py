@@ -45,9 +45,9 @@ CONTROLLER: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{ELECTIONS}:release_disk",
-                "258991f0d8ea",
+                "716bccc4f848",
                 (
-                    "_settle_all(draft, draft.partitions_on(node_id), lambda _, state: without_disk(state, node_id))",
+                    "settle_all(draft, draft.partitions_on(node_id), lambda _, state: without_disk(state, node_id))",
                     "for topic, state in draft.partitions_on(node_id): settle(draft, topic, state, state, shunned=node_id)",
                 ),
             ),
