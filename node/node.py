@@ -269,7 +269,7 @@ class Node:
             self.host.clock,
             self._tasks,
             on_in_service=self.replicas.set_strays_aside,
-            is_ready=lambda: not self.isr_updates.has_damage_to_report,
+            is_ready=lambda: not (self.replicas.is_opening or self.isr_updates.has_damage_to_report),
             heartbeat_interval_s=config.heartbeat_interval_ms / 1000,
             session_timeout_s=config.session_timeout_ms / 1000,
         )

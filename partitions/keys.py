@@ -36,6 +36,7 @@ data is synced; the others are cut back to the log's end by recovery, before any
 import struct
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import islice
 from typing import NamedTuple
 from uuid import UUID
 
@@ -56,6 +57,7 @@ _PREFIX = b"part/"
 _OFFSET = struct.Struct(">q")
 _NUMBER = struct.Struct(">I")
 _OWNER = struct.Struct(">16sI")
+_FIRST_CHECKPOINT = CHECKPOINT.pack(VERSION, 0, 0, 0)
 
 
 class Keys:
@@ -105,13 +107,12 @@ class Keys:
 
 
 def stored_partitions(store: KVStore) -> Iterator[tuple[UUID, int]]:
-    """Topic id and number of each partition of which the store knows anything."""
-    start, end = _PREFIX, _PREFIX + b"\xff" * (_OWNER.size + 1)
-    while (pair := next(iter(store.scan(start, end)), None)) is not None:
-        prefix = pair[0][: len(_PREFIX) + _OWNER.size]
-        topic_id, partition = _OWNER.unpack_from(prefix, len(_PREFIX))
+    """Topic id and number of each partition of which the store knows anything, from the last to the first."""
+    below = _PREFIX + b"\xff" * (_OWNER.size + 1)
+    while (pair := store.floor(below, _PREFIX)) is not None:  # a scan would read a page of keys for each partition
+        below = pair[0][: len(_PREFIX) + _OWNER.size]
+        topic_id, partition = _OWNER.unpack_from(below, len(_PREFIX))
         yield UUID(bytes=topic_id), partition
-        start = prefix + b"\xff"
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,6 +134,16 @@ class SegmentRecord:
 
 def put_checkpoint(batch: WriteBatch, keys: Keys, value: Checkpoint) -> None:
     batch.put(keys.checkpoint, CHECKPOINT.pack(VERSION, value.recovery_point, value.high_watermark, value.truncations))
+
+
+def put_blank(batch: WriteBatch, keys: Keys) -> None:
+    """The log is new. By its checkpoint, recovery distinguishes a young log from one whose store was lost."""
+    batch.put(keys.checkpoint, _FIRST_CHECKPOINT)
+
+
+def is_stored_as_blank(store: KVStore, keys: Keys) -> bool:
+    """Whether the store has what `put_blank` writes, and nothing else."""
+    return list(islice(store.scan(*keys.everything()), 2)) == [(keys.checkpoint, _FIRST_CHECKPOINT)]
 
 
 def read_checkpoint(store: KVStore, keys: Keys) -> Checkpoint | None:

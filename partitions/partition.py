@@ -12,6 +12,7 @@ Plain functions on the node's loop; only `sync_together` and `Flush.checkpoint` 
 changed, from which the node derives what follows for others (`node/replication/effects.py`).
 """
 
+from collections.abc import Sequence
 from uuid import UUID
 
 from quorumlog.host.ports import Disk, KVStore, WriteBatch
@@ -22,23 +23,24 @@ from quorumlog.wire.ids import NodeId, TopicPartition
 from .appending import Appender
 from .compaction.compaction import Compaction
 from .context import PartitionContext, PartitionSettings
-from .dedup.dedup import Dedup, adapted, begin
+from .dedup.dedup import Dedup, adapted, begin, is_wanted
 from .flushing import Flushes
 from .following import Follower
-from .keys import Keys
+from .keys import Keys, is_stored_as_blank
 from .leading import Leader
 from .log.directory import directory_name
 from .log.log import Log
-from .log.recovery import Damage, RecoveryReport, recover
+from .log.recovery import Damage, RecoveryReport, begin_blank, recover
 from .log.retention import is_expired, retained_from
 from .log.rolling import segment_bytes_max
 from .log.scan import DamagedBatch
+from .log.unsaved import Unsaved
 from .producers.states import ProducerState, ProducerStates
 from .reading import Reader
 from .results import NO_PROGRESS, ONLY_UNSYNCED, Progress, Role
 from .scrubbing import Scrubbing
 
-__all__ = ["Partition", "PartitionSettings", "Role"]
+__all__ = ["Partition", "PartitionSettings", "Role", "delete_together"]
 
 
 class Partition(PartitionContext):
@@ -89,24 +91,33 @@ class Partition(PartitionContext):
         config: TopicConfig,
         settings: PartitionSettings,
         wall_ms: int,
+        is_blank: bool = False,
+        unsaved: Unsaved | None = None,
     ) -> "Partition":
-        """Open what is on the disk, or begin a new log. Recovery is part of it; `recovery` and `damage` say what it found."""
-        producers = ProducerStates(
-            expiration_ms=int(settings.producer_id_expiration_s * 1000), producers_max=settings.producers_max
-        )
-        keys = Keys(topic_id, tp.partition)
+        """Open what is on the disk, or begin a new log. Recovery is part of it; `recovery` and `damage` say what it found.
+
+        `is_blank`: the caller knows that there are no files, and that the store has only what `put_blank` writes. With
+        `unsaved`, the caller saves that before it uses the partition.
+        """
+        expiration_ms = int(settings.producer_id_expiration_s * 1000)
+        keys, directory = Keys(topic_id, tp.partition), directory_name(tp, topic_id)
+        is_blank = is_blank or (not disk.exists(directory) and is_stored_as_blank(store, keys))
+        dedup = None
+        if not is_blank or is_wanted(tp, config):
+            dedup = begin(tp, store, keys, config, decompressed_bytes_max=settings.decompressed_bytes_max)
         log = Log(
             disk,
             store,
-            directory_name(tp, topic_id),
+            directory,
             keys,
-            producers,
-            begin(tp, store, keys, config, decompressed_bytes_max=settings.decompressed_bytes_max),
+            ProducerStates(expiration_ms=expiration_ms, producers_max=settings.producers_max),
+            dedup,
             segment_bytes=segment_bytes_max(config),
             index_interval_bytes=config.index_interval_bytes,
             checkpoint_interval_bytes=settings.checkpoint_interval_bytes,
+            is_blank=is_blank,
         )
-        found = recover(log, wall_ms)
+        found = begin_blank(log, wall_ms) if is_blank else recover(log, wall_ms, unsaved)
         return cls(
             tp,
             topic_id,
@@ -242,23 +253,9 @@ class Partition(PartitionContext):
         self.retire()
         self.is_closed = True
         assert not self.flushes.is_running, "a flush is running"
-        if self.damage is None:
+        if self.damage is None and self.log.has_files:
             self.flushes.save_all()
         self.log.close()
-
-    def delete(self) -> None:
-        """Remove all files and keys. No flush may be running."""
-        assert not self.flushes.is_running, "a flush is running"
-        self.retire()
-        if not self.is_closed:
-            self.is_closed = True
-            self.log.close()
-        batch = WriteBatch()
-        batch.delete_range(*self.log.keys.everything())
-        self.log.store.write(batch)
-        # The store first: files without keys are a log to be read again, keys without files would be damage.
-        self.log.store.sync()
-        self.log.disk.delete(self.log.directory)
 
     # --- inside
 
@@ -284,3 +281,25 @@ class Partition(PartitionContext):
         is_committed = active.next_offset <= self.replica.high_watermark
         if active.size > 0 and is_committed and is_expired(active, self.config, wall_ms):
             self.log.roll(wall_ms)
+
+
+def delete_together(partitions: Sequence[Partition]) -> None:
+    """Remove all files and keys of some partitions of one node, with one sync. No flush of them may be running."""
+    batch = WriteBatch()
+    for partition in partitions:
+        assert not partition.flushes.is_running, "a flush is running"
+        partition.retire()
+        log = partition.log
+        if not partition.is_closed:
+            partition.is_closed = True
+            log.close()
+        if not log.has_files and is_stored_as_blank(log.store, log.keys):
+            batch.delete(log.keys.checkpoint)  # each removed range costs every later read of the store
+        else:
+            batch.delete_range(*log.keys.everything())
+    store = partitions[0].log.store
+    store.write(batch)
+    # The store first: files without keys are a log to be read again, keys without files would be damage.
+    store.sync()
+    for partition in partitions:
+        partition.log.disk.delete(partition.log.directory)

@@ -11,7 +11,6 @@ import asyncio
 import logging
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from uuid import UUID
 
 from google.protobuf.message import DecodeError
 
@@ -25,7 +24,7 @@ from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, Offset
 from ..alarm import Alarm
 from ..tasks import beside
 from .fresh_batches import FreshBatches, Room
-from .messages import DAMAGED, encode_leader_message
+from .messages import DAMAGED, encode_leader_message, topic_id_of
 from .replicas import Replicas
 from .throttle import Throttle, TokenBucket
 
@@ -201,7 +200,7 @@ class FollowerSession:
     def _find(self, begin: Begin) -> Partition:
         if len(begin.topic_id) != UUID_BYTES:
             raise ClusterError(ErrorCode.invalid_request, f"a topic id of {len(begin.topic_id)} bytes")
-        partition = self._replicas.by_id.get((UUID(bytes=begin.topic_id), begin.partition))
+        partition = self._replicas.find((topic_id_of(begin.topic_id), begin.partition))
         if partition is None or partition.role is not Role.LEADER:
             raise ClusterError(
                 ErrorCode.not_leader_or_follower,
@@ -226,7 +225,8 @@ class FollowerSession:
         self._by_handle[begin.handle] = following
         self._by_partition[partition] = following
         self._sessions.add(partition, self)
-        self._due_records[following] = None
+        if following.next_offset < partition.log_end_offset:
+            self._due_records[following] = None
         self._due_watermarks[following] = None
         self._wake.set()
         self._replicas.effects.perform(partition)  # a commit can follow from the position alone

@@ -1,14 +1,15 @@
 """Requests from the controller the in-sync sets that this node's leaders want, all in one request at a time.
 
-Checked on a timer, and at once when a follower has caught up. While a change is in flight its partition counts the larger
-set; where no answer comes the partition itself decides when to propose again.
+Checked on a timer; with thousands of partitions less often while nothing changes. While a change is in flight its partition
+counts the larger set; where no answer comes the partition itself decides when to propose again.
 """
 
 import asyncio
 import logging
+from collections.abc import Mapping
 
 from quorumlog.host.ports import Clock
-from quorumlog.metadata.image import Doubt, PartitionState
+from quorumlog.metadata.image import Broker, Doubt, PartitionState
 from quorumlog.metadata.requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -20,7 +21,8 @@ from ..controller.cluster_view import ClusterView
 from ..summaries import Summary
 from ..tasks import Tasks, cancelled
 from .leader import LeaderSide
-from .replicas import PartitionKey, Replicas
+from .openings import PartitionKey
+from .replicas import Replicas
 
 logger = logging.getLogger(__name__)
 
@@ -56,6 +58,7 @@ class IsrUpdates:
         self._clock = clock
         self._interval_s = interval_s
         self._rounds_to_skip = 0
+        self._searched_with: Mapping[NodeId, Broker] | None = None
         self._full: dict[Partition, None] = {}
         self._task: asyncio.Task[None] | None = None
 
@@ -88,9 +91,11 @@ class IsrUpdates:
                 logger.info("in-sync sets are not changed now: %s", error)
 
     async def _propose(self) -> None:
-        if self._rounds_to_skip:
+        brokers = self._cluster.image.brokers
+        if self._rounds_to_skip and brokers is self._searched_with:  # otherwise a node may have returned
             self._rounds_to_skip -= 1
             return
+        self._rounds_to_skip, self._searched_with = 0, brokers
         now = self._clock.now()
         wanted: dict[PartitionKey, tuple[Partition, tuple[int, ...]]] = {}
         held: dict[PartitionKey, tuple[int, ...]] = {}

@@ -1,7 +1,8 @@
 """All partitions that this node holds: opened, led, followed and deleted as the cluster image says."""
 
+import asyncio
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from uuid import UUID
 
 from quorumlog.host.ports import Clock, Disk, KVStore, Worker, WriteBatch
@@ -10,18 +11,21 @@ from quorumlog.metadata.image import Image, PartitionState
 from quorumlog.metadata.records import ConfigRecord, PartitionChange, PartitionRecord, Record, RemoveTopic
 from quorumlog.partitions.keys import Keys, stored_partitions
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY, parse_directory_name
-from quorumlog.partitions.partition import Partition, PartitionSettings
+from quorumlog.partitions.log.unsaved import Unsaved
+from quorumlog.partitions.partition import Partition, PartitionSettings, delete_together
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, TopicPartition
 
 from ..summaries import CHANGES, Summary, cause_of
-from ..tasks import Tasks
+from ..tasks import Tasks, cancelled
 from .effects import Effects
+from .openings import Openings, PartitionKey
 from .repairs import Repairs
 from .strays import STRAYS_DIRECTORY, note_reasons, reason_of
 
 logger = logging.getLogger(__name__)
-PartitionKey = tuple[UUID, int]
+
+DELETED_AT_ONCE_MAX = 50
 
 
 class Replicas:
@@ -55,10 +59,13 @@ class Replicas:
         self.committed, self.flushed = self.effects.committed, self.effects.flushed
         self.reads, self.low_watermarks = self.effects.reads, self.effects.low_watermarks
         self.repairs = Repairs(node_id, self.effects)
+        self._openings = Openings(store, flush_worker, tasks, open_some=self._open_some)
         self._tasks = tasks
         self.image: Image | None = None
         self._configs: dict[str, TopicConfig] = {}  # by the present image: the partitions of a topic share one
         self._deleting: set[PartitionKey] = set()  # their files are deleted before they may be opened again
+        self._idle: list[Partition] = []  # those of them whose files nothing holds any more
+        self._deletion: asyncio.Task[None] | None = None
 
     # --- finding
 
@@ -67,9 +74,24 @@ class Replicas:
         partition = self.partitions.get(tp)
         if partition is not None:
             return partition
-        if image.partition(tp.topic, tp.partition) is None:
+        state = image.partition(tp.topic, tp.partition)
+        if state is None:
             raise ClusterError(ErrorCode.unknown_topic_or_partition, f"there is no partition {tp}")
-        raise ClusterError(ErrorCode.not_leader_or_follower, f"node {self.node_id} holds no replica of {tp}")
+        partition = self.find((state.topic_id, tp.partition))
+        if partition is None:
+            raise ClusterError(ErrorCode.not_leader_or_follower, f"node {self.node_id} holds no replica of {tp}")
+        return partition
+
+    def find(self, key: PartitionKey) -> Partition | None:
+        """The partition, if it is here. A new one that waits to be opened is opened now."""
+        if self.is_opening:
+            self._openings.open_if_blank(key)
+        return self.by_id.get(key)
+
+    @property
+    def is_opening(self) -> bool:
+        """Whether partitions wait to be opened. Nothing is known yet of their damage."""
+        return bool(self._openings.waiting)
 
     # --- the cluster image
 
@@ -87,7 +109,8 @@ class Replicas:
             self._apply_configs(image, self.by_id.values())
             return
         if touched := self._touched(records):
-            self._reconcile(image, touched, cause_of(records))
+            created = {(one.state.topic_id, one.state.partition) for one in records if isinstance(one, PartitionRecord)}
+            self._reconcile(image, touched, cause_of(records), created)
         self.image = self.repairs.image = image
         topics = {record.name for record in records if isinstance(record, ConfigRecord) and record.kind == "topic"}
         if any(isinstance(record, ConfigRecord) and record.kind == "broker" for record in records):
@@ -114,25 +137,24 @@ class Replicas:
     def _all_keys(image: Image) -> set[PartitionKey]:
         return {(topic.topic_id, index) for topic in image.topics.values() for index in topic.partitions}
 
-    def _reconcile(self, image: Image, keys: Iterable[PartitionKey], cause: str = "") -> None:
+    def _reconcile(
+        self, image: Image, keys: Iterable[PartitionKey], cause: str = "", created: Collection[PartitionKey] = ()
+    ) -> None:
         self.image = self.repairs.image = image
-        summary = Summary(logger)
+        summary, closed = Summary(logger), []
         for key in sorted(keys, key=lambda key: (key[0].int, key[1])):
-            name = image.topic_names.get(key[0])
-            state = image.partition(name, key[1]) if name is not None else None
-            if name is not None and state is not None and self.node_id in state.replicas:
-                self._apply_state(image, name, state, summary)
-            elif key in self.by_id:
-                self._remove(self.by_id[key], summary, is_elsewhere=state is not None)
+            state, partition = _state_in(image, key), self.by_id.get(key)
+            if state is None or self.node_id not in state.replicas:
+                if partition is not None:
+                    self._remove(partition, summary, is_elsewhere=state is not None)
+            elif partition is not None:
+                self._apply_state(partition, state, summary)
+            elif key not in self._deleting:
+                closed.append(key)
+        self._openings.open(closed, created, summary, cause)
         summary.log(cause)
 
-    def _apply_state(self, image: Image, name: str, state: PartitionState, summary: Summary) -> None:
-        key = (state.topic_id, state.partition)
-        if key in self._deleting:
-            return
-        partition = self.by_id.get(key)
-        if partition is None:
-            partition = self._open(image, name, state, summary)
+    def _apply_state(self, partition: Partition, state: PartitionState, summary: Summary) -> None:
         partition.apply_state(state, self._clock.now())
         progress = self.effects.perform(partition)
         if progress.role_before is not None:
@@ -143,7 +165,21 @@ class Replicas:
                 partition.log_end_offset, partition.high_watermark,
             )  # fmt: skip
 
-    def _open(self, image: Image, name: str, state: PartitionState, summary: Summary) -> Partition:
+    def _open_some(self, is_blank: Mapping[PartitionKey, bool], summary: Summary) -> None:
+        image, unsaved, opened = self.image, Unsaved(self._disk, self._store), []
+        assert image is not None
+        for key in is_blank:
+            state = _state_in(image, key)
+            # It may have been deleted or moved while it waited. `set_strays_aside` finds what is left of it.
+            if state is not None and self.node_id in state.replicas:
+                opened.append((self._open(image, state, unsaved, summary, is_blank=is_blank[key]), state))
+        unsaved.save()
+        for partition, state in opened:
+            self.partitions[partition.tp] = self.by_id[state.topic_id, state.partition] = partition
+            self._apply_state(partition, state, summary)
+
+    def _open(self, image: Image, state: PartitionState, unsaved: Unsaved, summary: Summary, *, is_blank: bool) -> Partition:
+        name = image.topic_names[state.topic_id]
         tp = TopicPartition(name, state.partition)
         partition = Partition.open(
             tp,
@@ -154,14 +190,14 @@ class Replicas:
             config=self._config_of(image, name),
             settings=self._settings,
             wall_ms=self._clock.wall_ms(),
+            is_blank=is_blank,
+            unsaved=unsaved,
         )
         report = partition.recovery
         if report.truncated_bytes or report.damage is not None:
             logger.warning("%s: recovered after a crash: %s", tp, report)
         elif not report.clean:
             summary.add([("recovered", "after a crash")], "%s: recovered after a crash: %s", tp, report)
-        self.partitions[tp] = partition
-        self.by_id[state.topic_id, state.partition] = partition
         return partition
 
     def _remove(self, partition: Partition, summary: Summary, *, is_elsewhere: bool) -> None:
@@ -180,11 +216,21 @@ class Replicas:
 
     async def _delete_when_idle(self, partition: Partition) -> None:
         await self.effects.before_deletion(partition)
-        partition.delete()
-        key = (partition.topic_id, partition.tp.partition)
-        self._deleting.discard(key)
-        if self.image is not None:
-            self._reconcile(self.image, [key])  # it may have been moved back here
+        self._idle.append(partition)
+        if self._deletion is None:
+            self._deletion = self._tasks.spawn(self._delete_idle(), "delete partitions")
+
+    async def _delete_idle(self) -> None:
+        """In parts: the files of thousands take seconds."""
+        while self._idle:
+            part, self._idle = self._idle[:DELETED_AT_ONCE_MAX], self._idle[DELETED_AT_ONCE_MAX:]
+            delete_together(part)
+            keys = [(partition.topic_id, partition.tp.partition) for partition in part]
+            self._deleting.difference_update(keys)
+            if self.image is not None:
+                self._reconcile(self.image, keys)  # they may have been moved back here
+            await asyncio.sleep(0)
+        self._deletion = None
 
     def _apply_configs(self, image: Image, partitions: Iterable[Partition]) -> None:
         for partition in partitions:
@@ -207,6 +253,7 @@ class Replicas:
         What the store knows of them goes first: keys without files would be taken for damage when such a partition comes back.
         """
         in_use = self.by_id.keys() | self._deleting  # a flush may still use what is being deleted
+        in_use |= self._openings.waiting.keys()
         batch, reasons = WriteBatch(), {}
         for key in stored_partitions(self._store):  # an empty log has no directory
             if key not in in_use:
@@ -249,6 +296,15 @@ class Replicas:
 
     async def close(self) -> None:
         """A clean end: everything synced and checkpointed, so that the next start scans nothing."""
+        await self._openings.close()
         await self.effects.close()
+        await cancelled(self._deletion)
+        if self._idle:
+            delete_together(self._idle)
         for partition in self.by_id.values():
             partition.close()
+
+
+def _state_in(image: Image, key: PartitionKey) -> PartitionState | None:
+    name = image.topic_names.get(key[0])
+    return image.partition(name, key[1]) if name is not None else None

@@ -129,7 +129,7 @@ class Examination:
     def _lost_directories(self) -> Iterator[Finding]:
         parsed = map(parse_directory_name, self._disk.list(LOGS_DIRECTORY))
         there = {(owner[1], owner[0].partition) for owner in parsed if owner is not None}
-        for topic_id, partition in stored_partitions(self._store):
+        for topic_id, partition in sorted(stored_partitions(self._store)):
             keys = Keys(topic_id, partition)
             checkpoint = read_checkpoint(self._store, keys)
             is_empty = checkpoint is None or checkpoint.recovery_point <= read_log_start(self._store, keys)

@@ -42,14 +42,15 @@ class Derived:
         *,
         index_interval_bytes: int,
         snapshot_interval_bytes: int,
+        is_blank: bool = False,
     ) -> None:
         self._store = store
         self._keys = keys
         self.index_interval_bytes = index_interval_bytes
         self._snapshot_interval_bytes = snapshot_interval_bytes
         self.index = OffsetIndex(store, keys)
-        self.epochs = LeaderEpochs.load(store, keys)
-        self.aborted = AbortedIndex(store, keys)
+        self.epochs = LeaderEpochs(keys) if is_blank else LeaderEpochs.load(store, keys)
+        self.aborted = AbortedIndex(store, keys, is_blank=is_blank)
         self.producers = producers
         self.dedup = dedup  # None if the topic does not deduplicate
         self._bytes_since_entry = 0

@@ -59,6 +59,7 @@ class Log:
         segment_bytes: int,
         index_interval_bytes: int,
         checkpoint_interval_bytes: int,
+        is_blank: bool = False,  # then the store is not read
     ) -> None:
         self.disk = disk
         self.store = store
@@ -72,6 +73,7 @@ class Log:
             dedup,
             index_interval_bytes=index_interval_bytes,
             snapshot_interval_bytes=checkpoint_interval_bytes,
+            is_blank=is_blank,
         )
         self.index, self.epochs = self.derived.index, self.derived.epochs
         self.aborted, self.producers = self.derived.aborted, producers
@@ -79,14 +81,14 @@ class Log:
         self.segments: list[Segment] = []
         self.start_offset: Offset = 0
         self.end_offset: Offset = 0
-        self.truncations = read_truncation(store, keys).number
-        self.compaction = read_compaction(store, keys)
+        self.truncations = 0 if is_blank else read_truncation(store, keys).number
+        self.compaction = CompactionRecord() if is_blank else read_compaction(store, keys)
         self.swaps = 0  # since it was opened
         self._swap: PendingSwap | None = None
         self.has_files = True  # False from `start_without_files` until the first change
         self.directory_is_dirty = False
         self.is_new = False  # neither its directory nor what the store has of it is durable: the first flush sees to that
-        self._active = Segment(disk, directory, 0, created_ms=0)  # replaced by `recover` or `start_at`
+        self._active: Segment  # set by `adopt`
         self._bases: list[int] = []
 
     # --- writing

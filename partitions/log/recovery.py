@@ -40,6 +40,7 @@ from .log import Log
 from .scan import DamagedBatch, Found, walk
 from .segment import Segment, base_offset_of
 from .swap import recover_swap
+from .unsaved import Unsaved
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,14 +72,31 @@ class Recovered:
     damage: Damage | None
 
 
-def recover(log: Log, wall_ms: int) -> Recovered:
-    """Fill the log from its directory. On return all of it is durable, and the store knows nothing beyond its end."""
-    return _Recovery(log, wall_ms).run()
+_BLANK = Recovered(RecoveryReport(True, 0, 0, 0, log_start_offset=0, log_end_offset=0, high_watermark=0, damage=None), None)
+
+
+def recover(log: Log, wall_ms: int, unsaved: Unsaved | None = None) -> Recovered:
+    """Fill the log from its directory. On return all of it is durable, and the store knows nothing beyond its end.
+
+    With `unsaved`, this holds only when the caller has saved that.
+    """
+    recovery = _Recovery(log, wall_ms, unsaved or Unsaved(log.disk, log.store))
+    found = recovery.run()
+    if unsaved is None:
+        recovery.unsaved.save()
+    return found
+
+
+def begin_blank(log: Log, wall_ms: int) -> Recovered:
+    """As `recover` for a log without files, of which the store has only the first checkpoint. Nothing is read or written."""
+    log.start_without_files(wall_ms)
+    return _BLANK
 
 
 class _Recovery:
-    def __init__(self, log: Log, wall_ms: int) -> None:
+    def __init__(self, log: Log, wall_ms: int, unsaved: Unsaved) -> None:
         self.log = log
+        self.unsaved = unsaved
         self.wall_ms = wall_ms
         self.checkpoint = read_checkpoint(log.store, log.keys)
         self.recovery_point = self.checkpoint.recovery_point if self.checkpoint else 0
@@ -167,11 +185,11 @@ class _Recovery:
             self._note_damage(log.start_offset, "there are no segments")
             return
         # The checkpoint marks the partition as known: recovery can distinguish a lost store from a young log.
-        put_log_start(self.batch, log.keys, log.start_offset)
         put_checkpoint(self.batch, log.keys, Checkpoint(log.start_offset, log.start_offset, log.truncations))
         if is_unwritten:
             log.store.write(self.batch)  # there is nothing else of it; the first flush syncs it
             return
+        put_log_start(self.batch, log.keys, log.start_offset)
         log.forget_from(self.batch, log.start_offset)
         self._save()
 
@@ -188,7 +206,7 @@ class _Recovery:
             log.adopt(segments)
             log.end_offset = segments[-1].next_offset
             # A process that died after it rolled may have left the name of an empty segment that was never synced.
-            log.disk.sync_directory(log.directory)
+            self.unsaved.directories.append(log.directory)
             if log.derived.is_known_from(log.end_offset):
                 log.forget_from(self.batch, log.end_offset)
                 self._save()
@@ -370,14 +388,14 @@ class _Recovery:
         log = self.log
         kept = [segment for segment in scanned if segment.base_offset <= end.base_offset]
         for segment in kept:
-            segment.file.sync()
-            if segment is not end and (file := segment.release()) is not None:
-                file.close()
-        log.sync_directories()
-        for segment in kept:
             if segment is not end:
+                segment.file.sync()
+                if (file := segment.release()) is not None:
+                    file.close()
                 record = SegmentRecord(segment.size, segment.next_offset, segment.max_timestamp, segment.created_ms)
                 put_segment(self.batch, log.keys, segment.base_offset, record)
+        self.unsaved.files.append(end.file)
+        self.unsaved.directories += log.directories
         put_log_start(self.batch, log.keys, log.start_offset)
         if self.checkpoint is None:
             log.set_compaction(CompactionRecord(has_gaps=self.has_gaps), self.batch)
@@ -388,7 +406,7 @@ class _Recovery:
                 return
             if log.end_offset >= self.promised_end:
                 self._put_checkpoint()
-        self._save()
+        self._save_later()
 
     def _put_checkpoint(self) -> None:
         high_watermark = min(self._high_watermark(), self.log.end_offset)
@@ -400,9 +418,11 @@ class _Recovery:
         self.log.reset(self.log.start_offset, self.wall_ms)
 
     def _save(self) -> None:
-        # Synced before anything is appended: entries of a lost tail must not come back beside the new one.
-        self.log.store.write(self.batch)
-        self.log.store.sync()
+        self._save_later()
+        self.unsaved.save()
+
+    def _save_later(self) -> None:
+        self.unsaved.batch.operations += self.batch.operations
         self.batch = WriteBatch()
 
     def _note_damage(self, offset: Offset, reason: str, *, is_certain: bool = True) -> None:

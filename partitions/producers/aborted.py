@@ -35,10 +35,10 @@ class AbortedTransaction(NamedTuple):
 class AbortedIndex:
     """Owned by its log."""
 
-    def __init__(self, store: KVStore, keys: Keys) -> None:
+    def __init__(self, store: KVStore, keys: Keys, *, is_blank: bool = False) -> None:
         self._store = store
         self._keys = keys
-        self.newest = self._find_newest()
+        self.newest = NOTHING if is_blank else self._find_newest()
         """The last marker of an abort, or -1: readers behind it, which are nearly all, need not read the store."""
 
     def add(self, aborted: AbortedTransaction, batch: WriteBatch) -> None:

@@ -14,7 +14,7 @@ from quorumlog.partitions.flushing import sync_together
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.log.scan import DamagedBatch
-from quorumlog.partitions.partition import Partition, PartitionSettings, Role
+from quorumlog.partitions.partition import Partition, PartitionSettings, Role, delete_together
 from quorumlog.partitions.results import Appended, Diverging, OutOfRange, Position
 from quorumlog.wire.batches import HEADER_SIZE
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -287,7 +287,7 @@ def test_delete_leaves_neither_file_nor_key() -> None:
     for i in range(30):
         send(partition, [b"x%d" % i])
     host.flush(partition)
-    partition.delete()
+    delete_together([partition])
     assert not host.disk.exists(host.directory)
     assert list(host.store.scan(b"", b"\xff")) == []
     assert host.leader().log_end_offset == 0

@@ -12,7 +12,7 @@ from quorumlog.node.compaction.cleaner import InlineCleaner
 from quorumlog.node.compaction.compactor import SPARED_S, Compactor
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.log.directory import directory_name
-from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.partition import Partition, delete_together
 from quorumlog.wire.ids import TopicPartition
 from tests.fakes.virtual_time import LoopClock, run
 from tests.partitions.compaction.stage import COMPACT, put, records
@@ -162,7 +162,7 @@ def test_a_log_that_goes_is_let_go_of_first() -> None:
         await stage.compactor.before_deletion(partition)
         directory = directory_name(partition.tp, partition.topic_id)
         assert not [name for name in stage.host.disk.list(directory) if not name.endswith(".log")]
-        partition.delete()
+        delete_together([partition])
         await asyncio.sleep(10)
         assert stage.compactor.passes == 0
 

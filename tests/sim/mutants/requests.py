@@ -100,8 +100,9 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{REPLICAS}.on_image",
-                "549327f03765",
+                "f9dc61f0a4ae",
                 ("if broker is None or broker.incarnation_id != self._incarnation_id:", "if broker is None:"),
+                ("cause_of(records), created)", "cause_of(records))"),  # or an assertion ends the node before it can lead
             ),
         ),
         seeds=40,

@@ -94,7 +94,14 @@ STORAGE: tuple[Mutant, ...] = (
         name="recovery-does-not-sync",
         breaks="What recovery takes over is synced before it counts as flushed: the process before may not have done it.",
         needs="kill -9 between an append and its sync, and a new start; for clients, a power cut soon after.",
-        edits=(edit(f"{RECOVERY}._save_scanned", "7a2e72b6bb18", ("segment.file.sync()", "segment.file.size()")),),
+        edits=(
+            edit(
+                f"{RECOVERY}._save_scanned",
+                "66c73f5110f7",
+                ("segment.file.sync()", "segment.file.size()"),
+                ("self.unsaved.files.append(end.file)", "pass"),
+            ),
+        ),
         seeds=70,
         judge="trio",
     ),
@@ -111,7 +118,7 @@ STORAGE: tuple[Mutant, ...] = (
             ),
             edit(
                 f"{RECOVERY}._open_segments",
-                "7545c1fa976e",
+                "3e2b9b7bccf0",
                 ("if log.end_offset < self.promised_end and self.damage is None:", "if False:"),
             ),
         ),
@@ -414,7 +421,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.replication.replicas:Replicas.set_strays_aside",
-                "a5b76d8e8154",
+                "9ae574778434",
                 ("self.by_id.keys() | self._deleting", "self.by_id.keys()"),
             ),
         ),

@@ -1,0 +1,84 @@
+"""Opens the partitions that come to this node: a few at once, thousands in parts.
+
+Thousands take a part of a second if they are new, and seconds after a crash. A node that did nothing else for so long would not
+answer the quorum and the controller. For the other nodes, a partition that is not open yet is like one whose metadata this node
+has not received yet.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable, Collection, Mapping, Sequence
+from itertools import islice
+from uuid import UUID
+
+from quorumlog.host.ports import KVStore, Worker, WriteBatch
+from quorumlog.partitions.keys import Keys, put_blank
+
+from ..summaries import Summary
+from ..tasks import Tasks, cancelled
+
+logger = logging.getLogger(__name__)
+PartitionKey = tuple[UUID, int]
+OpenSome = Callable[[Mapping[PartitionKey, bool], Summary], None]
+AT_ONCE_MAX = 100
+
+
+class Openings:
+    """Owned by the node's replicas. `open_some` receives partitions, each with whether it is known to be blank."""
+
+    def __init__(self, store: KVStore, worker: Worker, tasks: Tasks, *, open_some: OpenSome) -> None:
+        self._store = store
+        self._worker = worker
+        self._tasks = tasks
+        self._open_some = open_some
+        self.waiting: dict[PartitionKey, bool] = {}  # True if it is known to be blank
+        self._summary = Summary(logger)  # of those that had to wait
+        self._task: asyncio.Task[None] | None = None
+        self._is_store_synced = True
+        self._store_sync: asyncio.Task[None] | None = None
+
+    def open(self, keys: Sequence[PartitionKey], created: Collection[PartitionKey], summary: Summary, cause: str) -> None:
+        """`created` did not exist before the present image, so that neither the disk nor the store has anything of them."""
+        self._put_blank([key for key in keys if key in created])
+        if len(keys) <= AT_ONCE_MAX:
+            self._open_some({key: self.waiting.pop(key, key in created) for key in keys}, summary)
+            return
+        for key in keys:
+            self.waiting.setdefault(key, key in created)
+        if self._task is None:
+            self._task = self._tasks.spawn(self._open_waiting(cause), "open partitions")
+
+    def open_if_blank(self, key: PartitionKey) -> None:
+        """A request needs this partition. Others wait for their turn: a recovery takes long, and can fail."""
+        if self.waiting.get(key):
+            self._open_some({key: self.waiting.pop(key)}, self._summary)
+
+    async def close(self) -> None:
+        await cancelled(self._task)
+        await cancelled(self._store_sync)
+
+    async def _open_waiting(self, cause: str) -> None:
+        while self.waiting:
+            keys = list(islice(self.waiting, AT_ONCE_MAX))
+            self._open_some({key: self.waiting.pop(key) for key in keys}, self._summary)
+            await asyncio.sleep(0)
+        self._summary.log(cause)
+        self._summary, self._task = Summary(logger), None
+
+    def _put_blank(self, keys: Sequence[PartitionKey]) -> None:
+        """One write and one sync for all. A crash in the first append must find that the store knew the log."""
+        if not keys:
+            return
+        batch = WriteBatch()
+        for key in keys:
+            put_blank(batch, Keys(*key))
+        self._store.write(batch)
+        self._is_store_synced = False
+        if self._store_sync is None:
+            self._store_sync = self._tasks.spawn(self._sync_store(), "sync new partitions")
+
+    async def _sync_store(self) -> None:
+        while not self._is_store_synced:
+            self._is_store_synced = True
+            await self._worker.run(self._store.sync)
+        self._store_sync = None

@@ -1,0 +1,172 @@
+"""Thousands of partitions are opened and deleted in parts, with few syncs."""
+
+import asyncio
+import random
+from dataclasses import replace
+from unittest.mock import patch
+
+import pytest
+from immutables import Map
+
+from quorumlog.metadata.image import Image, Topic
+from quorumlog.metadata.records import PartitionRecord, RemoveTopic
+from quorumlog.node.replication.openings import AT_ONCE_MAX
+from quorumlog.node.replication.replicas import Replicas
+from quorumlog.node.tasks import Tasks
+from quorumlog.partitions.keys import stored_partitions
+from quorumlog.partitions.partition import PartitionSettings, Role
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import TopicPartition
+from tests.fakes.clock import SimClock
+from tests.fakes.disk import SimDisk
+from tests.fakes.store import SimStore
+from tests.fakes.virtual_time import InlineWorker, run, turns
+from tests.node.replication.test_replicas import NOW, TOPIC_ID, image_of
+from tests.partitions.stage import batch_of
+
+COUNT = 2 * AT_ONCE_MAX + 1
+LAST = TopicPartition("orders", COUNT - 1)
+ONE = image_of(NOW, leader=1, leader_epoch=6)
+STATES = {number: replace(ONE.topics["orders"].partitions[0], partition=number) for number in range(COUNT)}
+WITH_TOPIC = replace(ONE, topics=Map({"orders": Topic("orders", TOPIC_ID, Map(STATES))}))
+WITHOUT = replace(ONE, topics=Map(), topic_names=Map())
+
+
+class Machine:
+    def __init__(self, seed: int = 1) -> None:
+        rng = random.Random(seed)
+        self.disk, self.store = SimDisk(rng), SimStore(rng)
+
+    def start(self, image: Image) -> Replicas:
+        replicas = Replicas(
+            node_id=1, disk=self.disk, store=self.store, clock=SimClock(), flush_worker=InlineWorker(),
+            settings=PartitionSettings(), broker_defaults={}, incarnation_id=NOW, tasks=Tasks(pytest.fail),  # type: ignore[arg-type]
+        )  # fmt: skip
+        replicas.on_image(Image("c"), image, None)
+        return replicas
+
+    def create(self) -> Replicas:
+        replicas = self.start(WITHOUT)
+        replicas.on_image(WITHOUT, WITH_TOPIC, tuple(map(PartitionRecord, STATES.values())))
+        return replicas
+
+    async def fill(self) -> Replicas:
+        """Each partition gets a record, which is not synced."""
+        replicas = self.create()
+        await turns()
+        for partition in replicas.by_id.values():
+            partition.appender.append(batch_of([b"a"]), acks=1, now=0.0, wall_ms=0)
+        return replicas
+
+    def crash(self, *, power: bool) -> None:
+        self.disk.crash(power=power)
+        self.store.crash(power=power)
+        self.store.reopen()
+
+
+def test_a_large_topic_is_opened_in_parts_and_what_a_request_needs_at_once() -> None:
+    async def main() -> None:
+        replicas = Machine().create()
+        await asyncio.sleep(0)
+        assert (len(replicas.by_id), replicas.is_opening) == (AT_ONCE_MAX, True)
+        last = replicas.get(LAST, WITH_TOPIC)
+        assert last.role is Role.LEADER
+        await turns()
+        assert (len(replicas.by_id), replicas.is_opening) == (COUNT, False)
+        assert replicas.partitions[LAST] is last
+
+    run(main())
+
+
+def test_a_new_topic_takes_one_durable_write_and_no_reads() -> None:
+    async def main() -> None:
+        machine = Machine()
+        with patch.object(machine, "store", wraps=machine.store) as store:
+            replicas = machine.create()
+            await turns()
+            await replicas.close()
+        assert [call[0] for call in store.method_calls] == ["write", "sync"]
+        assert (len(list(stored_partitions(machine.store))), machine.disk.list("logs")) == (COUNT, [])
+
+    run(main())
+
+
+def test_empty_partitions_are_opened_again_without_a_write() -> None:
+    async def main() -> None:
+        machine = Machine()
+        machine.create()
+        await turns()
+        machine.crash(power=True)
+        with patch.object(machine.store, "write") as write:
+            replicas = machine.start(WITH_TOPIC)
+            await turns()
+        assert (len(replicas.by_id), write.call_count) == (COUNT, 0)
+
+    run(main())
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_logs_that_are_recovered_together_are_durable(seed: int) -> None:
+    """The first process has synced nothing. What the second one counts as flushed must survive a power failure."""
+
+    async def main() -> None:
+        machine = Machine(seed)
+        await machine.fill()
+        machine.crash(power=False)
+        with patch.object(machine.store, "sync", wraps=machine.store.sync) as sync:
+            replicas = machine.start(WITH_TOPIC)
+            await asyncio.sleep(0)
+        assert (len(replicas.by_id), sync.call_count) == (AT_ONCE_MAX, 1)
+        assert {partition.flushed_offset for partition in replicas.by_id.values()} == {1}
+        replicas._openings.waiting.clear()
+        for partition in replicas.by_id.values():  # the flusher must not help
+            replicas.effects.flusher.forget(partition)
+        machine.crash(power=True)
+        again = machine.start(WITH_TOPIC)
+        await turns()
+        assert {(again.by_id[key].log_end_offset, again.by_id[key].damage) for key in replicas.by_id} == {(1, None)}
+
+    run(main())
+
+
+def test_a_log_that_waits_for_its_recovery_is_not_served_and_is_no_stray() -> None:
+    async def main() -> None:
+        machine = Machine()
+        await machine.fill()
+        machine.crash(power=False)
+        replicas = machine.start(WITH_TOPIC)
+        with pytest.raises(ClusterError) as refused:
+            replicas.get(LAST, WITH_TOPIC)
+        assert refused.value.code is ErrorCode.not_leader_or_follower
+        replicas.set_strays_aside()
+        await turns()
+        assert [partition.log_end_offset for partition in replicas.by_id.values()] == [1] * COUNT
+
+    run(main())
+
+
+def test_a_topic_that_is_deleted_while_it_is_opened_is_not_opened_further() -> None:
+    async def main() -> None:
+        machine = Machine()
+        replicas = machine.create()
+        await asyncio.sleep(0)
+        replicas.on_image(WITH_TOPIC, WITHOUT, (RemoveTopic(TOPIC_ID),))
+        await turns()
+        assert (replicas.by_id, replicas.is_opening) == ({}, False)
+        replicas.set_strays_aside()
+        assert list(stored_partitions(machine.store)) == []
+
+    run(main())
+
+
+def test_a_large_topic_is_deleted_in_parts_and_a_stop_deletes_the_rest() -> None:
+    async def main() -> None:
+        machine = Machine()
+        replicas = await machine.fill()
+        replicas.on_image(WITH_TOPIC, WITHOUT, (RemoveTopic(TOPIC_ID),))
+        await turns(2)
+        assert 0 < len(machine.disk.list("logs")) < COUNT
+        await replicas.close()
+        assert (machine.disk.list("logs"), list(stored_partitions(machine.store))) == ([], [])
+
+    run(main())
