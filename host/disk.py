@@ -17,6 +17,7 @@ from contextlib import contextmanager, suppress
 
 from quorumlog.host.file_system import FileSystem
 from quorumlog.host.ports import Buffer, DiskFile, StorageError, Volume
+from quorumlog.host.reclaimer import Reclaimer
 
 LOCK_NAME = "lock"
 SYNCED_TOGETHER_MIN = 3  # files and directories: for fewer, one sync each is as quick, and leaves alone what others write
@@ -39,6 +40,7 @@ class RealDisk:
             raise StorageError(f"the data directory {self.root} does not exist")
         self._lock, self._has_failed_sync = _take_lock(self.root)
         self._file_system = FileSystem(self.root)
+        self._reclaimer = Reclaimer()
 
     def volume(self) -> Volume:
         try:
@@ -53,9 +55,10 @@ class RealDisk:
             os.close(self._lock)
             self._lock = -1
         self._file_system.close()
+        self._reclaimer.close()
 
     def open(self, path: str) -> DiskFile:
-        return RealFile(path, self._resolve(path), on_failed_sync=self._note_failed_sync)
+        return RealFile(path, self._resolve(path), on_failed_sync=self._note_failed_sync, close=self._reclaimer.close_file)
 
     def exists(self, path: str) -> bool:
         return os.path.lexists(self._resolve(path))
@@ -88,7 +91,7 @@ class RealDisk:
         target = self._resolve(path)
         if target == self.root:
             raise ValueError("the data directory itself is not for deleting")
-        with _storage_errors("delete", path):
+        with _storage_errors("delete", path), self._reclaimer.holding(target):
             if os.path.isdir(target) and not os.path.islink(target):
                 shutil.rmtree(target)
             elif os.path.lexists(target):
@@ -169,9 +172,16 @@ class RealFile:
     """Implements `DiskFile` over one descriptor in append mode."""
 
     def __init__(
-        self, path: str, full_path: str, *, on_failed_sync: Callable[[], None], flags: int = os.O_RDWR | os.O_CREAT | os.O_APPEND
+        self,
+        path: str,
+        full_path: str,
+        *,
+        on_failed_sync: Callable[[], None],
+        flags: int = os.O_RDWR | os.O_CREAT | os.O_APPEND,
+        close: Callable[[int], None] = os.close,
     ) -> None:
         self.path = path
+        self._close = close
         self._on_failed_sync = on_failed_sync
         with _storage_errors("open", path):
             self._fd = os.open(full_path, flags | os.O_CLOEXEC, 0o640)
@@ -223,7 +233,7 @@ class RealFile:
     def close(self) -> None:
         if self._fd >= 0:
             fd, self._fd = self._fd, -1
-            os.close(fd)
+            self._close(fd)
 
 
 def _write_all(fd: int, buffers: Sequence[Buffer]) -> int:

@@ -108,7 +108,7 @@ class Disk(Protocol):
         ...
 
     def delete(self, path: str) -> None:
-        """Remove a file, or a directory with all it holds; fine if it is missing."""
+        """Remove a file, or a directory with all it holds; fine if it is missing. Its space may be free a little later."""
         ...
 
     def sync_directory(self, path: str) -> None:
