@@ -22,7 +22,6 @@ from quorumlog.metadata.image import Image
 from quorumlog.metadata.machine import MetadataMachine
 from quorumlog.metadata.records import Record
 from quorumlog.partitions.log.renewal import renew_unpromised
-from quorumlog.partitions.partition import PartitionSettings
 from quorumlog.raft.driver import QuorumDriver
 from quorumlog.raft.identity import StorageIdentity, read_identity
 from quorumlog.raft.journal import holds_log
@@ -77,6 +76,7 @@ from .replication.leader import LeaderSide
 from .replication.load_reports import LoadReports
 from .replication.messages import SERVICE as REPLICATION
 from .replication.replicas import Replicas
+from .replication.settings import partition_settings
 from .replication.scrubber import Scrubber
 from .tasks import Tasks, beside
 
@@ -202,19 +202,13 @@ class Node:
 
     def _make_replicas(self) -> Replicas:
         config, host = self.config, self.host
-        settings = PartitionSettings(
-            replica_lag_time_max_s=config.replica_lag_time_max_ms / 1000,
-            checkpoint_interval_bytes=config.checkpoint_interval_bytes,
-            fsync=config.flush_policy == "fsync",
-            caches_followers=config.follower_page_cache == "keep",
-        )
         replicas = Replicas(
             node_id=config.node_id,
             disk=host.disk,
             store=host.store,
             clock=host.clock,
             flush_worker=host.make_worker("flusher"),
-            settings=settings,
+            settings=partition_settings(config),
             broker_defaults=config.broker_defaults,
             incarnation_id=self._incarnation_id,
             tasks=self._tasks,

@@ -266,6 +266,9 @@ class NodeConfig(AccessSettings):
         choices=("", LEADER_SELECTOR, RACK_AWARE_SELECTOR),
         kafka="replica.selector.class",
     )
+    partitions_opened_at_once_max: int = setting(
+        "Maximum number of partitions that a node opens before it does other work in between.", 100, least=1
+    )
     replication_message_bytes: int = setting(
         "Maximum number of bytes of records in one message to a follower.", 1 << 20, least=4096
     )

@@ -20,13 +20,13 @@ from ..tasks import Tasks, cancelled
 logger = logging.getLogger(__name__)
 PartitionKey = tuple[UUID, int]
 OpenSome = Callable[[Mapping[PartitionKey, bool], Summary], None]
-AT_ONCE_MAX = 100
 
 
 class Openings:
     """Owned by the node's replicas. `open_some` receives partitions, each with whether it is known to be blank."""
 
-    def __init__(self, store: KVStore, worker: Worker, tasks: Tasks, *, open_some: OpenSome) -> None:
+    def __init__(self, store: KVStore, worker: Worker, tasks: Tasks, *, open_some: OpenSome, at_once_max: int) -> None:
+        self._at_once_max = at_once_max
         self._store = store
         self._worker = worker
         self._tasks = tasks
@@ -40,7 +40,7 @@ class Openings:
     def open(self, keys: Sequence[PartitionKey], created: Collection[PartitionKey], summary: Summary, cause: str) -> None:
         """`created` did not exist before the present image, so that neither the disk nor the store has anything of them."""
         self._put_blank([key for key in keys if key in created])
-        if len(keys) <= AT_ONCE_MAX:
+        if len(keys) <= self._at_once_max:
             self._open_some({key: self.waiting.pop(key, key in created) for key in keys}, summary)
             return
         for key in keys:
@@ -59,7 +59,7 @@ class Openings:
 
     async def _open_waiting(self, cause: str) -> None:
         while self.waiting:
-            keys = list(islice(self.waiting, AT_ONCE_MAX))
+            keys = list(islice(self.waiting, self._at_once_max))
             self._open_some({key: self.waiting.pop(key) for key in keys}, self._summary)
             await asyncio.sleep(0)
         self._summary.log(cause)

@@ -137,8 +137,10 @@ def draw_options(rng: random.Random) -> Options:
 def draw_settings(rng: random.Random) -> dict[str, int]:
     """Small sizes, so that short runs cross every boundary; times as deployed, or shorter."""
     session_ms = rng.choice((2_000, 600, 600))
+    segment_bytes = rng.choice((1024, 2048, 8192, 65536))
     return {
-        "segment_bytes": rng.choice((1024, 2048, 8192, 65536)),
+        "segment_bytes": segment_bytes,
+        "partitions_opened_at_once_max": 1 if segment_bytes in (1024, 65536) else 100,
         "index_interval_bytes": rng.choice((0, 200, 4096)),
         "checkpoint_interval_bytes": rng.choice((4096, 16384, 1 << 20)),
         "replication_message_bytes": rng.choice((4096, 65536, 1 << 20)),

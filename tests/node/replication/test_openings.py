@@ -10,7 +10,6 @@ from immutables import Map
 
 from quorumlog.metadata.image import Image, Topic
 from quorumlog.metadata.records import PartitionRecord, RemoveTopic
-from quorumlog.node.replication.openings import AT_ONCE_MAX
 from quorumlog.node.replication.replicas import Replicas
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.keys import stored_partitions
@@ -24,6 +23,7 @@ from tests.fakes.virtual_time import InlineWorker, run, turns
 from tests.node.replication.test_replicas import NOW, TOPIC_ID, image_of
 from tests.partitions.stage import batch_of
 
+AT_ONCE_MAX = PartitionSettings().opened_at_once_max
 COUNT = 2 * AT_ONCE_MAX + 1
 LAST = TopicPartition("orders", COUNT - 1)
 ONE = image_of(NOW, leader=1, leader_epoch=6)
