@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from http.client import HTTPConnection
 
 NODE_COMMAND = (sys.executable, "-P", "-m", "quorumlog.node")
-POLL_S = 0.03
+POLL_S = 0.015
 CATCHING_UP = "catching up"  # how /readyz begins for a node that only lacks copies
 PROBE_TIMEOUT_S = 1.0
 KILL_TIMEOUT_S = 10.0
@@ -298,7 +298,9 @@ class LocalProcesses:
             command = [*self._node_command, "format", *identity, f"--voters={voters}", "--ignore-formatted", *options]
             self._children[node.node_id] = spawn(command, node.log_file, environment(), die_with_parent=True)
         for node in nodes:
-            code = self._children[node.node_id].wait(timeout=START_TIMEOUT_S)
+            child = self._children[node.node_id]
+            wait_gone(child.pid, START_TIMEOUT_S)  # `wait` with a timeout polls, and notices the end up to 50 ms late
+            code = child.wait(timeout=KILL_TIMEOUT_S)
             if code != 0:
                 raise LocalClusterError(
                     f"node {node.node_id} could not be formatted: it {describe_exit(code)}\n{quoted_log(node)}"

@@ -6,16 +6,16 @@ fork and exec. The death signal survives the exec, so the command keeps the pid 
 
 import ctypes
 import os
-import signal
 import sys
 
 PR_SET_PDEATHSIG = 1
+SIGKILL = 9  # importing `signal` for it would delay each node
 
 
 def main(arguments: list[str]) -> None:
     """Bind this process to its parent, then exec the command. Exits quietly if the parent is gone already."""
     parent, command = int(arguments[0]), arguments[1:]
-    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0) != 0:
+    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) != 0:
         raise OSError(ctypes.get_errno(), "prctl(PR_SET_PDEATHSIG) failed")
     # The parent may have died before the bond was made; then we already belong to someone else.
     if os.getppid() == parent:

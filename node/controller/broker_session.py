@@ -150,6 +150,8 @@ class BrokerSession:
         assert isinstance(answer.reply, RegisterBrokerReply)
         self.broker_epoch = answer.reply.broker_epoch
         logger.info("registered, broker epoch %d", self.broker_epoch)
+        # A heartbeat before that cannot say that this node has caught up, and the next one comes only after a pause.
+        await self._cluster.wait_until(lambda _: self._sees_itself(), RETRY_PAUSE_S)
 
     async def _heartbeat(self, send: Send) -> None:
         sent_at = self._clock.now()
