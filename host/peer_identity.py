@@ -8,6 +8,9 @@ The hello travels as gRPC metadata, both ways, so that it is judged before the f
     quorumlog-destination    id of the node it speaks to
 
 A node's certificate has the common name and the DNS name `node-<id>`, and the cluster's id as its organisation.
+
+Functions import cryptography themselves. A node without certificates never loads it, and a node with certificates loads it when it
+checks its own, before it serves anybody.
 """
 
 import functools
@@ -16,11 +19,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-
-from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.serialization import load_pem_private_key
-from cryptography.x509.oid import NameOID
 
 from quorumlog.wire.ids import NodeId
 
@@ -52,6 +50,10 @@ class PeerCredentials:
 
 def check_pair(credentials: PeerCredentials) -> None:
     """Raises Refused if the files do not belong together, perhaps because only some of them have been replaced yet."""
+    from cryptography import x509
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
     try:
         certificate = x509.load_pem_x509_certificate(credentials.certificate_pem)
         key = load_pem_private_key(credentials.key_pem, password=None)
@@ -146,14 +148,17 @@ def is_loopback(host: str) -> bool:
 
 @functools.lru_cache(maxsize=64)  # a node gets requests from the same few peers again and again
 def _subject(pem: bytes) -> tuple[str, str]:
+    """The common name and the organisation."""
+    from cryptography import x509
+
     try:
         subject = x509.load_pem_x509_certificate(pem).subject
     except ValueError as error:
         raise Refused("the certificate cannot be read") from error
-    return _attribute(subject, NameOID.COMMON_NAME), _attribute(subject, NameOID.ORGANIZATION_NAME)
 
+    def only(oid: x509.ObjectIdentifier) -> str:
+        """The one value of an attribute; empty if there is none, or more than one to choose from."""
+        values = [str(attribute.value) for attribute in subject.get_attributes_for_oid(oid)]
+        return values[0] if len(values) == 1 else ""
 
-def _attribute(subject: x509.Name, oid: x509.ObjectIdentifier) -> str:
-    """The one value of an attribute; empty if there is none, or more than one to choose from."""
-    values = [str(attribute.value) for attribute in subject.get_attributes_for_oid(oid)]
-    return values[0] if len(values) == 1 else ""
+    return only(x509.NameOID.COMMON_NAME), only(x509.NameOID.ORGANIZATION_NAME)

@@ -6,7 +6,8 @@ Each command imports what it needs: formatting three nodes must not wait for thr
 
 import gc
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from importlib import import_module
 from types import ModuleType
 from typing import NoReturn, cast
@@ -14,6 +15,7 @@ from uuid import UUID, uuid4
 
 import click
 
+from quorumlog.host.grpc_tuning import tune_grpc
 from quorumlog.host.ports import KVStore, StorageError
 
 from .storage.opening import EXIT_REFUSED, open_storage
@@ -23,6 +25,9 @@ USERS_NAMES = {"run": "node", "format": "format", "rebuild": "rebuild", "voters"
 
 # The objects of a batch are hardly ever in cycles: search for cycles seldom, and among old objects more seldom still.
 GC_THRESHOLDS = (20_000, 5, 200)
+
+# kio and pysyncobj import these wherever they are installed, for functions that a node does not use.
+OPTIONAL_FOR_LIBRARIES = ("hypothesis", "cryptography")
 
 # Command -> the module that has it under the same name, imported when the command runs.
 LATE = {"doctor": "quorumlog.node.storage.doctor", "log": "quorumlog.node.storage.log_command"}
@@ -132,12 +137,9 @@ def _format(
 @click.option("--set", "settings", multiple=True, metavar="NAME=VALUE", help="One setting; wins over file and environment.")
 def run_command(config_file: str | None, settings: Sequence[str]) -> None:
     """Run a node until SIGTERM or SIGINT."""
-    _tune_interpreter()
-    from quorumlog.host.grpc_tuning import tune_grpc
-
-    tune_grpc()  # before anything imports grpc
-    from .config import ConfigError, load_config
-    from .process import run_node
+    with _importing_a_node():
+        from .config import ConfigError, load_config
+        from .process import run_node
 
     try:
         config = load_config(file=config_file, overrides=_parse_settings(settings))
@@ -146,11 +148,19 @@ def run_command(config_file: str | None, settings: Sequence[str]) -> None:
     sys.exit(run_node(config))
 
 
-def _tune_interpreter() -> None:
-    """Before the modules of a node are imported."""
+@contextmanager
+def _importing_a_node() -> Iterator[None]:
+    """Imports are most of a start (docs/performance.md). What they create stays, so no collection needs to search it."""
+    tune_grpc()  # before anything imports grpc
+    gc.disable()
+    hidden = [name for name in OPTIONAL_FOR_LIBRARIES if name not in sys.modules]
+    sys.modules.update(dict.fromkeys(hidden, cast(ModuleType, None)))  # None makes an import fail
+    yield
+    for name in hidden:
+        del sys.modules[name]
+    gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
-    # kio imports this library for tests wherever it is installed, which is a fifth of a start. None makes that import fail.
-    sys.modules.setdefault("hypothesis", cast(ModuleType, None))
+    gc.enable()
 
 
 @main.command("rebuild")

@@ -11,8 +11,6 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
-from opentelemetry.trace import format_trace_id, get_current_span
-
 from quorumlog.wire.ids import LeaderEpoch, NodeId, TopicPartition
 
 from ..config import NodeConfig
@@ -51,7 +49,10 @@ class JsonFormatter(logging.Formatter):
     """
 
     def __init__(self, node_id: NodeId) -> None:
+        from opentelemetry.trace import get_current_span  # lines of text do not need the library
+
         super().__init__()
+        self._current_span = get_current_span
         self._node_id = node_id
         self.epoch_of: Callable[[TopicPartition], LeaderEpoch | None] = lambda _: None
 
@@ -67,8 +68,8 @@ class JsonFormatter(logging.Formatter):
             line |= {"topic": tp.topic, "partition": tp.partition}
             if (epoch := self.epoch_of(tp)) is not None:
                 line["epoch"] = epoch
-        if (request := get_current_span()).is_recording():  # a task that began in a request can live longer
-            line["trace_id"] = format_trace_id(request.get_span_context().trace_id)
+        if (request := self._current_span()).is_recording():  # a task that began in a request can live longer
+            line["trace_id"] = f"{request.get_span_context().trace_id:032x}"
         if record.exc_info:
             line["exception"] = self.formatException(record.exc_info)
         return json.dumps(line)

@@ -39,10 +39,11 @@ CUMULATIVE = AggregationTemporality.CUMULATIVE
 class Metrics:
     """Owned by the node's process: one per process, since Prometheus keeps one registry."""
 
-    def __init__(self, sources: Sources) -> None:
+    def __init__(self, sources: Sources, started_ns: int) -> None:
+        """`started_ns` is the Unix time since which the counters count."""
         observed, durations = observers(sources), observers_of_durations(sources)
         assert {*observed, *durations} == METRICS.keys(), {*observed, *durations} ^ METRICS.keys()
-        self._readings = Readings(resource_of(sources.services.config), observed, durations)
+        self._readings = Readings(resource_of(sources.services.config), observed, durations, started_ns)
         self._scraped = PrometheusMetricReader(scope_info_enabled=False)
         # What a provider of the SDK would do: the reader translates whatever it gets.
         self._scraped._set_collect_callback(lambda _reader, timeout_millis: self._readings.read())
@@ -75,11 +76,13 @@ def resource_of(config: NodeConfig) -> Resource:
 class Readings:
     """Reads the present values of all metrics. Callable on any thread, and on several at once."""
 
-    def __init__(self, resource: Resource, observed: Mapping[str, Observe], durations: Mapping[str, ObserveDurations]) -> None:
+    def __init__(
+        self, resource: Resource, observed: Mapping[str, Observe], durations: Mapping[str, ObserveDurations], started_ns: int
+    ) -> None:
         self._resource = resource
         self._observed = observed
         self._durations = durations
-        self._started_ns = time.time_ns()
+        self._started_ns = started_ns
 
     def read(self) -> MetricsData:
         """A metric that cannot be read is missing, and the log says why: the others are still wanted."""

@@ -7,8 +7,7 @@ they copy a collection that changes (`list`, `dict`) before they go through it.
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-
-from opentelemetry.metrics import Observation
+from typing import NamedTuple
 
 from quorumlog.metadata.image import NO_LEADER, Image
 from quorumlog.partitions.dedup.dedup import Dedup
@@ -23,6 +22,14 @@ from ..measures.decisions import Decisions
 from ..measures.durations import Durations
 from ..measures.requests import PHASES
 from ..measures.starvation import Starvation
+
+
+class Observation(NamedTuple):
+    """The value of one series. OpenTelemetry's class of this name would load its library at the start of each node."""
+
+    value: float
+    attributes: Mapping[str, str | int] | None = None
+
 
 Observe = Callable[[], Iterable[Observation]]
 Labelled = tuple[dict[str, str], Durations]

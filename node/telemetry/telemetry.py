@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import time
 from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING
 
@@ -10,11 +11,11 @@ from quorumlog.host.worker import ThreadWorker
 from ..config import ConfigError, NodeConfig
 from ..tasks import Tasks
 from .logs import name_epochs
-from .metrics import Metrics, resource_of
 from .observed import Sources
 
 if TYPE_CHECKING:
     from .client_metrics import ClientMetricsExport
+    from .metrics import Metrics
     from .otlp import MetricsExport
     from .traces import Traces
 
@@ -24,9 +25,10 @@ class Telemetry:
 
     def __init__(self, sources: Sources) -> None:
         self._sources = sources
-        self._metrics = Metrics(sources)
+        self._started_ns = time.time_ns()
+        self._metrics: Metrics | None = None
         self._renderer = ThreadWorker("metrics")
-        self._page = Shared(lambda: self._renderer.run(self._metrics.render))
+        self._page = Shared(lambda: self._renderer.run(lambda: self._loaded_metrics().render()))
         self._worker = ThreadWorker("collector")  # another one, because a collector may not answer for seconds
         self._export: MetricsExport | None = None
         self._of_clients: ClientMetricsExport | None = None
@@ -35,13 +37,22 @@ class Telemetry:
         if endpoint := collector_of(config, os.environ):
             self._send_to(endpoint, config)
 
+    def _loaded_metrics(self) -> "Metrics":
+        """Without a collector, the first scrape loads the libraries. That happens on the renderer's thread, beside the loop."""
+        if self._metrics is None:
+            from .metrics import Metrics
+
+            self._metrics = Metrics(self._sources, self._started_ns)
+        return self._metrics
+
     def _send_to(self, endpoint: str, config: NodeConfig) -> None:
         """Most nodes need not load the libraries for it."""
         from .client_metrics import ClientMetricsExport
+        from .metrics import resource_of
         from .otlp import MetricsExport, span_provider
 
         self._of_clients = ClientMetricsExport(endpoint, self._worker, cluster_id=config.cluster_id)
-        self._export = MetricsExport(endpoint, self._metrics.read, self._worker, interval_s=config.otlp_interval_s)
+        self._export = MetricsExport(endpoint, self._loaded_metrics().read, self._worker, interval_s=config.otlp_interval_s)
         if config.trace_one_in:
             from .traces import Traces
 
@@ -79,7 +90,8 @@ class Telemetry:
         if self._of_clients is not None:
             self._of_clients.close()
         self._renderer.close()
-        self._metrics.close()
+        if self._metrics is not None:
+            self._metrics.close()
 
 
 class Shared:

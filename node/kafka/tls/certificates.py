@@ -8,9 +8,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from ipaddress import ip_address
 from pathlib import Path
-from typing import Any
-
-from cryptography import x509
+from typing import TYPE_CHECKING, Any
 
 from quorumlog.host.peer_identity import PeerCredentials, Refused, check_certificate, check_pair, node_name
 from quorumlog.host.renewal import Renewed
@@ -18,6 +16,9 @@ from quorumlog.host.rpc.tls import PeerTls
 
 from ...config import ConfigError, NodeConfig
 from .contexts import context_of_listener, renewed_context
+
+if TYPE_CHECKING:
+    from cryptography import x509
 
 logger = logging.getLogger(__name__)
 
@@ -58,7 +59,7 @@ class Certificates:
     def _missing_hosts(self) -> Iterator[str]:
         """Listeners whose clients will refuse the certificate, because they connect to a name that it does not have."""
         with suppress(OSError, ValueError):
-            certificate = x509.load_pem_x509_certificate(Path(self._files["clients"]).read_bytes()) if self._hosts else None
+            certificate = _read(self._files["clients"]) if self._hosts else None
             for listener, host in self._hosts.items():
                 if certificate is not None and not is_for_host(certificate, host):
                     yield f"clients of the listener {listener} connect to {host}, which the certificate for clients does not name"
@@ -96,12 +97,21 @@ def read_expiries(files: Mapping[str, str]) -> dict[str, float]:
     found = {}
     for use, file in files.items():
         with suppress(OSError, ValueError):
-            found[use] = x509.load_pem_x509_certificate(Path(file).read_bytes()).not_valid_after_utc.timestamp()
+            found[use] = _read(file).not_valid_after_utc.timestamp()
     return found
 
 
-def is_for_host(certificate: x509.Certificate, host: str) -> bool:
+def _read(file: str) -> "x509.Certificate":
+    """Raises OSError or ValueError."""
+    from cryptography import x509  # only for a node with certificates, which reads them at its start
+
+    return x509.load_pem_x509_certificate(Path(file).read_bytes())
+
+
+def is_for_host(certificate: "x509.Certificate", host: str) -> bool:
     """Whether clients accept the certificate at this name or address. They ignore the common name."""
+    from cryptography import x509
+
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:

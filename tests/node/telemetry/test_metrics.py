@@ -6,13 +6,12 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from opentelemetry.metrics import Observation
 from opentelemetry.sdk.metrics.export import MetricsData
 from opentelemetry.sdk.resources import Resource
 
 from quorumlog.node.controller.quorum_state import QuorumView
 from quorumlog.node.telemetry.metrics import Readings
-from quorumlog.node.telemetry.observed import _of_cluster, _of_dedup
+from quorumlog.node.telemetry.observed import Observation, _of_cluster, _of_dedup
 from quorumlog.node.telemetry.telemetry import Shared
 from quorumlog.wire.ids import TopicPartition
 
@@ -32,7 +31,7 @@ def test_partitions_of_deleted_topics_leave_nothing() -> None:
     def observe() -> list[Observation]:
         return [Observation(generation, {"topic": f"{generation}", "partition": index}) for index in range(200)]
 
-    readings = Readings(Resource.get_empty(), {"partition.high_watermark": observe}, {})
+    readings = Readings(Resource.get_empty(), {"partition.high_watermark": observe}, {}, 0)
     readings.read()
     tracemalloc.start()
     try:
@@ -49,7 +48,7 @@ def test_one_unreadable_metric_hides_no_other(caplog: pytest.LogCaptureFixture) 
     def fail() -> list[Observation]:
         raise RuntimeError("changed during iteration")
 
-    readings = Readings(Resource.get_empty(), {"disk.low": fail, "starved": lambda: [Observation(1)]}, {})
+    readings = Readings(Resource.get_empty(), {"disk.low": fail, "starved": lambda: [Observation(1)]}, {}, 0)
     assert values(readings.read()) == {"quorumlog.starved": [1]}
     assert caplog.messages == ["the metric disk.low cannot be read"]
 

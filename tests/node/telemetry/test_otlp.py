@@ -11,7 +11,6 @@ from typing import Any
 import grpc
 import pytest
 from confluent_kafka import Producer
-from opentelemetry.metrics import Observation
 from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import (
     ExportMetricsServiceRequest,
     ExportMetricsServiceResponse,
@@ -36,6 +35,7 @@ from quorumlog.node.handlers.shared.config_resources import CLIENT_METRICS
 from quorumlog.node.measures.durations import BOUNDS_S, Durations
 from quorumlog.node.telemetry.declared import METRICS
 from quorumlog.node.telemetry.metrics import Readings
+from quorumlog.node.telemetry.observed import Observation
 from quorumlog.node.telemetry.otlp import LINE_INTERVAL_S, MetricsExport, Seldom
 from quorumlog.node.telemetry.telemetry import collector_of
 from quorumlog.testing import LocalCluster
@@ -147,7 +147,7 @@ def metrics_of(partitions: int) -> MetricsData:
     durations.add(0.3)
     values = [Observation(index, {"partition": index}) for index in range(partitions)]
     observed = {"partition.high_watermark": lambda: values}
-    return Readings(Resource.get_empty(), observed, {"flush.duration": lambda: [({}, durations)]}).read()
+    return Readings(Resource.get_empty(), observed, {"flush.duration": lambda: [({}, durations)]}, started_ns=1).read()
 
 
 def test_a_collector_receives_each_partition(collector: tuple[Collector, str]) -> None:
