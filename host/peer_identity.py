@@ -9,8 +9,8 @@ The hello travels as gRPC metadata, both ways, so that it is judged before the f
 
 A node's certificate has the common name and the DNS name `node-<id>`, and the cluster's id as its organisation.
 
-Functions import cryptography themselves. A node without certificates never loads it, and a node with certificates loads it when it
-checks its own, before it serves anybody.
+Functions import cryptography themselves. A node without certificates never loads it, and a node with certificates loads it when
+it checks its own, before it serves anybody.
 """
 
 import functools

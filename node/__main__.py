@@ -16,6 +16,7 @@ from uuid import UUID, uuid4
 import click
 
 from quorumlog.host.grpc_tuning import tune_grpc
+from quorumlog.host.node_extra import lack_of_node_extra
 from quorumlog.host.ports import KVStore, StorageError
 
 from .storage.opening import EXIT_REFUSED, open_storage
@@ -55,6 +56,8 @@ class _NodeProgram(click.Group):
 @click.group(cls=_NodeProgram, context_settings={"help_option_names": ["-h", "--help"]})
 def main() -> None:
     """Run or prepare one quorumlog node."""
+    if lack := lack_of_node_extra():
+        _refuse(lack)
 
 
 @main.command("format")

@@ -131,9 +131,9 @@ def build(source: Path, target: Path) -> Path:
 
 
 def _write_bill(source: Path, wheel: Path, target: Path) -> None:
-    """The wheel's dependencies in the versions of constraints.txt, which are those of the image."""
+    """The dependencies of a node in the versions of constraints.txt, which are those of the image."""
     options = ["--quiet", "--dry-run", "--ignore-installed", "--constraint", "constraints.txt", "--report", "-"]
-    report = run([sys.executable, "-m", "pip", "install", *options, str(wheel)], source, BUILD_TIMEOUT_S)
+    report = run([sys.executable, "-m", "pip", "install", *options, f"{wheel}[node]"], source, BUILD_TIMEOUT_S)
     target.write_text(json.dumps(bill_of(json.loads(report)), indent=2) + "\n")
 
 

@@ -12,7 +12,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorumlog.cli.access.certs import listener_pair, make_certificates
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import LocalClusterError, read_layout
 
@@ -71,6 +70,8 @@ class SecuredLocal:
 
     def _prepare(self) -> None:
         """Make what is missing. Raises LocalClusterError if the directory holds a cluster without users."""
+        from quorumlog.cli.access.certs import listener_pair, make_certificates  # `local up --memory` lacks its library
+
         layout = read_layout(self.directory)
         if layout is not None and layout.formatted and not self.exists:
             raise LocalClusterError(f"the cluster in {self.directory} has no administrator: --secure needs a new directory")

@@ -3,17 +3,22 @@
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 from quorumlog.host.disk import RealDisk
-from quorumlog.host.store import RocksStore
+
+if TYPE_CHECKING:
+    from quorumlog.host.store import RocksStore
 
 STORE_DIRECTORY = "store"
 EXIT_REFUSED = 1
 
 
 @contextmanager
-def open_storage(data_dir: str, *, create: bool = False) -> Iterator[tuple[RealDisk, RocksStore]]:
+def open_storage(data_dir: str, *, create: bool = False) -> Iterator[tuple[RealDisk, "RocksStore"]]:
     """Both, for this process alone; closed at the end. Raises StorageError if there is no such directory, or it is in use."""
+    from quorumlog.host.store import RocksStore  # its library is in the extra `node`, and not all importers need it
+
     disk = RealDisk(data_dir, create=create)
     try:
         store = RocksStore(os.path.join(data_dir, STORE_DIRECTORY))

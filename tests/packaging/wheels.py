@@ -18,7 +18,7 @@ from tests import release
 from tests.docs.blocks import ROOT, blocks
 
 TIMEOUT_S = 600
-# The README's test has nodes in memory. Only processes use RocksDB, gRPC and uvloop.
+# The README's test has nodes in memory. Only processes need the extra `node`.
 TEST_OF_PROCESSES = """
 import test_readme
 
@@ -33,15 +33,23 @@ def try_wheel(wheel: Path, python: str, directory: Path) -> None:
     (directory / "test_processes.py").write_text(TEST_OF_PROCESSES)
     steps = {
         "empty environment": [python, "-m", "venv", "venv"],
-        "pip install": ["venv/bin/pip", "install", "--no-cache-dir", f"{wheel}[testing]"],
+        "pip install [testing]": ["venv/bin/pip", "install", "--no-cache-dir", f"{wheel}[testing]"],
         "the README's test": ["venv/bin/pytest", "test_readme.py"],
-        "with node processes": ["venv/bin/pytest", "test_processes.py"],
         "the command": ["venv/bin/quorumlog", "consume", "--help"],
     }
+    _take(steps, directory)
+    steps = {
+        "pip install [node]": ["venv/bin/pip", "install", "--no-cache-dir", f"{wheel}[node]"],
+        "with node processes": ["venv/bin/pytest", "test_processes.py"],
+    }
+    _take(steps, directory)
+
+
+def _take(steps: dict[str, list[str]], directory: Path) -> None:
     for name, command in steps.items():
         start, used = time.monotonic(), _processor_s()
         release.run(command, directory, TIMEOUT_S)
-        print(f"  {name:20} {time.monotonic() - start:5.1f} s, processor {_processor_s() - used:5.1f} s", flush=True)
+        print(f"  {name:22} {time.monotonic() - start:5.1f} s, processor {_processor_s() - used:5.1f} s", flush=True)
     size = sum(path.lstat().st_size for path in (directory / "venv" / "lib").rglob("*") if path.is_file())
     print(f"  passed; the environment has {size / 1e6:.0f} MB")
 

@@ -1,6 +1,7 @@
 """The last released version of quorumlog as a program beside the working tree.
 
-`wheels/` contains its wheel; `make release` replaces it. Its dependencies are those of the running environment.
+`wheels/` contains its wheel; `make release` replaces it. Its dependencies are those of the running environment, with the
+extra `node`.
 """
 
 import sysconfig
