@@ -3,7 +3,9 @@
 from collections.abc import Callable
 from functools import lru_cache
 
+from .avro.schema import AvroSchema
 from .errors import RegistryError, invalid_schema
+from .json_schema.schema import JsonSchema
 from .parsed import Named, Parsed
 from .schema import AVRO, JSON, PROTOBUF, Schema
 from .state import State
@@ -13,26 +15,13 @@ PARSED_MAX = 1_000  # schemas that are kept parsed
 REFERENCES_MAX = 200  # schemas that one may use, itself or through others
 
 
-# Each kind is imported with its first schema, beside the event loop like all parsing. Most nodes never see one.
-def _avro(text: str, referenced: tuple[Named, ...]) -> Parsed:
-    from .avro.schema import AvroSchema
-
-    return AvroSchema(text, referenced)
-
-
-def _json(text: str, referenced: tuple[Named, ...]) -> Parsed:
-    from .json_schema.schema import JsonSchema
-
-    return JsonSchema(text, referenced)
-
-
 def _protobuf(text: str, referenced: tuple[Named, ...]) -> Parsed:
-    from .protobuf.schema import ProtobufSchema
+    from .protobuf.schema import ProtobufSchema  # most nodes need not load the libraries for it
 
     return ProtobufSchema(text, referenced)
 
 
-FORMATS: dict[str, Callable[[str, tuple[Named, ...]], Parsed]] = {AVRO: _avro, JSON: _json, PROTOBUF: _protobuf}
+FORMATS: dict[str, Callable[[str, tuple[Named, ...]], Parsed]] = {AVRO: AvroSchema, JSON: JsonSchema, PROTOBUF: _protobuf}
 
 
 def parse(state: State, subject: str, schema: Schema, *, is_new: bool = False, is_strict: bool = False) -> Parsed:

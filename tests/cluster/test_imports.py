@@ -14,7 +14,6 @@ TELEMETRY = {"opentelemetry", "prometheus_client"}
 SCHEMAS = {"antlr4", "fastavro", "jsonschema", "proto_schema_parser", "referencing"}
 SECURITY = {"cryptography", "joserfc"}
 OF_CLIENTS = {"confluent_kafka", "hypothesis", "kafka", "rich", "yaml"}
-OWN = {"quorumlog.registry.avro", "quorumlog.registry.json_schema", "quorumlog.registry.protobuf"}
 
 
 def imported(cluster: LocalCluster) -> set[str]:
@@ -26,7 +25,7 @@ def test_a_node_serves_without_heavy_libraries_and_loads_those_for_metrics_at_th
         assert cluster.records(cluster.create_topic()) == []
         modules = imported(cluster)
         assert "uvloop" in modules
-        assert modules & (TELEMETRY | SCHEMAS | SECURITY | OF_CLIENTS | OWN) == set()
+        assert modules & (TELEMETRY | SCHEMAS | SECURITY | OF_CLIENTS) == set()
         assert [name for name in modules if re.match(r"kio\.schema\.\w+\.", name)] == []  # the classes of messages
         with urlopen(f"http://{cluster.nodes[0].http}/metrics", timeout=60) as page:
             assert b"quorumlog_connections" in page.read()
