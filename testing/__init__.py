@@ -6,6 +6,7 @@
 Change here: the test kit.
 """
 
+import gc
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -53,4 +54,10 @@ _MODULES = {
 def __getattr__(name: str) -> object:
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(import_module(f"quorumlog.{_MODULES[name]}"), name)
+    was_collecting = gc.isenabled()
+    gc.disable()  # the modules of a node leave hardly any garbage, and the searches for it would slow their import
+    try:
+        return getattr(import_module(f"quorumlog.{_MODULES[name]}"), name)
+    finally:
+        if was_collecting:
+            gc.enable()
