@@ -16,6 +16,7 @@ from uuid import UUID, uuid4
 import click
 
 from quorumlog.host.grpc_tuning import tune_grpc
+from quorumlog.host.late_methods import late_methods
 from quorumlog.host.node_extra import lack_of_node_extra
 from quorumlog.host.ports import KVStore, StorageError
 
@@ -158,7 +159,8 @@ def _importing_a_node() -> Iterator[None]:
     gc.disable()
     hidden = [name for name in OPTIONAL_FOR_LIBRARIES if name not in sys.modules]
     sys.modules.update(dict.fromkeys(hidden, cast(ModuleType, None)))  # None makes an import fail
-    yield
+    with late_methods():
+        yield
     for name in hidden:
         del sys.modules[name]
     gc.freeze()
