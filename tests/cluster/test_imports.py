@@ -10,7 +10,7 @@ from quorumlog.testing import LocalCluster
 
 pytestmark = pytest.mark.process
 
-TELEMETRY = {"opentelemetry", "prometheus_client"}
+TELEMETRY = {"opentelemetry.context", "opentelemetry.sdk.metrics", "prometheus_client"}  # `opentelemetry` itself has no code
 SCHEMAS = {"antlr4", "fastavro", "jsonschema", "proto_schema_parser", "referencing"}
 SECURITY = {"cryptography", "joserfc"}
 OF_CLIENTS = {"confluent_kafka", "hypothesis", "kafka", "rich", "yaml"}
