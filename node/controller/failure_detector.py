@@ -41,7 +41,7 @@ class FailureDetector:
     async def settled(self) -> None:
         """Return when the image is right about all suspects; at once if there are none."""
         while (deadline := self._pending()) is not None:
-            await self._cluster.wait_for_change(deadline)
+            await self._cluster.wait_for_change(min(deadline, PROBE_PAUSE_S))  # a probe can end a suspicion, too
 
     @property
     def has_suspects(self) -> bool:

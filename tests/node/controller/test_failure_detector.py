@@ -7,7 +7,7 @@ import pytest
 
 from quorumlog.metadata.image import Image
 from quorumlog.node.controller.cluster_view import ClusterView
-from quorumlog.node.controller.failure_detector import PROBES, SUSPICION_S, FailureDetector
+from quorumlog.node.controller.failure_detector import PROBE_PAUSE_S, PROBES, SUSPICION_S, FailureDetector
 from tests.fakes.virtual_time import run
 from tests.metadata.given import broker_record, image_of
 
@@ -61,6 +61,22 @@ def test_a_process_that_answers_is_no_suspect() -> None:
         assert not detector.is_gone(2)
         assert (peers.asked, detector.has_suspects) == (PROBES, False)
         await detector.settled()
+
+    run(main())
+
+
+def test_a_request_stops_waiting_when_the_suspect_turns_out_to_be_alive() -> None:
+    """Neither the image nor the leader changes then."""
+
+    async def main() -> None:
+        detector, _, _ = detector_of(None)
+        loop = asyncio.get_running_loop()
+        started, examined = loop.time(), asyncio.create_task(detector.examine(2))
+        await asyncio.sleep(0)
+        assert detector.has_suspects
+        await detector.settled()
+        assert examined.done()
+        assert loop.time() - started < (PROBES + 2) * PROBE_PAUSE_S < SUSPICION_S
 
     run(main())
 
