@@ -69,7 +69,7 @@ def test_processes(quorumlog_cluster):
 
 def installed_for(requirements: Iterable[str], extras: Iterable[str] = ()) -> dict[str, Distribution]:
     """The distributions with all that they require, by name."""
-    found = {}
+    found: dict[str, Distribution] = {}
     for wanted in map(Requirement, requirements):
         if wanted.marker is None or any(wanted.marker.evaluate({"extra": extra}) for extra in ("", *extras)):
             one = distribution(wanted.name)
