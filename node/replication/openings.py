@@ -23,14 +23,27 @@ OpenSome = Callable[[Mapping[PartitionKey, bool], Summary], None]
 
 
 class Openings:
-    """Owned by the node's replicas. `open_some` receives partitions, each with whether it is known to be blank."""
+    """Owned by the node's replicas. `open_some` receives partitions, each with whether it is known to be blank.
 
-    def __init__(self, store: KVStore, worker: Worker, tasks: Tasks, *, open_some: OpenSome, at_once_max: int) -> None:
+    `on_all_open` is called when the last one that had to wait is open.
+    """
+
+    def __init__(
+        self,
+        store: KVStore,
+        worker: Worker,
+        tasks: Tasks,
+        *,
+        open_some: OpenSome,
+        on_all_open: Callable[[], None],
+        at_once_max: int,
+    ) -> None:
         self._at_once_max = at_once_max
         self._store = store
         self._worker = worker
         self._tasks = tasks
         self._open_some = open_some
+        self._on_all_open = on_all_open
         self.waiting: dict[PartitionKey, bool] = {}  # True if it is known to be blank
         self._summary = Summary(logger)  # of those that had to wait
         self._task: asyncio.Task[None] | None = None
@@ -64,6 +77,7 @@ class Openings:
             await asyncio.sleep(0)
         self._summary.log(cause)
         self._summary, self._task = Summary(logger), None
+        self._on_all_open()
 
     def _put_blank(self, keys: Sequence[PartitionKey]) -> None:
         """One write and one sync for all. A crash in the first append must find that the store knew the log."""

@@ -59,7 +59,14 @@ class Replicas:
         self.committed, self.flushed = self.effects.committed, self.effects.flushed
         self.reads, self.low_watermarks = self.effects.reads, self.effects.low_watermarks
         self.repairs = Repairs(node_id, self.effects)
-        self._openings = Openings(store, flush_worker, tasks, open_some=self._open_some, at_once_max=settings.opened_at_once_max)
+        self._openings = Openings(
+            store,
+            flush_worker,
+            tasks,
+            open_some=self._open_some,
+            on_all_open=self.effects.settings_changed,  # their settings may request a check or a compaction
+            at_once_max=settings.opened_at_once_max,
+        )
         self._tasks = tasks
         self.image: Image | None = None
         self._configs: dict[str, TopicConfig] = {}  # by the present image: the partitions of a topic share one

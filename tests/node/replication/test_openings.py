@@ -11,6 +11,7 @@ from immutables import Map
 from quorumlog.metadata.image import Image, Topic
 from quorumlog.metadata.records import PartitionRecord, RemoveTopic
 from quorumlog.node.replication.replicas import Replicas
+from quorumlog.node.replication.scrubber import Scrubber
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.keys import stored_partitions
 from quorumlog.partitions.partition import PartitionSettings, Role
@@ -19,7 +20,7 @@ from quorumlog.wire.ids import TopicPartition
 from tests.fakes.clock import SimClock
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
-from tests.fakes.virtual_time import InlineWorker, run, turns
+from tests.fakes.virtual_time import InlineWorker, LoopClock, run, turns
 from tests.node.replication.test_replicas import NOW, TOPIC_ID, image_of
 from tests.partitions.stage import batch_of
 
@@ -141,6 +142,24 @@ def test_a_log_that_waits_for_its_recovery_is_not_served_and_is_no_stray() -> No
         replicas.set_strays_aside()
         await turns()
         assert [partition.log_end_offset for partition in replicas.by_id.values()] == [1] * COUNT
+
+    run(main())
+
+
+def test_a_check_that_was_requested_before_the_start_begins_when_the_logs_are_open() -> None:
+    """Without an interval, the scrubber runs only if it is notified of a request."""
+
+    async def main() -> None:
+        machine = Machine()
+        await machine.fill()
+        machine.crash(power=False)
+        replicas = machine.start(Image("c"))
+        scrubber = Scrubber(replicas, LoopClock(), InlineWorker(), replicas._tasks, interval_s=0, bytes_per_s=1e9)
+        requested = replace(WITH_TOPIC, topic_configs=Map({"orders": Map({"quorumlog.scrub.request": "5"})}))
+        replicas.on_image(Image("c"), requested, None)
+        await asyncio.sleep(1)
+        assert [partition.scrubbing.is_requested for partition in replicas.by_id.values()] == [False] * COUNT
+        await scrubber.close()
 
     run(main())
 
