@@ -269,3 +269,19 @@ def test_many_partitions_are_searched_less_often(partitions: int, rounds: int) -
         assert stage.proposals == [[(0, (1,))], [(1, (1,))]]
 
     play(script)
+
+
+def test_no_round_is_skipped_after_the_state_of_a_broker_has_changed() -> None:
+    """A node that has returned would otherwise wait for up to ten rounds."""
+
+    async def script(stage: Stage) -> None:
+        stage.replicas.by_id.update({(TOPIC_ID, index): FakePartition(index) for index in range(3, 5_000)})
+        stage.cluster.publish(image_of([1, 2, broker_record(3, 3, fenced=True)]), None)
+        stage.partitions[0].wanted = (1, 2, 3)
+        await asyncio.sleep(2.5 * INTERVAL_S)
+        assert stage.proposals == []
+        stage.cluster.publish(image_of(), None)
+        await asyncio.sleep(INTERVAL_S)
+        assert stage.proposals == [[(0, (1, 2, 3))]]
+
+    play(script)
