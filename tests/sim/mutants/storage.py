@@ -7,6 +7,7 @@ PARTITION = "quorumlog.partitions.partition:Partition"
 LOG = "quorumlog.partitions.log.log"
 FLUSH = "quorumlog.partitions.flushing"
 RECOVERY = "quorumlog.partitions.log.recovery:_Recovery"
+REPLICAS = "quorumlog.node.replication.replicas:Replicas"
 
 STORAGE: tuple[Mutant, ...] = (
     Mutant(
@@ -104,6 +105,29 @@ STORAGE: tuple[Mutant, ...] = (
         ),
         seeds=70,
         judge="trio",
+    ),
+    Mutant(
+        name="shared-recovery-does-not-sync",
+        breaks="The files of logs that are recovered together are synced before their checkpoints are written.",
+        needs="kill -9 between an append and its sync, and a new start; for clients, a power cut soon after.",
+        edits=(edit("quorumlog.partitions.log.unsaved:Unsaved.save", "2ac90e312e41", ("sync_all(self.files,", "sync_all([],")),),
+        seeds=70,
+        judge="trio",
+    ),
+    Mutant(
+        name="takes-every-log-for-blank",
+        breaks="A log is opened without recovery only if its partition was created after this process had registered.",
+        needs="A node that starts again with records on its disk.",
+        edits=(edit(f"{REPLICAS}._open_some", "d2d56edcd5bc", ("is_blank=is_blank[key]", "is_blank=True")),),
+        seeds=40,
+    ),
+    Mutant(
+        name="leads-before-its-logs-are-open",
+        breaks="A broker is unfenced only when all its logs are recovered: one that waits may be damaged.",
+        needs="A start whose recovery takes longer than a heartbeat, and a damaged replica that is elected meanwhile.",
+        edits=(edit("quorumlog.node.node:Node._make_session", "3dc1e64a16ea", ("self.replicas.is_opening or ", "")),),
+        seeds=len(UNIT_TESTS),
+        judge="unit",
     ),
     Mutant(
         name="takes-damage-for-a-torn-tail",
