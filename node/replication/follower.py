@@ -43,6 +43,7 @@ class FollowerSide(Listener):
         self._fetchers: dict[NodeId, ReplicaFetcher] = {}
         self._fetcher_of: dict[Partition, ReplicaFetcher] = {}
         self._throttle = Throttle("follower", replicas)
+        self._is_closed = False
         replicas.effects.subscribe(self)
 
     def on_role_changed(self, partition: Partition) -> None:
@@ -62,7 +63,7 @@ class FollowerSide(Listener):
     def _follow(self, partition: Partition) -> None:
         """Follow the partition's leader in its present epoch."""
         leader = partition.leader_id
-        if leader < 0 or leader == self._replicas.node_id:
+        if leader < 0 or leader == self._replicas.node_id or self._is_closed:
             return
         fetcher = self._fetchers.get(leader)
         if fetcher is None:
@@ -94,6 +95,8 @@ class FollowerSide(Listener):
             fetcher.pause_all()
 
     async def close(self) -> None:
+        """No record arrives afterwards, although partitions may still be opened or get another leader."""
+        self._is_closed = True
         for fetcher in list(self._fetchers.values()):
             await fetcher.close()
         self._fetchers.clear()

@@ -3,13 +3,15 @@
 import asyncio
 import random
 from dataclasses import replace
-from unittest.mock import patch
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 from immutables import Map
 
+from quorumlog.host.ports import PeerGone
 from quorumlog.metadata.image import Image, Topic
 from quorumlog.metadata.records import PartitionRecord, RemoveTopic
+from quorumlog.node.replication.follower import FollowerSide
 from quorumlog.node.replication.replicas import Replicas
 from quorumlog.node.replication.scrubber import Scrubber
 from quorumlog.node.tasks import Tasks
@@ -160,6 +162,21 @@ def test_a_check_that_was_requested_before_the_start_begins_when_the_logs_are_op
         await asyncio.sleep(1)
         assert [partition.scrubbing.is_requested for partition in replicas.by_id.values()] == [False] * COUNT
         await scrubber.close()
+
+    run(main())
+
+
+def test_a_node_that_stops_does_not_follow_the_partitions_that_are_still_opened() -> None:
+    """Their records would keep the flusher from ending, or arrive when it has ended."""
+
+    async def main() -> None:
+        replicas, peers = Machine().start(Image("c")), Mock(connect=AsyncMock(side_effect=PeerGone))
+        side = FollowerSide(replicas, peers, Mock(), LoopClock(), replicas._tasks, ping_s=0.5)
+        followed = {number: replace(state, replicas=(1, 2), isr=(2,), leader=2) for number, state in STATES.items()}
+        replicas.on_image(Image("c"), replace(ONE, topics=Map({"orders": Topic("orders", TOPIC_ID, Map(followed))})), None)
+        await side.close()
+        await turns()
+        assert (len(replicas.by_id), peers.connect.call_count) == (COUNT, 0)
 
     run(main())
 
