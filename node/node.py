@@ -76,8 +76,8 @@ from .replication.leader import LeaderSide
 from .replication.load_reports import LoadReports
 from .replication.messages import SERVICE as REPLICATION
 from .replication.replicas import Replicas
-from .replication.settings import partition_settings
 from .replication.scrubber import Scrubber
+from .replication.settings import partition_settings
 from .tasks import Tasks, beside
 
 if TYPE_CHECKING:

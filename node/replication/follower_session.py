@@ -21,8 +21,8 @@ from quorumlog.proto.replication_pb2 import Acknowledgment, Begin, Divergence, F
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, Offset
 
-from ..alarm import Alarm
 from ..tasks import beside
+from .alarm import Alarm
 from .fresh_batches import FreshBatches, Room
 from .messages import DAMAGED, encode_leader_message, topic_id_of
 from .replicas import Replicas

@@ -5,7 +5,7 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.node.alarm import Alarm
+from quorumlog.node.replication.alarm import Alarm
 from tests.fakes.virtual_time import run
 
 STEP_S = 1.0
