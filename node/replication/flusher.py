@@ -80,14 +80,18 @@ class Flusher:
                 if begun or checkpoints:
                     await self._worker.run(partial(self._sync, [flush for _, flush in begun], checkpoints))
                 self.rounds += 1
-                self._round_over.set()  # wakes those that wait now
-                self._round_over.clear()
+                self._end_round()
                 for partition, flush in begun:
                     partition.flushes.end(flush)
                     self._on_flushed(partition)
         finally:
             self._task = None
+        self._end_round()  # there may have been none, if its partitions were forgotten before it began
         self._arm()
+
+    def _end_round(self) -> None:
+        self._round_over.set()  # wakes those that wait now
+        self._round_over.clear()
 
     def _is_checkpoint_due(self) -> bool:
         return bool(self._unwritten) and self._clock.now() - self._checkpointed_at >= CHECKPOINT_INTERVAL_S

@@ -178,6 +178,19 @@ def test_whoever_is_forgotten_is_not_begun() -> None:
     play(script)
 
 
+def test_a_round_that_has_nothing_left_to_do_is_over_too() -> None:
+    """A deletion waits for it, and no other partition may become dirty for a long time."""
+
+    async def script(stage: Stage) -> None:
+        a = stage.partition("a")
+        stage.flusher.mark(a)
+        stage.flusher.forget(a)
+        async with asyncio.timeout(10):
+            await stage.flusher.round_over()
+
+    play(script)
+
+
 def test_nothing_to_sync_is_no_round_of_the_disk() -> None:
     """A partition that was synced by others meanwhile costs nothing."""
 
