@@ -66,7 +66,7 @@ def test_a_consumer_keeps_the_cache_until_the_next_leader_epoch(monkeypatch: pyt
 
 @pytest.mark.parametrize("reason", ["compacted", "setting"])
 def test_a_follower_may_keep_everything(reason: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    config = replace(CONFIG, cleanup_policy=("compact",)) if reason == "compacted" else CONFIG
+    config = replace(CONFIG, cleanup_policy="compact") if reason == "compacted" else CONFIG
     pair = Pair(monkeypatch, Host(node_id=2, config=config, settings=PartitionSettings(caches_followers=reason == "setting")))
     pair.write(MUCH)
     assert pair.released == []
