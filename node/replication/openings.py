@@ -19,6 +19,7 @@ from ..tasks import Tasks, cancelled
 
 logger = logging.getLogger(__name__)
 PartitionKey = tuple[UUID, int]
+PAUSE_S = 0.001  # between two parts: for the node's other threads, and for the faults of the simulator
 OpenSome = Callable[[Mapping[PartitionKey, bool], Summary], None]
 
 
@@ -74,7 +75,7 @@ class Openings:
         while self.waiting:
             keys = list(islice(self.waiting, self._at_once_max))
             self._open_some({key: self.waiting.pop(key) for key in keys}, self._summary)
-            await asyncio.sleep(0)
+            await asyncio.sleep(PAUSE_S)
         self._summary.log(cause)
         self._summary, self._task = Summary(logger), None
         self._on_all_open()

@@ -27,6 +27,7 @@ from tests.node.replication.test_replicas import NOW, TOPIC_ID, image_of
 from tests.partitions.stage import batch_of
 
 AT_ONCE_MAX = PartitionSettings().opened_at_once_max
+SETTLED_S = 1.0  # of virtual time
 COUNT = 2 * AT_ONCE_MAX + 1
 LAST = TopicPartition("orders", COUNT - 1)
 ONE = image_of(NOW, leader=1, leader_epoch=6)
@@ -56,7 +57,7 @@ class Machine:
     async def fill(self) -> Replicas:
         """Each partition gets a record, which is not synced."""
         replicas = self.create()
-        await turns()
+        await asyncio.sleep(SETTLED_S)
         for partition in replicas.by_id.values():
             partition.appender.append(batch_of([b"a"]), acks=1, now=0.0, wall_ms=0)
         return replicas
@@ -74,7 +75,7 @@ def test_a_large_topic_is_opened_in_parts_and_what_a_request_needs_at_once() -> 
         assert (len(replicas.by_id), replicas.is_opening) == (AT_ONCE_MAX, True)
         last = replicas.get(LAST, WITH_TOPIC)
         assert last.role is Role.LEADER
-        await turns()
+        await asyncio.sleep(SETTLED_S)
         assert (len(replicas.by_id), replicas.is_opening) == (COUNT, False)
         assert replicas.partitions[LAST] is last
 
@@ -86,7 +87,7 @@ def test_a_new_topic_takes_one_durable_write_and_no_reads() -> None:
         machine = Machine()
         with patch.object(machine, "store", wraps=machine.store) as store:
             replicas = machine.create()
-            await turns()
+            await asyncio.sleep(SETTLED_S)
             await replicas.close()
         assert [call[0] for call in store.method_calls] == ["write", "sync"]
         assert (len(list(stored_partitions(machine.store))), machine.disk.list("logs")) == (COUNT, [])
@@ -98,11 +99,11 @@ def test_empty_partitions_are_opened_again_without_a_write() -> None:
     async def main() -> None:
         machine = Machine()
         machine.create()
-        await turns()
+        await asyncio.sleep(SETTLED_S)
         machine.crash(power=True)
         with patch.object(machine.store, "write") as write:
             replicas = machine.start(WITH_TOPIC)
-            await turns()
+            await asyncio.sleep(SETTLED_S)
         assert (len(replicas.by_id), write.call_count) == (COUNT, 0)
 
     run(main())
@@ -126,7 +127,7 @@ def test_logs_that_are_recovered_together_are_durable(seed: int) -> None:
             replicas.effects.flusher.forget(partition)
         machine.crash(power=True)
         again = machine.start(WITH_TOPIC)
-        await turns()
+        await asyncio.sleep(SETTLED_S)
         assert {(again.by_id[key].log_end_offset, again.by_id[key].damage) for key in replicas.by_id} == {(1, None)}
 
     run(main())
@@ -142,7 +143,7 @@ def test_a_log_that_waits_for_its_recovery_is_not_served_and_is_no_stray() -> No
             replicas.get(LAST, WITH_TOPIC)
         assert refused.value.code is ErrorCode.not_leader_or_follower
         replicas.set_strays_aside()
-        await turns()
+        await asyncio.sleep(SETTLED_S)
         assert [partition.log_end_offset for partition in replicas.by_id.values()] == [1] * COUNT
 
     run(main())
@@ -175,7 +176,7 @@ def test_a_node_that_stops_does_not_follow_the_partitions_that_are_still_opened(
         followed = {number: replace(state, replicas=(1, 2), isr=(2,), leader=2) for number, state in STATES.items()}
         replicas.on_image(Image("c"), replace(ONE, topics=Map({"orders": Topic("orders", TOPIC_ID, Map(followed))})), None)
         await side.close()
-        await turns()
+        await asyncio.sleep(SETTLED_S)
         assert (len(replicas.by_id), peers.connect.call_count) == (COUNT, 0)
 
     run(main())
@@ -187,7 +188,7 @@ def test_a_topic_that_is_deleted_while_it_is_opened_is_not_opened_further() -> N
         replicas = machine.create()
         await asyncio.sleep(0)
         replicas.on_image(WITH_TOPIC, WITHOUT, (RemoveTopic(TOPIC_ID),))
-        await turns()
+        await asyncio.sleep(SETTLED_S)
         assert (replicas.by_id, replicas.is_opening) == ({}, False)
         replicas.set_strays_aside()
         assert list(stored_partitions(machine.store)) == []
