@@ -124,7 +124,7 @@ class Cursor:
 
     def uuid(self, name: str) -> UUID:
         raw = self.blob(16, name)
-        return _uuid(raw)
+        return uuid_of(raw)
 
     def length(self, *, flexible: bool, name: str) -> int:
         """The length of bytes, or the count of an array: int32, or varint less one. -1 is null."""
@@ -240,9 +240,9 @@ class FirstItems(Cursor):
         return kept
 
 
-@lru_cache(maxsize=1024)
-def _uuid(raw: bytes) -> UUID:
-    """The ids of the same few topics come in each request, and the constructor of UUID is slow."""
+@lru_cache(maxsize=128)
+def uuid_of(raw: bytes) -> UUID:
+    """The id in these 16 bytes. Those of the same few topics come again and again, and the constructor of UUID is slow."""
     return UUID(bytes=raw) if any(raw) else NO_TOPIC_ID
 
 

@@ -18,13 +18,14 @@ from quorumlog.host.ports import Buffer, Clock, PeerGone, PeerStream
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.partitions.results import Appended, Batches, Diverging, OutOfRange, Position
 from quorumlog.proto.replication_pb2 import Acknowledgment, Begin, Divergence, FollowerMessage, LeaderMessage, Section
+from quorumlog.wire.cursor import uuid_of
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, Offset
 
 from ..tasks import beside
 from .alarm import Alarm
 from .fresh_batches import FreshBatches, Room
-from .messages import DAMAGED, encode_leader_message, topic_id_of
+from .messages import DAMAGED, encode_leader_message
 from .replicas import Replicas
 from .throttle import Throttle, TokenBucket
 
@@ -200,7 +201,7 @@ class FollowerSession:
     def _find(self, begin: Begin) -> Partition:
         if len(begin.topic_id) != UUID_BYTES:
             raise ClusterError(ErrorCode.invalid_request, f"a topic id of {len(begin.topic_id)} bytes")
-        partition = self._replicas.find((topic_id_of(begin.topic_id), begin.partition))
+        partition = self._replicas.find((uuid_of(begin.topic_id), begin.partition))
         if partition is None or partition.role is not Role.LEADER:
             raise ClusterError(
                 ErrorCode.not_leader_or_follower,

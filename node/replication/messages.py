@@ -7,8 +7,6 @@ byte 0  header length  uint32, big endian
 
 import struct
 from collections.abc import Iterator
-from functools import lru_cache
-from uuid import UUID
 
 from google.protobuf.message import DecodeError
 
@@ -22,11 +20,6 @@ DAMAGED = -1  # the flushed offset of a follower that requests permission to tru
 
 class BadMessage(ValueError):
     """A replication message that does not parse; the stream it came on must end."""
-
-
-@lru_cache(maxsize=256)  # a follower begins thousands of partitions of one topic
-def topic_id_of(data: bytes) -> UUID:
-    return UUID(bytes=data)
 
 
 def encode_leader_message(message: LeaderMessage, records: list[Buffer]) -> list[Buffer]:
