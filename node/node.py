@@ -35,6 +35,7 @@ from .audit import open_audit
 from .compaction.cleaner import Cleaner, InlineCleaner
 from .compaction.compactor import Compactor
 from .config import NodeConfig
+from .config.partition_settings import partition_settings
 from .controller.active_controller import ActiveController
 from .controller.broker_session import BrokerSession, registration_of
 from .controller.client import ControllerClient
@@ -77,7 +78,6 @@ from .replication.load_reports import LoadReports
 from .replication.messages import SERVICE as REPLICATION
 from .replication.replicas import Replicas
 from .replication.scrubber import Scrubber
-from .replication.settings import partition_settings
 from .tasks import Tasks, beside
 
 if TYPE_CHECKING:

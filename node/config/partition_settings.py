@@ -2,7 +2,7 @@
 
 from quorumlog.partitions.partition import PartitionSettings
 
-from ..config import NodeConfig
+from .node_config import NodeConfig
 
 
 def partition_settings(config: NodeConfig) -> PartitionSettings:
