@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 LOG_LINES = 30
 NAME_LENGTH_MAX = 200  # of a directory
+SCOPES = ("session", "package", "module", "class", "function")
 MARKERS = (
     "quorumlog(nodes, settings, ...): a cluster for this test alone, with these arguments of Cluster or LocalCluster",
     "quorumlog_chaos(faults, seed): drawn faults in the cluster of the fixture quorumlog while the test runs",
@@ -37,6 +38,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     for marker in MARKERS:
         config.addinivalue_line("markers", marker)
+    if (scope := config.getini("quorumlog_scope")) not in SCOPES:
+        raise pytest.UsageError(f"quorumlog_scope is {scope!r}; allowed are {', '.join(SCOPES)}")
+    if not (nodes := str(config.getini("quorumlog_nodes"))).isdecimal():
+        raise pytest.UsageError(f"quorumlog_nodes is {nodes!r}; allowed is a whole number")
 
 
 def _configured_scope(fixture_name: str, config: pytest.Config) -> Any:

@@ -66,6 +66,13 @@ def test_a_project_with_the_pages_the_example_and_one_anomaly(tmp_path: Path) ->
     assert "slow node" in (reports / "report.html").read_text()
 
 
+@pytest.mark.parametrize("option", ["quorumlog_scope", "quorumlog_nodes"])
+def test_a_wrong_option_is_named(option: str, tmp_path: Path) -> None:
+    done = python("-m", "pytest", "-o", f"{option}=many", directory=tmp_path)
+    assert done.returncode == pytest.ExitCode.USAGE_ERROR
+    assert f"{option} is 'many'; allowed" in done.stderr
+
+
 def test_the_plugin_imports_nothing_else() -> None:
     code = "import sys, pytest; before = set(sys.modules); import quorumlog.testing.plugin; print(*set(sys.modules) - before)"
     assert sorted(python("-c", code).stdout.split()) == ["quorumlog", "quorumlog.testing", "quorumlog.testing.plugin"]
