@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from quorumlog.host import reclaimer
 from quorumlog.host.disk import RealDisk
 from quorumlog.host.reclaimer import HELD_MAX, LARGE_BYTES
 
@@ -20,7 +19,7 @@ class Closes:
         self.here = self.elsewhere = 0
         self.gate = threading.Event()
         self._thread, self._close = threading.current_thread(), os.close
-        monkeypatch.setattr(reclaimer.os, "close", self._on_close)  # type: ignore[attr-defined]
+        monkeypatch.setattr(os, "close", self._on_close)
 
     def _on_close(self, fd: int) -> None:
         with suppress(OSError):

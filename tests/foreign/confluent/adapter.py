@@ -8,4 +8,5 @@ from functools import partialmethod
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 
 for kind in (ProtobufSerializer, ProtobufDeserializer):
+    # mypy refuses an assignment to a method.
     setattr(kind, "__init__", partialmethod(kind.__init__, conf={"use.deprecated.format": False}))  # noqa: B010

@@ -44,7 +44,8 @@ class Machine:
     def start(self, image: Image) -> Replicas:
         replicas = Replicas(
             node_id=1, disk=self.disk, store=self.store, clock=SimClock(), flush_worker=InlineWorker(),
-            settings=PartitionSettings(), broker_defaults={}, incarnation_id=NOW, tasks=Tasks(pytest.fail),  # type: ignore[arg-type]
+            settings=PartitionSettings(), broker_defaults={}, incarnation_id=NOW,
+            tasks=Tasks(lambda error: pytest.fail(repr(error))),
         )  # fmt: skip
         replicas.on_image(Image("c"), image, None)
         return replicas
