@@ -24,7 +24,7 @@ class ThreadWorker:
     async def run(self, work: Callable[[], T]) -> T:
         loop = asyncio.get_running_loop()
         future: asyncio.Future[T] = loop.create_future()
-        if not self._thread.is_alive():
+        if self._thread.ident is None:
             self._thread.start()
         self._pieces.put((work, future, loop))
         return await future

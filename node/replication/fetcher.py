@@ -24,6 +24,7 @@ from ..tasks import Tasks, beside, cancelled
 from .messages import DAMAGED, SERVICE, BadMessage, decode_leader_message
 from .replicas import Replicas
 from .throttle import Throttle
+from .wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
 
@@ -70,7 +71,7 @@ class ReplicaFetcher:
         self._resumes: dict[Partition, None] = {}
         self._paused: dict[Partition, None] = {}
         self._resume_timer: asyncio.TimerHandle | None = None
-        self._wake = asyncio.Event()
+        self._wakeup = Wakeup()
         self._sent_at = 0.0  # by the loop's time
         self._ping_timer: asyncio.TimerHandle | None = None
         self._retries: dict[asyncio.TimerHandle, None] = {}
@@ -91,11 +92,11 @@ class ReplicaFetcher:
         if handle >= 0:
             del self._partitions[handle]
             self._ends.append(handle)
-        self._wake.set()
+        self._wakeup.set()
 
     def acknowledge(self, partition: Partition) -> None:
         self._acknowledgments[partition] = None
-        self._wake.set()
+        self._wakeup.set()
 
     async def close(self) -> None:
         await cancelled(self._task)
@@ -153,7 +154,7 @@ class ReplicaFetcher:
         if partition in self._handles:
             self._forget_pause(partition)  # the pause was for the previous handle
             self._begins[partition] = None
-            self._wake.set()
+            self._wakeup.set()
 
     async def _send_due(self, stream: PeerStream) -> None:
         loop = asyncio.get_running_loop()
@@ -166,7 +167,7 @@ class ReplicaFetcher:
                     self._add_pauses(message)
                 self._sent_at = loop.time()
                 await stream.send([message.SerializeToString()])
-                await self._wake.wait()
+                await self._wakeup.wait()
         except PeerGone:
             pass
         finally:
@@ -181,12 +182,11 @@ class ReplicaFetcher:
         if due_in_s <= 0:
             waiting = (one for one in self._partitions.values() if one.high_watermark < one.flushed_offset)
             self._acknowledgments.update(dict.fromkeys(waiting))
-            self._wake.set()
+            self._wakeup.set()
             due_in_s = self._ping_s
         self._ping_timer = loop.call_later(due_in_s, self._ping_when_due)
 
     def _next_message(self) -> FollowerMessage:
-        self._wake.clear()
         message = FollowerMessage(ends=self._ends) if self._ends else FollowerMessage()
         self._ends.clear()
         for partition in self._begins:
@@ -322,7 +322,7 @@ class ReplicaFetcher:
         """Let the leader send no records. It continues to send its log start, because deletions may make room."""
         if partition not in self._paused:
             self._paused[partition] = self._pauses[partition] = None
-            self._wake.set()
+            self._wakeup.set()
             self._arm_resume(wait_s)
 
     def _arm_resume(self, wait_s: float) -> None:
@@ -342,7 +342,7 @@ class ReplicaFetcher:
                 continue
             self._forget_pause(partition)
             self._resumes[partition] = None
-            self._wake.set()
+            self._wakeup.set()
 
     def _forget_pause(self, partition: Partition) -> None:
         for waiting in (self._paused, self._pauses, self._resumes):

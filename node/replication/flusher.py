@@ -17,6 +17,7 @@ from quorumlog.partitions.partition import Partition
 
 from ..measures.durations import Durations
 from ..tasks import Tasks
+from .wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
 
@@ -38,9 +39,10 @@ class Flusher:
         self._store_synced_at = clock.now()
         self._checkpointed_at = float("-inf")
         self._unwritten: dict[Partition, Flush] = {}  # the last flush of each that is in no checkpoint
-        self._checkpoint_timer: asyncio.TimerHandle | None = None
         self._dirty: dict[Partition, None] = {}
         self._task: asyncio.Task[None] | None = None
+        self._wakeup: Wakeup | None = None  # while the task runs
+        self._is_closing = self._is_syncing = False
         self._round_over = asyncio.Event()
         self.durations = Durations()  # of the rounds that synced something
         self.rounds = 0
@@ -49,8 +51,10 @@ class Flusher:
     def mark(self, partition: Partition) -> None:
         """The partition has new bytes: sync them in the next round."""
         self._dirty[partition] = None
-        if self._task is None:
-            self._task = self._tasks.spawn(self._run(), "flush rounds")
+        if self._wakeup is None:
+            self._wakeup = Wakeup()
+            self._task = self._tasks.spawn(self._run(self._wakeup), "flush rounds")
+        self._wakeup.set()
 
     def forget(self, partition: Partition) -> None:
         """The partition is being closed or deleted."""
@@ -59,39 +63,47 @@ class Flusher:
 
     async def round_over(self) -> None:
         """Return when the round that runs now, if any, is over: nothing forgotten before is in anybody's hands then."""
-        if self._task is not None:
+        if self._is_syncing:
             await self._round_over.wait()
 
     async def close(self) -> None:
         """Finish what is dirty. Nothing may be marked any more; what has no checkpoint yet gets one when it is closed."""
-        while self._task is not None:
+        self._is_closing = True
+        while self._wakeup is not None and self._task is not None:
+            self._wakeup.set()
             await asyncio.wait({self._task})
-        if self._checkpoint_timer is not None:
-            self._checkpoint_timer.cancel()
         self._worker.close()
 
-    async def _run(self) -> None:
+    async def _run(self, wakeup: Wakeup) -> None:
+        """Until the last write has a checkpoint, too: without one, a bad batch there would count as torn, not as damaged."""
         try:
-            while self._dirty or self._is_checkpoint_due():
-                dirty, self._dirty = self._dirty, {}
-                begun = [(partition, flush) for partition in dirty if (flush := partition.flushes.begin()) is not None]
-                self._unwritten.update(begun)
-                checkpoints = self._due_checkpoints()
-                if begun or checkpoints:
-                    await self._worker.run(partial(self._sync, [flush for _, flush in begun], checkpoints))
-                self.rounds += 1
-                self._end_round()
-                for partition, flush in begun:
-                    partition.flushes.end(flush)
-                    self._on_flushed(partition)
+            while self._dirty or (self._unwritten and not self._is_closing):
+                if self._dirty or self._is_checkpoint_due():
+                    await self._round()
+                else:
+                    wakeup.set_within(CHECKPOINT_INTERVAL_S)
+                    await wakeup.wait()
         finally:
-            self._task = None
-        self._end_round()  # there may have been none, if its partitions were forgotten before it began
-        self._arm()
+            self._wakeup = None
+            wakeup.close()
 
-    def _end_round(self) -> None:
-        self._round_over.set()  # wakes those that wait now
-        self._round_over.clear()
+    async def _round(self) -> None:
+        dirty, self._dirty = self._dirty, {}
+        begun = {partition: flush for partition in dirty if (flush := partition.flushes.begin()) is not None}
+        self._unwritten.update(begun)
+        checkpoints = self._due_checkpoints()
+        if begun or checkpoints:
+            self._is_syncing = True
+            try:
+                await self._worker.run(partial(self._sync, list(begun.values()), checkpoints))
+            finally:
+                self._is_syncing = False
+            self._round_over.set()  # wakes those that wait now
+            self._round_over.clear()
+        self.rounds += 1
+        for partition, flush in begun.items():
+            partition.flushes.end(flush)
+            self._on_flushed(partition)
 
     def _is_checkpoint_due(self) -> bool:
         return bool(self._unwritten) and self._clock.now() - self._checkpointed_at >= CHECKPOINT_INTERVAL_S
@@ -102,18 +114,6 @@ class Flusher:
         self._checkpointed_at = self._clock.now()
         due, self._unwritten = self._unwritten, {}
         return list(due.values())
-
-    def _arm(self) -> None:
-        """Also what is written last has a checkpoint soon: without one a later bad batch there counts as torn, not as damaged."""
-        if self._unwritten and self._checkpoint_timer is None:
-            self._checkpoint_timer = asyncio.get_running_loop().call_later(CHECKPOINT_INTERVAL_S, self._on_timer)
-
-    def _on_timer(self) -> None:
-        self._checkpoint_timer = None
-        if self._task is None and self._is_checkpoint_due():
-            self._task = self._tasks.spawn(self._run(), "checkpoints")
-        else:
-            self._arm()
 
     def _sync(self, flushes: list[Flush], checkpoints: list[Flush]) -> None:
         """On the worker. Sync first, checkpoint after: a checkpoint must never claim what the disk does not hold."""

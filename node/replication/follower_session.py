@@ -23,11 +23,11 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, Offset
 
 from ..tasks import beside
-from .alarm import Alarm
 from .fresh_batches import FreshBatches, Room
 from .messages import DAMAGED, encode_leader_message
 from .replicas import Replicas
 from .throttle import Throttle, TokenBucket
+from .wakeup import Wakeup
 
 logger = logging.getLogger(__name__)
 
@@ -109,9 +109,8 @@ class FollowerSession:
         self._release_timer: asyncio.TimerHandle | None = None
         self._refusals: list[Section] = []
         self._fresh_room = Room(FRESH_BYTES_MAX)
-        self._wake = asyncio.Event()
-        self._alarm = Alarm(self._wake.set)
-        self._is_collecting = False  # the sender waits for an acknowledgment or for the alarm, because little is due
+        self._wakeup = Wakeup()
+        self._is_collecting = False  # the sender waits for an acknowledgment or for its deadline, because little is due
 
     async def run(self) -> None:
         async with beside(self._send_due(), f"replication to node {self.follower}") as sender:
@@ -122,7 +121,7 @@ class FollowerSession:
                 logger.info("replication stream of node %d ended: %s", self.follower, error)
 
     def end(self) -> None:
-        self._alarm.close()
+        self._wakeup.close()
         if self._release_timer is not None:
             self._release_timer.cancel()
         for partition in list(self._by_partition):
@@ -150,7 +149,7 @@ class FollowerSession:
             if following is not None:
                 self._on_acknowledgment(following, acknowledgment, now)
         if self._due_records and not self._unacknowledged:
-            self._wake.set()
+            self._wakeup.set()
 
     def _on_acknowledgment(self, following: Following, acknowledgment: Acknowledgment, now: float) -> None:
         partition, flushed = following.partition, acknowledgment.flushed_offset
@@ -229,7 +228,7 @@ class FollowerSession:
         if following.next_offset < partition.log_end_offset:
             self._due_records[following] = None
         self._due_watermarks[following] = None
-        self._wake.set()
+        self._wakeup.set()
         self._replicas.effects.perform(partition)  # a commit can follow from the position alone
 
     def broker_epoch_in(self, partition: Partition) -> BrokerEpoch:
@@ -249,7 +248,7 @@ class FollowerSession:
 
     def _refuse(self, section: Section) -> None:
         self._refusals.append(section)
-        self._wake.set()
+        self._wakeup.set()
 
     # --- what the partitions say
 
@@ -265,26 +264,25 @@ class FollowerSession:
             return
         self._due_records[following] = None
         if not (self._is_collecting and following.fresh and self._is_little_due()):
-            self._wake.set()
+            self._wakeup.set()
 
     def queue_watermarks(self, partition: Partition) -> None:
         following = self._by_partition[partition]
         if following.watermarks_sent != _watermarks(partition):
             self._due_watermarks[following] = None
-            self._alarm.set_within(QUIET_WATERMARKS_S)  # records may follow, and take them along
+            self._wakeup.set_within(QUIET_WATERMARKS_S)  # records may follow, and take them along
 
     # --- sending
 
     async def _send_due(self) -> None:
         try:
             while True:
-                await self._wake.wait()
-                self._wake.clear()
+                await self._wakeup.wait()
                 self._is_collecting = False
                 while self._has_something_to_send():
                     if (wait_s := self._collecting_s()) > 0:
                         self._is_collecting = True
-                        self._alarm.set_within(wait_s)
+                        self._wakeup.set_within(wait_s)
                         break
                     await self._stream.send(self._next_message())
         except PeerGone:
@@ -341,7 +339,7 @@ class FollowerSession:
         if room > 0:
             for following in list(self._due_watermarks):
                 self._add_section(message, following, 0)
-            self._alarm.clear()
+            self._wakeup.clear_deadline()
         return encode_leader_message(message, records)
 
     def _add_records(self, message: LeaderMessage, records: list[Buffer], following: Following, room: int) -> int:

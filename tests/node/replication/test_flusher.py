@@ -84,8 +84,10 @@ class Stage:
 
     async def idle(self) -> None:
         """No round runs."""
-        if self.flusher._task is not None:
-            await asyncio.wait({self.flusher._task})
+        await asyncio.sleep(0)
+        while self.flusher._is_syncing:  # noqa: ASYNC110 - a round that fails notifies nobody
+            await asyncio.sleep(0.001)
+        await asyncio.sleep(0)  # a task that has failed reports it
 
     def partition(self, name: str) -> Any:
         return FakePartition(self, name)

@@ -87,7 +87,7 @@ REPLICATION: tuple[Mutant, ...] = (
             ),
             edit(
                 f"{FETCHER}._next_message",
-                "8284612fc2fa",
+                "a1ebcf203415",
                 ("flushed_offset=partition.flushed_offset", "flushed_offset=partition.log_end_offset"),
             ),
         ),

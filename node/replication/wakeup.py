@@ -1,31 +1,43 @@
-"""A deadline that is set and cleared for each message, and rarely reached."""
+"""What a task waits for between two messages or two syncs: more work, or a deadline that is rarely reached."""
 
 import asyncio
-from collections.abc import Callable
 
 from quorumlog.host.ports import NEVER
 
 
-class Alarm:
-    """Calls `ring` at the deadline. A timer of the event loop for each deadline would cost as much as a small message, so the
-    timer keeps running when the deadline is cleared, and is renewed only when it fires. The owner closes the alarm.
+class Wakeup:
+    """One task waits for it, and its owner closes it.
+
+    An `asyncio.Event` and a timer for each wait would cost as much as a small message. So the timer keeps running when the
+    deadline is cleared, and is renewed only when it fires.
     """
 
-    def __init__(self, ring: Callable[[], None]) -> None:
-        self._ring = ring
+    def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
+        self._woken: asyncio.Future[None] = self._loop.create_future()
         self._deadline = self._timer_at = NEVER  # by the loop's time
         self._timer: asyncio.TimerHandle | None = None
 
+    async def wait(self) -> None:
+        """Return when it is set; at once if it was set since the last wait."""
+        try:
+            await self._woken
+        finally:
+            self._woken = self._loop.create_future()
+
+    def set(self) -> None:
+        if not self._woken.done():
+            self._woken.set_result(None)
+
     def set_within(self, wait_s: float) -> None:
-        """Ring after so many seconds, unless an earlier deadline is set."""
+        """Set it after so many seconds, unless there is an earlier deadline."""
         deadline = self._loop.time() + wait_s
         if deadline < self._deadline:
             self._deadline = deadline
             if deadline < self._timer_at:
                 self._start_timer()
 
-    def clear(self) -> None:
+    def clear_deadline(self) -> None:
         self._deadline = NEVER
 
     def close(self) -> None:
@@ -40,7 +52,7 @@ class Alarm:
         is_reached = self._deadline <= self._timer_at
         self._timer, self._timer_at = None, NEVER
         if is_reached:
-            self.clear()
-            self._ring()
+            self.clear_deadline()
+            self.set()
         elif self._deadline < NEVER:
             self._start_timer()
