@@ -6,7 +6,7 @@ runs (time, disk content, message arrival) enters through one of these, so that 
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, NoReturn, Protocol, TypeVar
 
 from quorumlog.wire.ids import NodeId
 
@@ -208,6 +208,13 @@ class PeerStream(Protocol):
 
     async def receive(self) -> bytes:
         """The next message. Raises PeerGone at the end of the stream."""
+        ...
+
+    async def receive_each(self, on_message: Callable[[bytes], None]) -> NoReturn:
+        """Call `on_message` with each message, which may spare a switch of tasks. Raises PeerGone, or what `on_message` raised.
+
+        The caller closes the stream afterwards: later messages may be lost.
+        """
         ...
 
     async def close(self) -> None: ...

@@ -130,11 +130,16 @@ class Http2:
             stream.trailers = trailers
             self._drain(stream_id, stream)
 
+    def is_grant_due(self, stream_id: int) -> bool:
+        """Whether so much has arrived on the stream that `grant` would open its window."""
+        stream = self._streams.get(stream_id)
+        return stream is not None and stream.ungranted >= WINDOW_BYTES // 4
+
     def grant(self, stream_id: int) -> bool:
         """All data that was received on the stream is used. True if this caused output."""
-        stream = self._streams.get(stream_id)
-        if stream is None or stream.ungranted < WINDOW_BYTES // 4:
+        if not self.is_grant_due(stream_id):
             return False
+        stream = self._streams[stream_id]
         self._write(frames.WINDOW_UPDATE, 0, stream_id, NUMBER.pack(stream.ungranted))
         stream.ungranted = 0
         return True

@@ -78,6 +78,9 @@ class Link(asyncio.BufferedProtocol):
         self._http2.send_data(stream_id, buffers)
         self.finish(stream_id, trailers)
 
+    def is_grant_due(self, stream_id: int) -> bool:
+        return self._http2.is_grant_due(stream_id)
+
     def grant(self, stream_id: int) -> None:
         if self._http2.grant(stream_id):
             self._flush()

@@ -3,8 +3,9 @@
 import asyncio
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from typing import NoReturn
 
 from quorumlog.host.ports import Buffer, PeerGone
 from quorumlog.wire.ids import NodeId
@@ -29,6 +30,8 @@ class Stream(ABC):
         self._id = stream_id
         self._reader = MessageReader()
         self._arrived: deque[bytes] = deque()  # limited by the window, which is granted only if this is empty
+        self._on_message: Callable[[bytes], None] | None = None  # during `receive_each`
+        self._failure: Exception | None = None  # of `_on_message`
         self._headers: Fields | None = None
         self._is_sent = True
         self._changed = asyncio.Event()
@@ -49,6 +52,21 @@ class Stream(ABC):
         if len(self._arrived) == 1:
             self._link.grant(self._id)
         return self._arrived.popleft()
+
+    async def receive_each(self, on_message: Callable[[bytes], None]) -> NoReturn:
+        """`on_message` runs within the read from the socket. This task only opens the window, so that a fast sender cannot keep
+        the event loop in that read.
+        """
+        while self._arrived:
+            on_message(self._arrived.popleft())
+        self._on_message = on_message
+        try:
+            while self._failure is None:
+                self._link.grant(self._id)
+                await self._next_change()
+            raise self._failure
+        finally:
+            self._on_message = self._failure = None
 
     async def close(self) -> None:
         self._arrived.clear()
@@ -73,7 +91,9 @@ class Stream(ABC):
                 self._arrived.extend(self._reader.receive(piece))
         except RpcError as error:
             self.fail(error)
-        if self._arrived:
+        if self._on_message is not None:
+            self._deliver(self._on_message)
+        elif self._arrived:
             self._changed.set()
         else:
             self._link.grant(self._id)  # a message may be larger than the window
@@ -89,6 +109,15 @@ class Stream(ABC):
         self._end(reason)
 
     # --- inside
+
+    def _deliver(self, on_message: Callable[[bytes], None]) -> None:
+        try:
+            while self._arrived and self._failure is None:
+                on_message(self._arrived.popleft())
+        except Exception as error:  # the task in `receive_each` raises it
+            self._failure = error
+        if self._failure is not None or self._link.is_grant_due(self._id):
+            self._changed.set()
 
     def _end(self, reason: str) -> None:
         """From now on `send` raises PeerGone, and so does `receive` after the messages that have arrived."""

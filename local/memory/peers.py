@@ -3,9 +3,10 @@
 import asyncio
 import logging
 from collections import deque
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
+from typing import NoReturn
 
 from quorumlog.host.ports import Buffer, CallHandler, PeerGone, PeerStream, StreamHandler
 from quorumlog.node.tasks import Tasks
@@ -141,6 +142,10 @@ class _Stream:
             self.other._changed.set()
         self.other._unread_count -= 1
         return self._arrived.popleft()
+
+    async def receive_each(self, on_message: Callable[[bytes], None]) -> NoReturn:
+        while True:
+            on_message(await self.receive())
 
     async def close(self) -> None:
         self.end("it was closed")

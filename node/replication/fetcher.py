@@ -122,15 +122,14 @@ class ReplicaFetcher:
         """Fetch until the stream ends."""
         self._begin_all()
         try:
-            async with beside(self._send_due(stream), f"acknowledge to node {self.leader}") as sender:
-                await self._receive(stream, sender)
+            async with beside(self._send_due(stream), f"acknowledge to node {self.leader}"):
+                await self._receive(stream)
         finally:
             await stream.close()
 
-    async def _receive(self, stream: PeerStream, sender: "asyncio.Task[None]") -> None:
+    async def _receive(self, stream: PeerStream) -> None:
         try:
-            while not sender.done():
-                self._on_message(await stream.receive())
+            await stream.receive_each(self._on_message)
         except (PeerGone, BadMessage) as error:
             logger.info("replication stream to node %d ended: %s", self.leader, error)
         finally:

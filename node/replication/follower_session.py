@@ -113,10 +113,9 @@ class FollowerSession:
         self._is_collecting = False  # the sender waits for an acknowledgment or for its deadline, because little is due
 
     async def run(self) -> None:
-        async with beside(self._send_due(), f"replication to node {self.follower}") as sender:
+        async with beside(self._send_due(), f"replication to node {self.follower}"):
             try:
-                while not sender.done():
-                    self._on_message(await self._stream.receive())
+                await self._stream.receive_each(self._on_message)
             except (PeerGone, DecodeError) as error:
                 logger.info("replication stream of node %d ended: %s", self.follower, error)
 

@@ -17,7 +17,7 @@ import pytest
 from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.host.loop import run
 from quorumlog.host.peer_identity import Hello, PeerCredentials, Refused
-from quorumlog.host.ports import MESSAGE_BYTES_MAX, Buffer, PeerGone, Peers, PeerStream
+from quorumlog.host.ports import MESSAGE_BYTES_MAX, Buffer, PeerGone, Peers, PeerStream, StorageError
 from quorumlog.host.rpc.calls import open_channel
 from tests.host.certificates import Authority, make_authority
 
@@ -157,6 +157,53 @@ def test_a_slow_receiver_holds_the_sender_back() -> None:
                         await stream.send([bytes(1_000_000)])
                         sent += 1
             assert sent < 50
+            await stream.close()
+
+    run(main())
+
+
+def test_each_message_reaches_a_callback_until_the_end() -> None:
+    """Those that arrived before, and more than a window holds."""
+
+    async def main() -> None:
+        messages = [b"early", *(bytes([number]) * 1_000_000 for number in range(10)), b"", b"last"]
+        async with pair() as (first, second):
+            second.serve_stream("words", lambda stream: _send_all(stream, *messages))
+            stream, received = await first.connect(2, "words", TIMEOUT_S), list[bytes]()
+            await asyncio.sleep(0.05)
+            with pytest.raises(PeerGone):
+                async with asyncio.timeout(TIMEOUT_S):
+                    await stream.receive_each(received.append)
+            assert received == messages
+            await stream.close()
+
+    run(main())
+
+
+def test_the_error_of_a_callback_reaches_its_task() -> None:
+    """A failed write must stop the node, not only the connection. No later message is handled, and the error is not hidden by
+    the end of the stream.
+    """
+
+    async def answer(stream: PeerStream) -> None:
+        await stream.receive()
+        await _send_all(stream, b"good", b"bad", b"late")
+
+    async def main() -> None:
+        received: list[bytes] = []
+
+        def on_message(message: bytes) -> None:
+            received.append(message)
+            if message == b"bad":
+                raise StorageError("no more disk")
+
+        async with pair() as (first, second):
+            second.serve_stream("words", answer)
+            stream = await first.connect(2, "words", TIMEOUT_S)
+            await stream.send([b"begin"])
+            with pytest.raises(StorageError):
+                await stream.receive_each(on_message)
+            assert received == [b"good", b"bad"]
             await stream.close()
 
     run(main())

@@ -13,6 +13,7 @@ import logging
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextvars import copy_context
+from typing import NoReturn
 
 from quorumlog.host.ports import Buffer, CallHandler, PeerGone, PeerStream, StreamHandler
 
@@ -262,6 +263,10 @@ class _End:
             await self._wait()
         self.other._changed.set()
         return self._arrived.popleft()
+
+    async def receive_each(self, on_message: Callable[[bytes], None]) -> NoReturn:
+        while True:
+            on_message(await self.receive())
 
     async def close(self) -> None:
         self._arrived.clear()
