@@ -34,7 +34,7 @@ from .api_table import API_TABLE
 from .audit import open_audit
 from .compaction.cleaner import Cleaner, InlineCleaner
 from .compaction.compactor import Compactor
-from .config import NodeConfig
+from .config import RACK_AWARE_SELECTOR, NodeConfig
 from .config.partition_settings import partition_settings
 from .controller.active_controller import ActiveController
 from .controller.broker_session import BrokerSession, registration_of
@@ -213,7 +213,12 @@ class Node:
             incarnation_id=self._incarnation_id,
             tasks=self._tasks,
         )
-        self.leader_side = LeaderSide(replicas, clock=host.clock, message_bytes=config.replication_message_bytes)
+        self.leader_side = LeaderSide(
+            replicas,
+            clock=host.clock,
+            message_bytes=config.replication_message_bytes,
+            has_readers=config.replica_selector_class == RACK_AWARE_SELECTOR,
+        )
         self.follower_side = FollowerSide(
             replicas,
             host.peers,

@@ -33,7 +33,9 @@ logger = logging.getLogger(__name__)
 
 HANDLES_MAX = 100_000
 UUID_BYTES = 16
-QUIET_WATERMARKS_S = 0.02  # how long a high watermark or log start waits for records, to be sent with them
+# How long a new high watermark or log start waits for records, to be sent with them.
+AWAITED_WATERMARKS_S = 0.02  # if a deletion waits for it, or consumers may read from followers
+QUIET_WATERMARKS_S = 0.1  # otherwise: a message of its own costs nearly as much as one with a record
 LITTLE_BYTES = 64 << 10  # this much is sent at once
 LITTLE_WAITS_S = 0.01  # at most, for an acknowledgment: the follower may be slow, or have lost the partition
 FRESH_BYTES_MAX = 16 << 20  # of one follower's stream: batches that are sent soon need not be read from the disk
@@ -90,6 +92,7 @@ class FollowerSession:
         sessions: Sessions,
         throttle: Throttle,
         message_bytes: int,
+        has_readers: bool,
     ) -> None:
         self._sessions = sessions
         self._throttle = throttle
@@ -97,6 +100,7 @@ class FollowerSession:
         self._replicas = replicas
         self._clock = clock
         self._message_bytes = message_bytes
+        self._has_readers = has_readers
         self.follower = stream.node_id
         self._by_handle: dict[int, Following] = {}
         self._by_partition: dict[Partition, Following] = {}
@@ -267,9 +271,11 @@ class FollowerSession:
 
     def queue_watermarks(self, partition: Partition) -> None:
         following = self._by_partition[partition]
-        if following.watermarks_sent != _watermarks(partition):
+        sent, present = following.watermarks_sent, _watermarks(partition)
+        if sent != present:
             self._due_watermarks[following] = None
-            self._wakeup.set_within(QUIET_WATERMARKS_S)  # records may follow, and take them along
+            is_awaited = self._has_readers or sent[1] != present[1]
+            self._wakeup.set_within(AWAITED_WATERMARKS_S if is_awaited else QUIET_WATERMARKS_S)
 
     # --- sending
 

@@ -21,7 +21,9 @@ from .throttle import Throttle
 class LeaderSide(Listener):
     """Owned by the node: serves the streams of all followers, and notifies them of changes in the partitions."""
 
-    def __init__(self, replicas: Replicas, *, clock: Clock, message_bytes: int) -> None:
+    def __init__(self, replicas: Replicas, *, clock: Clock, message_bytes: int, has_readers: bool = False) -> None:
+        """`has_readers`: consumers may be sent to followers (KIP-392), which then need each high watermark soon."""
+        self._has_readers = has_readers
         self._replicas = replicas
         self._clock = clock
         self._message_bytes = message_bytes
@@ -38,6 +40,7 @@ class LeaderSide(Listener):
             sessions=self._sessions,
             throttle=self._throttle,
             message_bytes=self._message_bytes,
+            has_readers=self._has_readers,
         )
         try:
             await session.run()

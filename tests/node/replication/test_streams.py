@@ -17,7 +17,7 @@ from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.node.controller.failure_detector import FailureDetector
 from quorumlog.node.replication import follower_session
 from quorumlog.node.replication.follower import FollowerSide
-from quorumlog.node.replication.follower_session import LITTLE_BYTES
+from quorumlog.node.replication.follower_session import AWAITED_WATERMARKS_S, LITTLE_BYTES, QUIET_WATERMARKS_S
 from quorumlog.node.replication.leader import LeaderSide
 from quorumlog.node.replication.messages import SERVICE
 from quorumlog.node.replication.replicas import Replicas
@@ -43,7 +43,7 @@ LEADER, FOLLOWER = 1, 2
 class Node:
     """The part of a node that replicates."""
 
-    def __init__(self, network: SimNetwork, node_id: int, *, fsync: bool = True, ping_s: float = 0.01) -> None:
+    def __init__(self, network: SimNetwork, node_id: int, *, fsync: bool = True, ping_s: float = 0.01, has_readers: bool = False) -> None:
         rng, clock = random.Random(node_id), SimClock()
         self.node_id = node_id
         self.fatal: list[BaseException] = []
@@ -54,7 +54,7 @@ class Node:
             broker_defaults={"min.insync.replicas": "2"}, incarnation_id=UUID(int=node_id), tasks=self.tasks,
         )  # fmt: skip
         peers = network.peers(node_id)
-        self.leader_side = LeaderSide(self.replicas, clock=clock, message_bytes=4096)
+        self.leader_side = LeaderSide(self.replicas, clock=clock, message_bytes=4096, has_readers=has_readers)
         failure_detector = FailureDetector(ClusterView("c"), peers)
         self.follower_side = FollowerSide(self.replicas, peers, failure_detector, clock, self.tasks, ping_s=ping_s)
         peers.serve_stream(SERVICE, self.leader_side.serve)
@@ -272,6 +272,24 @@ def test_little_waits_for_company_until_the_follower_has_answered(is_acknowledge
         await stream.close()
 
     play(script)
+
+
+@pytest.mark.parametrize(("has_readers", "wait_s"), [(False, QUIET_WATERMARKS_S), (True, AWAITED_WATERMARKS_S)])
+def test_a_high_watermark_waits_for_records_unless_consumers_read_there(has_readers: bool, wait_s: float) -> None:
+    async def script(stage: Stage) -> None:
+        stage.show(image_of())
+        await asyncio.sleep(1)
+        now, end = asyncio.get_running_loop().time, stage.append(b"one")
+        appended_at = now()
+        await stage.until(lambda: stage.follower.partition.high_watermark == end)
+        assert now() - appended_at == pytest.approx(wait_s, abs=0.005)
+        deleted_at = now()
+        stage.leader.partition.appender.delete_records(end)
+        stage.leader.replicas.effects.perform(stage.leader.partition)
+        await stage.until(lambda: stage.follower.partition.log_start_offset == end)
+        assert now() - deleted_at == pytest.approx(AWAITED_WATERMARKS_S, abs=0.005)
+
+    play(script, has_readers=has_readers)
 
 
 def test_much_waits_for_nobody() -> None:
