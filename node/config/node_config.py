@@ -249,7 +249,10 @@ class NodeConfig(AccessSettings):
         "A client connection is closed if it has been idle for this time.", 600_000, least=1_000, kafka="connections.max.idle.ms"
     )
     pipelined_requests_max: int = setting(
-        "Maximum number of requests of one connection that are in progress at the same time.", 1_000, least=1
+        "Maximum number of requests of one connection that are in progress at the same time. "
+        "If a producer has to wait, its batches become larger.",
+        100,
+        least=1,
     )
     fetch_bytes_max: int = setting(
         "Maximum number of bytes of records in one fetch response.", 55 << 20, least=1024, kafka="fetch.max.bytes"
