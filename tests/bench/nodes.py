@@ -3,19 +3,23 @@
 Each core has one partition and all its replicas, so that no core works for the other: one node, or with `--replicas 2` a pair.
 There is an fsync before each acknowledgment as always; further nodes have nothing to do. The clients are sockets that send the
 same request again and again, with several under way: librdkafka would want more of the cores than the nodes. If the machine has
-more than two cores, the clients run on the others.
+more than two cores, the clients run on the others. One core and two take short turns, which meet nearly the same machine.
 """
 
 import os
 import time
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from quorumlog.testing import LocalCluster
+from quorumlog.wire.catalogue import PRODUCE
+from quorumlog.wire.codec import decode_response
 from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.frames import FrameReader, framed
+from quorumlog.wire.headers import read_response_header
 from quorumlog.wire.records.record import Record, build_batch
 from tests.bench import targets
 from tests.bench.cores import Cores
@@ -23,55 +27,67 @@ from tests.bench.crew import WorkersGate, run_clients
 from tests.bench.figures import OURS, TIMES, Figure, Figures
 from tests.bench.meters import cpu_s
 from tests.cluster.leaders import leaders_of
-from tests.cluster.raw import RawConnection, eventually
+from tests.cluster.raw import RawConnection, eventually, request_frame
 
 TOPIC, VERSION = "nodes", 9
 UNDER_WAY, CHECKED_EACH = 8, 200
-RECORD_BYTES = 1000
-WARM_UP_S = 2.0
+RECORD_BYTES, READ_BYTES = 1000, 64 << 10
+WARM_UP_S = 0.3
 ANSWER_TIMEOUT_S = 60.0
 
 
 @click.command("nodes")
-@click.option("--seconds", default=8.0)
-@click.option("--rounds", default=3)
+@click.option("--seconds", default=2.0, help="Of a turn.")
+@click.option("--rounds", default=11, help="Each has a turn on one core, and one on two.")
 @click.option("--batch-records", default=16, help="1-KB records in each request.")
 @click.option("--replicas", default=1, type=click.IntRange(1, 2), help="Nodes on each core.")
 def nodes_command(seconds: float, rounds: int, batch_records: int, replicas: int) -> None:
     """The rate of one node or one pair on one core, and of two on two."""
-    cores = sorted(os.sched_getaffinity(0))
-    if len(cores) < 2:
+    allowed = tuple(sorted(os.sched_getaffinity(0)))
+    if len(allowed) < 2:
         raise click.ClickException("this takes two cores at least")
-    figures, target, clients = Figures(), targets.TWO_CORES, tuple(cores[2:] or cores)
-    for number in range(1, rounds + 1):
-        one, one_cost = measure(Cores(tuple(cores[:1]), clients), seconds, batch_records, replicas)
-        two, two_cost = measure(Cores(tuple(cores[:2]), clients), seconds, batch_records, replicas)
-        figures.add(target.workload, OURS, number, [Figure(target.case, target.what, TIMES, two / one)])
-        click.echo(
-            f"round {number}: one core {one:,.0f} records/s at {one_cost:.2f} CPU s a million, "
-            f"two cores {two:,.0f} at {two_cost:.2f}: {two / one:.2f} times as many"
-        )
+    figures, target, cores = Figures(), targets.TWO_CORES, Cores(allowed[:2], allowed[2:] or allowed)
+    with LocalCluster(nodes=max(3, 2 * replicas)) as cluster:
+        shares = _share_out(cluster, cores, replicas)
+        for number in range(1, rounds + 1):
+            (one, one_cost), (two, two_cost) = (measure(cores, shares[:count], seconds, batch_records) for count in (1, 2))
+            figures.add(target.workload, OURS, number, [Figure(target.case, target.what, TIMES, two / one)])
+            click.echo(
+                f"round {number}: one core {one:,.0f} records/s at {one_cost:.2f} CPU s a million, "
+                f"two cores {two:,.0f} at {two_cost:.2f}: {two / one:.2f} times as many"
+            )
     click.echo(targets.as_text(targets.judged(figures, [target])))
 
 
-def measure(cores: Cores, seconds: float, batch_records: int, replicas: int) -> tuple[float, float]:
-    """(records a second, processor seconds of the nodes for a million records) of a partition on each of the brokers' cores."""
-    with LocalCluster(nodes=max(3, 2 * replicas)) as cluster:
-        busy = cluster.nodes[: len(cores.brokers) * replicas]
-        ids: list[int] = [node.node_id for node in busy]
-        _create_topic(cluster.bootstrap_servers, [ids[first : first + replicas] for first in range(0, len(ids), replicas)])
-        pids = [pid for node in busy if (pid := cluster.pid(node.node_id)) is not None]
-        for index, pid in enumerate(pids):
-            _pin(pid, cores.brokers[index // replicas])
-        clients: list[tuple[Any, tuple[Any, ...]]] = [
-            (send_again_and_again, (node.kafka, partition, seconds, batch_records))
-            for partition, node in enumerate(busy[::replicas])
-        ]
-        before = cpu_s(pids)
-        results = run_clients(cores, clients, seconds + ANSWER_TIMEOUT_S)
-        records = sum(count for _, count, _ in results) * batch_records
-        rate = sum(count / took for count, _, took in results) * batch_records
-        return rate, (cpu_s(pids) - before) / records * 1e6
+class Share(NamedTuple):
+    """The partition of one core."""
+
+    partition: int
+    leader_address: str
+    pids: list[int]
+
+
+def _share_out(cluster: LocalCluster, cores: Cores, replicas: int) -> list[Share]:
+    groups = [cluster.nodes[first : first + replicas] for first in (0, replicas)]
+    _create_topic(cluster.bootstrap_servers, [[node.node_id for node in group] for group in groups])
+    shares = []
+    for partition, (group, core) in enumerate(zip(groups, cores.brokers, strict=True)):
+        pids = [pid for node in group if (pid := cluster.pid(node.node_id)) is not None]
+        for pid in pids:
+            _pin(pid, core)
+        shares.append(Share(partition, group[0].kafka, pids))
+    return shares
+
+
+def measure(cores: Cores, shares: list[Share], seconds: float, batch_records: int) -> tuple[float, float]:
+    """(records a second, processor seconds of the nodes for a million records) of these partitions together."""
+    pids = [pid for share in shares for pid in share.pids]
+    clients = [(send_again_and_again, (share.leader_address, share.partition, seconds, batch_records)) for share in shares]
+    before = cpu_s(pids)
+    results = run_clients(cores, clients, seconds + ANSWER_TIMEOUT_S)
+    records = sum(count for _, count, _ in results) * batch_records
+    rate = sum(count / took for count, _, took in results) * batch_records
+    return rate, (cpu_s(pids) - before) / records * 1e6
 
 
 def _create_topic(bootstrap: str, assignment: list[list[int]]) -> None:
@@ -95,27 +111,35 @@ def send_again_and_again(
         "timeout_ms": 30_000,
         "topic_data": [{"name": TOPIC, "partition_data": [{"index": partition, "records": batch}]}],
     }
+    request = b"".join(framed([request_frame("produce", VERSION, body, 0)]))
     with RawConnection(address, timeout_s=ANSWER_TIMEOUT_S) as node:
-        warm = _send_for(node, body, WARM_UP_S)
+        warm = _send_for(node, request, WARM_UP_S)
         gate()
         started = time.monotonic()
-        count = _send_for(node, body, seconds)
+        count = _send_for(node, request, seconds)
         return count, warm + count, time.monotonic() - started
 
 
-def _send_for(node: RawConnection, body: dict[str, Any], seconds: float) -> int:
-    ends, count, under_way = time.monotonic() + seconds, 0, 0
-    while time.monotonic() < ends or under_way:
-        while under_way < UNDER_WAY and time.monotonic() < ends:
-            node.send("produce", VERSION, **body)
-            under_way += 1
-        answer = node.receive()
-        under_way -= 1
-        count += 1
-        if count % CHECKED_EACH == 0:
-            code = answer.responses[0].partition_responses[0].error_code
-            assert code == ErrorCode.none, code
+def _send_for(node: RawConnection, request: bytes, seconds: float) -> int:
+    """The client shares the cores with the nodes, so it encodes nothing, and reads all responses that have arrived at once."""
+    ends, count, under_way, reader = time.monotonic() + seconds, 0, 0, FrameReader(READ_BYTES)
+    while (is_sending := time.monotonic() < ends) or under_way:
+        if is_sending:
+            node.send_bytes(request * (UNDER_WAY - under_way))
+            under_way = UNDER_WAY
+        data = node.socket.recv(READ_BYTES)
+        assert data, "the node has closed the connection"
+        for frame in reader.receive(data):
+            count, under_way = count + 1, under_way - 1
+            if count % CHECKED_EACH == 0:
+                _check(frame)
     return count
+
+
+def _check(frame: memoryview) -> None:
+    response = decode_response(PRODUCE, VERSION, frame, read_response_header(frame, PRODUCE, VERSION)[1])
+    code = response.responses[0].partition_responses[0].error_code
+    assert code == ErrorCode.none, code
 
 
 def _pin(pid: int, core: int) -> None:
