@@ -1,18 +1,26 @@
-"""What a message between two nodes costs: on our streams, on grpc.aio, and on plain TCP.
+"""What a message between two nodes costs: on our streams, on grpc.aio, on grpclib, and on plain TCP.
 
 Both ends run in this process, so its processor time is that of sender and receiver together. Each message is acknowledged by a
 small one before the next is sent, as records are.
 """
 
 import asyncio
+import socket
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, closing, suppress
 from functools import partial
 from statistics import median
 from typing import Any
+from unittest.mock import patch
 
 import click
+from grpclib.client import Channel
+from grpclib.const import Cardinality, Handler
+from grpclib.encoding.base import CodecBase
+from grpclib.server import Server
+from h2.connection import H2Connection
+from h2.settings import SettingCodes
 
 from quorumlog.host.loop import run
 from quorumlog.host.malloc import tune_malloc
@@ -24,6 +32,7 @@ from tests.host.test_grpc_peers import CLUSTER, LOOPBACK, Credentials, pair
 
 COUNTS = {1 << 10: 2000, 1 << 20: 100}  # of messages, by their size
 ACKNOWLEDGMENT = bytes(16)
+PATH = "/quorumlog.Peer/echo"
 
 Exchange = Callable[[bytes], Awaitable[None]]
 
@@ -44,6 +53,7 @@ async def _compare(rounds: int) -> None:
         "grpc.aio": partial(grpc_aio, None, None),
         "quorumlog, TLS": partial(ours, *proofs),
         "grpc.aio, TLS": partial(grpc_aio, *proofs),
+        "grpclib": partial(with_grpclib),
         "TCP": partial(plain_tcp),
     }
     costs: dict[tuple[str, int], list[float]] = {(name, size): [] for size in COUNTS for name in ways}
@@ -91,10 +101,52 @@ async def grpc_aio(one: Credentials, two: Credentials) -> AsyncIterator[Exchange
         await stream.read()
 
     async with grpcio_node(two, acknowledge) as port, open_channel(2, f"{LOOPBACK}:{port}", one) as channel:
-        stream = channel.stream_stream("/quorumlog.Peer/echo")()
+        stream = channel.stream_stream(PATH)()
         yield exchange
         await stream.done_writing()
         await stream.code()
+
+
+@asynccontextmanager
+async def with_grpclib() -> AsyncIterator[Exchange]:
+    """With frames of 1 MiB. grpclib has no setting for them."""
+
+    def initiate(connection: H2Connection, begin: Any = H2Connection.initiate_connection) -> None:
+        begin(connection)
+        connection.update_settings({SettingCodes.MAX_FRAME_SIZE: max(COUNTS)})
+
+    async def exchange(message: bytes) -> None:
+        await stream.send_message(b"header" + message)
+        await stream.recv_message()
+
+    server, listener = Server([_Acknowledger()], codec=_Bytes()), socket.create_server((LOOPBACK, 0))
+    with patch.object(H2Connection, "initiate_connection", initiate), closing(server):
+        await server.start(sock=listener)
+        async with (
+            Channel(*listener.getsockname(), codec=_Bytes()) as channel,
+            channel.request(PATH, Cardinality.STREAM_STREAM, bytes, bytes) as stream,
+        ):
+            yield exchange
+            await stream.end()
+
+
+class _Bytes(CodecBase):
+    __content_subtype__ = "bytes"
+
+    def encode(self, message: bytes, _type: Any) -> bytes:
+        return message
+
+    def decode(self, data: bytes, _type: Any) -> bytes:
+        return data
+
+
+class _Acknowledger:
+    def __mapping__(self) -> dict[str, Handler]:
+        return {PATH: Handler(self.acknowledge, Cardinality.STREAM_STREAM, bytes, bytes)}
+
+    async def acknowledge(self, stream: Any) -> None:
+        async for _ in stream:
+            await stream.send_message(ACKNOWLEDGMENT)
 
 
 @asynccontextmanager
