@@ -2,6 +2,7 @@
 
 from tests.bench.contestants import Cluster
 from tests.bench.crew import run_clients
+from tests.bench.figures import Figure, S
 from tests.bench.holes import punch
 from tests.bench.load.producing import Load, produce
 from tests.bench.workloads import Bench
@@ -16,6 +17,13 @@ PORTION_MB = 4_000
 def fill(cluster: Cluster, bench: Bench, topic: str, partitions: int, megabytes: float) -> None:
     load = Load(topic, partitions, VALUE_BYTES, records_max=round(megabytes * 1e6 / VALUE_BYTES))
     run_clients(bench.site.cores, [(produce, (cluster.bootstrap_servers, load))], TIMEOUT_S)
+
+
+def first_records(cluster: Cluster, bench: Bench, topic: str, partitions: int) -> Figure:
+    """One record for each partition of a new topic. quorumlog creates the files then: a cost for once, and not for each MB."""
+    load = Load(topic, partitions, VALUE_BYTES, records_max=partitions, in_a_row=1)
+    (sent,) = run_clients(bench.site.cores, [(produce, (cluster.bootstrap_servers, load))], TIMEOUT_S)
+    return Figure(f"a topic of {partitions:,} partitions", "a first record for each", S, sent.ended - sent.started)
 
 
 def fill_sparsely(cluster: Cluster, bench: Bench, topic: str, partitions: int, megabytes: float) -> None:

@@ -17,7 +17,7 @@ from tests.bench.load.producing import Load, produce
 from tests.bench.meters import Meter
 from tests.bench.workloads import Bench
 from tests.bench.workloads.costs import compared, cost_figures
-from tests.bench.workloads.filling import VALUE_BYTES, fill_sparsely
+from tests.bench.workloads.filling import VALUE_BYTES, fill_sparsely, first_records
 from tests.bench.workloads.throughput import TIMEOUT_S, warm_up
 from tests.bench.workloads.topics import KEPT, PARTITIONS, new_topic
 from tests.cluster.raw import RawConnection, eventually
@@ -87,6 +87,7 @@ def measure_partitions(cluster: Cluster, bench: Bench) -> list[Figure]:
         Figure(case, "creation", S, took),
         Figure(case, "disk of all nodes, a partition", BYTES, (disk_bytes(cluster) - disk) / many),
         Figure(case, "metadata that a client is sent, a partition", BYTES, _more_metadata(cluster, metadata) / many),
+        first_records(cluster, bench, topic, many),
     ]
     grown = append_figures(cluster, bench, f"append, {many:,} partitions", topic, many)
     return [*made, *few, *grown, *compared(f"append, {many:,} partitions instead of {FEW}", few, grown)]

@@ -8,6 +8,7 @@ from tests.bench.load.producing import Load, produce
 from tests.bench.meters import Meter, resident_mib
 from tests.bench.workloads import Bench
 from tests.bench.workloads.costs import compared, cost_figures
+from tests.bench.workloads.filling import first_records
 from tests.bench.workloads.latency import measure_case as measure_latency
 from tests.bench.workloads.throughput import TIMEOUT_S, figures_of, warm_up
 from tests.bench.workloads.topics import PARTITIONS, new_topic
@@ -39,7 +40,7 @@ def measure_partitions(cluster: Cluster, bench: Bench) -> list[Figure]:
     """The same load written evenly to 6 partitions and to many: what does a partition more cost?"""
     many = bench.scale.partitions
     topics = {PARTITIONS: new_topic(cluster.bootstrap_servers), many: new_topic(cluster.bootstrap_servers, many)}
-    figures = []
+    figures = [first_records(cluster, bench, topics[many], many)]
     for row, in_a_row in ROWS.items():
         found: dict[int, list[Figure]] = {}
         for partitions, topic in topics.items():

@@ -43,7 +43,9 @@ LEADER, FOLLOWER = 1, 2
 class Node:
     """The part of a node that replicates."""
 
-    def __init__(self, network: SimNetwork, node_id: int, *, fsync: bool = True, ping_s: float = 0.01, has_readers: bool = False) -> None:
+    def __init__(
+        self, network: SimNetwork, node_id: int, *, fsync: bool = True, ping_s: float = 0.01, has_readers: bool = False
+    ) -> None:
         rng, clock = random.Random(node_id), SimClock()
         self.node_id = node_id
         self.fatal: list[BaseException] = []
