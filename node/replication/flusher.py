@@ -41,7 +41,7 @@ class Flusher:
         self._unwritten: dict[Partition, Flush] = {}  # the last flush of each that is in no checkpoint
         self._dirty: dict[Partition, None] = {}
         self._task: asyncio.Task[None] | None = None
-        self._wakeup: Wakeup | None = None  # while the task runs
+        self._wakeup = Wakeup()
         self._is_closing = self._is_syncing = False
         self._round_over = asyncio.Event()
         self.durations = Durations()  # of the rounds that synced something
@@ -51,9 +51,8 @@ class Flusher:
     def mark(self, partition: Partition) -> None:
         """The partition has new bytes: sync them in the next round."""
         self._dirty[partition] = None
-        if self._wakeup is None:
-            self._wakeup = Wakeup()
-            self._task = self._tasks.spawn(self._run(self._wakeup), "flush rounds")
+        if self._task is None:
+            self._task = self._tasks.spawn(self._run(), "flush rounds")
         self._wakeup.set()
 
     def forget(self, partition: Partition) -> None:
@@ -69,23 +68,23 @@ class Flusher:
     async def close(self) -> None:
         """Finish what is dirty. Nothing may be marked any more; what has no checkpoint yet gets one when it is closed."""
         self._is_closing = True
-        while self._wakeup is not None and self._task is not None:
-            self._wakeup.set()
+        self._wakeup.set()
+        while self._task is not None:
             await asyncio.wait({self._task})
+        self._wakeup.close()
         self._worker.close()
 
-    async def _run(self, wakeup: Wakeup) -> None:
+    async def _run(self) -> None:
         """Until the last write has a checkpoint, too: without one, a bad batch there would count as torn, not as damaged."""
         try:
             while self._dirty or (self._unwritten and not self._is_closing):
                 if self._dirty or self._is_checkpoint_due():
                     await self._round()
                 else:
-                    wakeup.set_within(CHECKPOINT_INTERVAL_S)
-                    await wakeup.wait()
+                    self._wakeup.set_within(CHECKPOINT_INTERVAL_S)
+                    await self._wakeup.wait()
         finally:
-            self._wakeup = None
-            wakeup.close()
+            self._task = None
 
     async def _round(self) -> None:
         dirty, self._dirty = self._dirty, {}

@@ -23,10 +23,10 @@ class LeaderSide(Listener):
 
     def __init__(self, replicas: Replicas, *, clock: Clock, message_bytes: int, has_readers: bool = False) -> None:
         """`has_readers`: consumers may be sent to followers (KIP-392), which then need each high watermark soon."""
-        self._has_readers = has_readers
         self._replicas = replicas
         self._clock = clock
         self._message_bytes = message_bytes
+        self._has_readers = has_readers
         self._sessions = Sessions()
         self._throttle = Throttle("leader", replicas)
         replicas.effects.subscribe(self)
