@@ -9,7 +9,7 @@ more than two cores, the clients run on the others. One core and two take short 
 import os
 import time
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import click
 from confluent_kafka.admin import AdminClient, NewTopic
