@@ -1,6 +1,7 @@
 """One gRPC request between two nodes: a stream that this node has opened, or a stream or call that it serves."""
 
 import asyncio
+import logging
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -13,6 +14,8 @@ from quorumlog.wire.ids import NodeId
 from .http2 import Fields
 from .link import Link
 from .messages import MessageReader, RpcError, Status, failure_in, framed, response_headers, trailers
+
+logger = logging.getLogger(__name__)
 
 CLOSE_TIMEOUT_S = 0.2
 CLOSED_HERE, CLOSED_THERE = "it was closed by this node", "the other node closed it"
@@ -65,6 +68,10 @@ class Stream(ABC):
                 self._link.grant(self._id)
                 await self._next_change()
             raise self._failure
+        except asyncio.CancelledError:
+            if self._failure is not None:  # raised instead, it could be caught, and the cancellation would be lost
+                logger.error("a message of node %d failed while its stream was stopped", self.node_id, exc_info=self._failure)
+            raise
         finally:
             self._on_message = self._failure = None
 

@@ -209,6 +209,24 @@ def test_the_error_of_a_callback_reaches_its_task() -> None:
     run(main())
 
 
+def test_the_error_of_a_callback_is_logged_if_its_task_is_cancelled(caplog: pytest.LogCaptureFixture) -> None:
+    async def main() -> None:
+        def on_message(_message: bytes) -> None:
+            receiving.cancel()
+            raise StorageError("no more disk")
+
+        async with pair() as (first, _second):
+            stream = await first.connect(2, "echo", TIMEOUT_S)
+            receiving: asyncio.Task[None] = asyncio.create_task(stream.receive_each(on_message))
+            await stream.send([b"x"])
+            await asyncio.wait({receiving}, timeout=TIMEOUT_S)
+            assert receiving.cancelled()
+            await stream.close()
+
+    run(main())
+    assert "no more disk" in caplog.text
+
+
 def test_closing_releases_a_waiting_send_and_receive() -> None:
     """They raise PeerGone, and no CancelledError that nobody asked for."""
 
