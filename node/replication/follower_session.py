@@ -34,8 +34,8 @@ logger = logging.getLogger(__name__)
 HANDLES_MAX = 100_000
 UUID_BYTES = 16
 # How long a new high watermark or log start waits for records, to be sent with them.
-AWAITED_WATERMARKS_S = 0.02  # if a deletion waits for it, or consumers may read from followers
-QUIET_WATERMARKS_S = 0.1  # otherwise: a message of its own costs nearly as much as one with a record
+AWAITED_WATERMARKS_S = 0.02  # if the follower needs it: see `queue_watermarks`
+QUIET_WATERMARKS_S = 0.05  # otherwise: a message of its own costs nearly as much as one with a record
 LITTLE_BYTES = 64 << 10  # this much is sent at once
 LITTLE_WAITS_S = 0.01  # at most, for an acknowledgment: the follower may be slow, or have lost the partition
 FRESH_BYTES_MAX = 16 << 20  # of one follower's stream: batches that are sent soon need not be read from the disk
@@ -270,11 +270,14 @@ class FollowerSession:
             self._wakeup.set()
 
     def queue_watermarks(self, partition: Partition) -> None:
+        """They are needed soon if consumers may read from followers, if a deletion waits for the log start, or if the in-sync set
+        is so small that a successor of this leader could not raise the high watermark by itself.
+        """
         following = self._by_partition[partition]
         sent, present = following.watermarks_sent, _watermarks(partition)
         if sent != present:
             self._due_watermarks[following] = None
-            is_awaited = self._has_readers or sent[1] != present[1]
+            is_awaited = self._has_readers or sent[1] != present[1] or len(partition.isr) <= partition.min_insync_replicas
             self._wakeup.set_within(AWAITED_WATERMARKS_S if is_awaited else QUIET_WATERMARKS_S)
 
     # --- sending

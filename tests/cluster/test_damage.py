@@ -69,6 +69,11 @@ def has_no_damage(http: str) -> bool:
     return metric(http, "quorumlog_partitions_damaged") == 0
 
 
+def knows_all_committed(cluster: LocalCluster, node_id: int) -> bool:
+    with RawConnection(address_of(cluster, node_id)) as node:
+        return bool(fetch(node, TOPIC, 0).high_watermark == COUNT)
+
+
 def replica_order(cluster: LocalCluster) -> list[int]:
     """The partition's replicas; the next one in this order leads when the leader dies."""
     return list(describe(cluster.nodes[0].kafka, TOPIC).partitions[0].replica_nodes)
@@ -115,6 +120,7 @@ def test_damage_of_a_running_follower() -> None:
         promises = fill(cluster)
         leader, damaged, third = replica_order(cluster)
         assert leaders_of(cluster.bootstrap_servers, TOPIC)[0] == leader
+        eventually(partial(knows_all_committed, cluster, third))  # alone in sync, it could not raise the high watermark
         offset = flip(data_dir(cluster, damaged), 1)
         cluster.kill(leader)
         witness = address_of(cluster, third)

@@ -44,7 +44,14 @@ class Node:
     """The part of a node that replicates."""
 
     def __init__(
-        self, network: SimNetwork, node_id: int, *, fsync: bool = True, ping_s: float = 0.01, has_readers: bool = False
+        self,
+        network: SimNetwork,
+        node_id: int,
+        *,
+        fsync: bool = True,
+        ping_s: float = 0.01,
+        has_readers: bool = False,
+        min_insync: int = 2,
     ) -> None:
         rng, clock = random.Random(node_id), SimClock()
         self.node_id = node_id
@@ -53,7 +60,7 @@ class Node:
         self.replicas = Replicas(
             node_id=node_id, disk=SimDisk(rng), store=SimStore(rng), clock=clock,
             flush_worker=InlineWorker(), settings=PartitionSettings(fsync=fsync),
-            broker_defaults={"min.insync.replicas": "2"}, incarnation_id=UUID(int=node_id), tasks=self.tasks,
+            broker_defaults={"min.insync.replicas": str(min_insync)}, incarnation_id=UUID(int=node_id), tasks=self.tasks,
         )  # fmt: skip
         peers = network.peers(node_id)
         self.leader_side = LeaderSide(self.replicas, clock=clock, message_bytes=4096, has_readers=has_readers)
@@ -276,8 +283,13 @@ def test_little_waits_for_company_until_the_follower_has_answered(is_acknowledge
     play(script)
 
 
-@pytest.mark.parametrize(("has_readers", "wait_s"), [(False, QUIET_WATERMARKS_S), (True, AWAITED_WATERMARKS_S)])
-def test_a_high_watermark_waits_for_records_unless_consumers_read_there(has_readers: bool, wait_s: float) -> None:
+@pytest.mark.parametrize(
+    ("has_readers", "min_insync", "wait_s"),
+    [(False, 1, QUIET_WATERMARKS_S), (True, 1, AWAITED_WATERMARKS_S), (False, 2, AWAITED_WATERMARKS_S)],
+)
+def test_a_high_watermark_waits_for_records_unless_the_follower_needs_it(
+    has_readers: bool, min_insync: int, wait_s: float
+) -> None:
     async def script(stage: Stage) -> None:
         stage.show(image_of())
         await asyncio.sleep(1)
@@ -291,7 +303,7 @@ def test_a_high_watermark_waits_for_records_unless_consumers_read_there(has_read
         await stage.until(lambda: stage.follower.partition.log_start_offset == end)
         assert now() - deleted_at == pytest.approx(AWAITED_WATERMARKS_S, abs=0.005)
 
-    play(script, has_readers=has_readers)
+    play(script, has_readers=has_readers, min_insync=min_insync)
 
 
 def test_much_waits_for_nobody() -> None:
