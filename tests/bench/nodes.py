@@ -26,6 +26,7 @@ from tests.bench.cores import Cores
 from tests.bench.crew import WorkersGate, run_clients
 from tests.bench.figures import OURS, TIMES, Figure, Figures
 from tests.bench.meters import cpu_s
+from tests.bench.workloads.topics import ROLLING
 from tests.cluster.leaders import leaders_of
 from tests.cluster.raw import RawConnection, eventually, request_frame
 
@@ -33,6 +34,7 @@ TOPIC, VERSION = "nodes", 9
 UNDER_WAY, CHECKED_EACH = 8, 200
 RECORD_BYTES, READ_BYTES = 1000, 64 << 10
 WARM_UP_S = 0.3
+ORDERS = ((2, 1), (1, 2))  # of the turns in a round, by their cores: a machine that becomes slower must not favour one
 ANSWER_TIMEOUT_S = 60.0
 
 
@@ -47,10 +49,11 @@ def nodes_command(seconds: float, rounds: int, batch_records: int, replicas: int
     if len(allowed) < 2:
         raise click.ClickException("this takes two cores at least")
     figures, target, cores = Figures(), targets.TWO_CORES, Cores(allowed[:2], allowed[2:] or allowed)
-    with LocalCluster(nodes=max(3, 2 * replicas)) as cluster:
+    with LocalCluster(nodes=max(3, 2 * replicas), settings={"retention_check_interval_ms": 1000}) as cluster:
         shares = _share_out(cluster, cores, replicas)
         for number in range(1, rounds + 1):
-            (one, one_cost), (two, two_cost) = (measure(cores, shares[:count], seconds, batch_records) for count in (1, 2))
+            turns = {count: measure(cores, shares[:count], seconds, batch_records) for count in ORDERS[number % 2]}
+            (one, one_cost), (two, two_cost) = turns[1], turns[2]
             figures.add(target.workload, OURS, number, [Figure(target.case, target.what, TIMES, two / one)])
             click.echo(
                 f"round {number}: one core {one:,.0f} records/s at {one_cost:.2f} CPU s a million, "
@@ -93,7 +96,7 @@ def measure(cores: Cores, shares: list[Share], seconds: float, batch_records: in
 def _create_topic(bootstrap: str, assignment: list[list[int]]) -> None:
     """A partition on each of these lists of nodes, led by the first."""
     leaders = [replicas[0] for replicas in assignment]
-    config = {"min.insync.replicas": str(len(assignment[0]))}
+    config = ROLLING | {"min.insync.replicas": str(len(assignment[0]))}
     topic = NewTopic(TOPIC, num_partitions=len(leaders), replica_assignment=assignment, config=config)
     admin = AdminClient({"bootstrap.servers": bootstrap})  # by name: it must live until the answer is there
     admin.create_topics([topic])[TOPIC].result(30)
