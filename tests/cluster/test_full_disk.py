@@ -70,11 +70,12 @@ def test_producers_wait_for_room_and_lose_nothing(cluster: LocalCluster) -> None
     with urllib.request.urlopen(f"http://{cluster.nodes[0].http}/readyz", timeout=10) as response:
         ready = json.load(response)
     assert ready["status"] == "ready" and "disk has" in ready["warning"]
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
     place = TopicPartition("events", 0, -1)
     deadline = time.monotonic() + TIMEOUT_S
     while len(producer):
         assert time.monotonic() < deadline, f"{len(producer)} of {sent} records wait, {errors[:3]}"
+        # A full leader hands the partition over, and an admin client of librdkafka would keep asking the leader that it knew.
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
         admin.delete_records([place], request_timeout=5)[place].exception()  # in time or not, it takes effect
         producer.poll(1.0)
     assert (errors, len(stored)) == ([], sent)
