@@ -57,8 +57,9 @@ class Stream(ABC):
         return self._arrived.popleft()
 
     async def receive_each(self, on_message: Callable[[bytes], None]) -> NoReturn:
-        """`on_message` runs within the read from the socket. This task only opens the window, so that a fast sender cannot keep
-        the event loop in that read.
+        """Call `on_message` with each message, directly from the read of the socket.
+
+        Only this task opens the window again, so a fast sender cannot keep the event loop in that read.
         """
         while self._arrived:
             on_message(self._arrived.popleft())

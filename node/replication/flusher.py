@@ -75,7 +75,7 @@ class Flusher:
         self._worker.close()
 
     async def _run(self) -> None:
-        """Until the last write has a checkpoint, too: without one, a bad batch there would count as torn, not as damaged."""
+        """Run rounds until each write has a sync and a checkpoint. Without one, recovery would take damage for a torn write."""
         try:
             while self._dirty or (self._unwritten and not self._is_closing):
                 if self._dirty or self._is_checkpoint_due():

@@ -270,14 +270,17 @@ class FollowerSession:
             self._wakeup.set()
 
     def queue_watermarks(self, partition: Partition) -> None:
-        """They are needed soon if consumers may read from followers, if a deletion waits for the log start, or if the in-sync set
-        is so small that a successor of this leader could not raise the high watermark by itself.
+        """Schedule the high watermark and the log start for sending.
+
+        The delay is shorter if consumers may read from followers, if a deletion waits for the log start, or if the in-sync set is
+        so small that a successor of this leader could not raise the high watermark by itself.
         """
         following = self._by_partition[partition]
         sent, present = following.watermarks_sent, _watermarks(partition)
         if sent != present:
             self._due_watermarks[following] = None
-            is_awaited = self._has_readers or sent[1] != present[1] or len(partition.isr) <= partition.min_insync_replicas
+            has_new_start = sent[1] != partition.log_start_offset
+            is_awaited = self._has_readers or has_new_start or len(partition.isr) <= partition.min_insync_replicas
             self._wakeup.set_within(AWAITED_WATERMARKS_S if is_awaited else QUIET_WATERMARKS_S)
 
     # --- sending

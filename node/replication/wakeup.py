@@ -6,7 +6,7 @@ from quorumlog.host.ports import NEVER
 
 
 class Wakeup:
-    """One task waits for it, and its owner closes it.
+    """A signal that wakes one task, at once or at a deadline. Its owner closes it.
 
     An `asyncio.Event` and a timer for each wait would cost as much as a small message. So the timer keeps running when the
     deadline is cleared, and is renewed only when it fires.
