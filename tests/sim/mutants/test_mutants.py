@@ -16,10 +16,17 @@ from tests.metadata.given import image_of
 from tests.partitions.trio import NODES, Trio
 from tests.raft.cluster import Cluster
 from tests.sim.mutants import CATALOGUE, Moved, Mutant, find
-from tests.sim.mutants.judges import JUDGES
+from tests.sim.mutants.judges import JUDGES, TESTS
 from tests.sim.mutants.mutant import digest_of, edit, function_at
+from tests.sim.mutants.unit_tests import UNIT_TESTS
 
 each_mutant = pytest.mark.parametrize("mutant", CATALOGUE, ids=lambda mutant: mutant.name)
+
+
+@pytest.mark.parametrize("name", UNIT_TESTS)
+def test_the_unit_tests_of_the_judge_exist(name: str) -> None:
+    path, _, test = name.partition("::")
+    assert f"def {test.partition('[')[0]}(" in (TESTS / path).read_text()
 
 
 @each_mutant

@@ -37,7 +37,7 @@ UNIT_TESTS = (
     "node/coordination/test_groups.py::test_nobody_is_thrown_out_for_the_time_in_which_nothing_could_be_logged[by time alone]",
     "node/kafka/test_connection.py::test_a_wide_request_is_alone_and_its_frame_is_counted",
     "partitions/test_replica.py::test_a_follower_joins_with_the_log_start_of_its_leader",
-    "partitions/log/test_half_written.py::test_rotten_bytes_behind_the_last_checkpoint_are_never_cut_silently[True]",
+    "partitions/log/test_torn_or_rotten.py::test_rotten_bytes_behind_the_last_checkpoint_are_never_cut_silently[True]",
     "metadata/test_doubts.py::test_of_all_in_doubt_the_one_with_the_most_leads[ends0-2]",
     "node/controller/test_broker_session.py::test_it_is_kept_out_until_the_controller_knows_of_its_damage",
     "metadata/test_evacuation.py::test_replicas_leave_a_decommissioned_node_a_few_at_a_time",
