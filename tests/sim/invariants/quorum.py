@@ -145,6 +145,8 @@ class PromisesSurvive(Invariant):
 
     def _check_log(self, life: Life, promised: VoterStand, journal: Journal) -> None:
         last = promised.last
+        if journal.last.term > last.term:  # a later leader has replaced or continued it, in the round in which the process ended
+            return
         held = journal.entry(last.index)
         if last.index >= journal.first.index and (held is None or held.term != last.term):
             raise self.broken(f"{life} came back without entry {last.index} of term {last.term}")
