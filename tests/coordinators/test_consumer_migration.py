@@ -287,6 +287,14 @@ def test_the_same_when_its_session_is_over() -> None:
     stage.check_log()
 
 
+def test_the_rebalance_of_a_downgrade_survives_a_fail_over() -> None:
+    """Otherwise nobody reads what the last member of the new protocol had. Seed 70078 of the workload `groups` found it."""
+    stage = mixed_stage()
+    stage.beat("k", -1)
+    stage.fail_over()
+    assert stage.classic_beat("d", 3)["error_code"] == ErrorCode.rebalance_in_progress
+
+
 @pytest.mark.parametrize("policy", ["disabled", "upgrade"])
 def test_a_downgrade_that_is_not_allowed_leaves_the_group_as_it_is(policy: str) -> None:
     stage = mixed_stage(policy)

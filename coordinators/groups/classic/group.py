@@ -76,6 +76,15 @@ class ClassicGroup:
     def subscribed_topics(self) -> frozenset[str] | None:
         return self._topics
 
+    @property
+    def may_lack_rebalance(self) -> bool:
+        """Whether its record is that of a downgrade from KIP-848, which has no time.
+
+        That record omits the members that have left, so no session ends for them, and the rebalance that gives their partitions
+        to others is only in the memory of the coordinator that wrote it.
+        """
+        return self.state is State.STABLE and self.state_since_ms < 0
+
     def empty_since_ms(self) -> int | None:
         return self.state_since_ms if self.is_empty and self.state_since_ms >= 0 else None
 

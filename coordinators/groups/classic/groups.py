@@ -45,7 +45,8 @@ class ClassicGroups:
     def on_loaded(self, now: float, wall_ms: int) -> None:
         for group in [group for _, group in sorted(self._context.groups.items()) if isinstance(group, ClassicGroup)]:
             self.begin_sessions(group, now)
-            if len(group.members) > self._context.config_of(group.group_id).group_max_size:
+            is_too_large = len(group.members) > self._context.config_of(group.group_id).group_max_size
+            if is_too_large or group.may_lack_rebalance:
                 self._rebalancer.prepare(group, Times(now, wall_ms))
 
     def begin_sessions(self, group: ClassicGroup, now: float) -> None:

@@ -47,4 +47,5 @@ UNIT_TESTS = (
     "raft/test_voters.py::test_a_new_leader_changes_nothing_before_it_has_committed_an_entry_of_its_term",
     "node/handlers/test_produce_verified.py::test_no_batch_overtakes_those_that_wait_for_the_coordinator",
     "sim/test_restart.py::test_a_broker_stays_fenced_while_its_logs_wait_to_be_opened",
+    "coordinators/test_consumer_migration.py::test_the_rebalance_of_a_downgrade_survives_a_fail_over",
 )
