@@ -37,8 +37,10 @@ class CommittedStays(Invariant):
 
     def finish(self) -> None:
         """Everything is healed: every replica that runs has all that was committed."""
-        for key in self._model.states:
+        for key, state in self._model.states.items():
             for copy in self._model.copies.get(key, {}).values():
+                if copy.node_id not in state.replicas:  # a node that starts may open a partition before it learns of the move
+                    continue
                 if copy.is_frozen or copy.ledger.excuse is not None or self._model.is_doubtful(copy):
                     continue
                 if copy.matched_end() < copy.ledger.end:
