@@ -18,7 +18,7 @@ from quorumlog.testing import LocalCluster
 from quorumlog.wire.catalogue import PRODUCE
 from quorumlog.wire.codec import decode_response
 from quorumlog.wire.errors import ErrorCode
-from quorumlog.wire.frames import FrameReader, framed
+from quorumlog.wire.frames import FrameReader
 from quorumlog.wire.headers import read_response_header
 from quorumlog.wire.records.record import Record, build_batch
 from tests.bench import targets
@@ -28,7 +28,7 @@ from tests.bench.figures import OURS, TIMES, Figure, Figures
 from tests.bench.meters import cpu_s
 from tests.bench.workloads.topics import ROLLING
 from tests.cluster.leaders import leaders_of
-from tests.cluster.raw import RawConnection, eventually, request_frame
+from tests.cluster.raw import RawConnection, eventually, framed, request_frame
 
 TOPIC, VERSION = "nodes", 9
 UNDER_WAY, CHECKED_EACH = 8, 200
@@ -114,7 +114,7 @@ def send_again_and_again(
         "timeout_ms": 30_000,
         "topic_data": [{"name": TOPIC, "partition_data": [{"index": partition, "records": batch}]}],
     }
-    request = b"".join(framed([request_frame("produce", VERSION, body, 0)]))
+    request = framed(request_frame("produce", VERSION, body, 0))
     with RawConnection(address, timeout_s=ANSWER_TIMEOUT_S) as node:
         warm = _send_for(node, request, WARM_UP_S)
         gate()
