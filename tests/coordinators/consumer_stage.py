@@ -166,8 +166,7 @@ class Stage:
     def fail_over(self) -> None:
         """The shard moves: another node replays the log."""
         self.shard = self.replayed(self.log)
-        self.shard._classic.on_loaded(self.now, self.wall_ms)
-        self.shard._consumer.on_loaded(self.now)
+        self.shard.on_loaded(self.image, self.now, self.wall_ms)
 
     def describe(self, group: str = "g") -> Body:
         body = {"groups": [self.shard.describe_consumer(group)]}
