@@ -1,6 +1,8 @@
 """The follower's part of a partition: append what the leader sends, and truncate where the logs diverge."""
 
-from quorumlog.host.ports import Buffer
+import struct
+
+from quorumlog.host.ports import Buffer, WriteBatch
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, Offset
@@ -9,7 +11,7 @@ from .admission import Overlap, admit_fetched
 from .context import PartitionContext
 from .log.recovery import Damage
 from .log.scan import DamagedBatch
-from .results import Diverging, Position, Role
+from .results import Diverging, EarlierProducers, Position, Role
 
 
 class Follower:
@@ -28,7 +30,12 @@ class Follower:
         context, log = self._context, self._context.log
         replica = context.replica
         return Position(
-            replica.leader_epoch, log.end_offset, replica.flushed_offset, log.epochs.latest, context.synced_log_start_offset
+            replica.leader_epoch,
+            log.end_offset,
+            replica.flushed_offset,
+            log.epochs.latest,
+            context.synced_log_start_offset,
+            self._lacks_producers(),
         )
 
     def apply(
@@ -86,6 +93,25 @@ class Follower:
         context.synced_offset = context.synced_log_start_offset = offset
         context.replica.on_reset(offset)
 
+    def on_earlier_producers(self, leader_epoch: LeaderEpoch, earlier: EarlierProducers) -> None:
+        """Store the producers of the records before this empty log; durable on return. Raises ClusterError."""
+        context, log = self._context, self._context.log
+        self._check_follows(leader_epoch)
+        context.check_sound()
+        if not self._lacks_producers():  # a late answer to an older position
+            return
+        try:
+            log.producers.restore(earlier.snapshot)
+        except struct.error as error:
+            log.producers.clear()
+            message = f"{context.tp}: producers from node {context.leader_id}: {error}"
+            raise ClusterError(ErrorCode.corrupt_message, message) from error
+        log.sync_directories()  # recovery reads no snapshot for a log without segments
+        batch = WriteBatch()
+        log.put_snapshot(batch, log.start_offset)
+        log.store.write(batch)
+        log.store.sync()
+
     def repair(self) -> None:
         """Truncate the log at the damage, to fetch the rest again. Only for a follower that is out of the in-sync set."""
         context = self._context
@@ -105,6 +131,10 @@ class Follower:
         if context.role is not Role.FOLLOWER:
             raise ClusterError(ErrorCode.not_leader_or_follower, f"{context.tp}: node {context.node_id} is {context.role.value}")
         context.check_epoch(leader_epoch)
+
+    def _lacks_producers(self) -> bool:
+        log = self._context.log
+        return 0 < log.start_offset == log.end_offset and not log.producers
 
     def _append(self, view: memoryview, high_watermark: Offset, wall_ms: int) -> None:
         context, log = self._context, self._context.log

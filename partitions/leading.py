@@ -4,7 +4,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset
 
 from .context import PartitionContext
-from .results import Diverging, OutOfRange, Position
+from .results import Diverging, EarlierProducers, OutOfRange, Position
 
 
 class Leader:
@@ -19,8 +19,8 @@ class Leader:
         """The smallest log start on the disks of the in-sync set, -1 if unknown. Records below it never come back."""
         return self._replica.low_watermark(self._context.synced_log_start_offset)
 
-    def on_position(self, follower: NodeId, position: Position, now: float) -> Diverging | OutOfRange | None:
-        """A follower wants to fetch from here. None if its log is a prefix of this one. The high watermark may advance.
+    def on_position(self, follower: NodeId, position: Position, now: float) -> Diverging | OutOfRange | EarlierProducers | None:
+        """A follower wants to fetch from here. None if it may; the high watermark may then advance.
 
         Raises ClusterError if it names another epoch, or is no replica.
         """
@@ -41,6 +41,8 @@ class Leader:
             return diverging
         if position.fetch_offset > log.end_offset:
             return OutOfRange(log.start_offset)
+        if position.lacks_producers and (earlier := log.producers.before(position.fetch_offset)):
+            return EarlierProducers(earlier.encode())  # first, because the position could make it eligible as a leader
         self._replica.on_position(follower, position.flushed_offset, now, log_start_offset=position.log_start_offset)
         return None
 

@@ -73,6 +73,13 @@ class OutOfRange:
 
 
 @dataclass(frozen=True, slots=True)
+class EarlierProducers:
+    """The producers of the records before a follower's empty log. It needs them to recognise a retry of such records."""
+
+    snapshot: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class Position:
     """Where a follower stands, in the epoch it knows of."""
 
@@ -81,6 +88,7 @@ class Position:
     flushed_offset: Offset
     last_epoch: LeaderEpoch  # of its last record, -1 without any
     log_start_offset: Offset = 0  # the start of its log, as its disk has it
+    lacks_producers: bool = False  # records were deleted before its empty log, and it knows no producer
 
 
 @dataclass(slots=True)

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!quorumlog/proto/replication.proto\x12\x15quorumlog.replication\"\xae\x01\n\x0f\x46ollowerMessage\x12,\n\x06\x62\x65gins\x18\x01 \x03(\x0b\x32\x1c.quorumlog.replication.Begin\x12>\n\x0f\x61\x63knowledgments\x18\x02 \x03(\x0b\x32%.quorumlog.replication.Acknowledgment\x12\x0c\n\x04\x65nds\x18\x03 \x03(\r\x12\x0e\n\x06pauses\x18\x04 \x03(\r\x12\x0f\n\x07resumes\x18\x05 \x03(\r\"\xc4\x01\n\x05\x42\x65gin\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x04 \x01(\x05\x12\x14\n\x0c\x66\x65tch_offset\x18\x05 \x01(\x03\x12\x16\n\x0e\x66lushed_offset\x18\x06 \x01(\x03\x12\x12\n\nlast_epoch\x18\x07 \x01(\x05\x12\x14\n\x0c\x62roker_epoch\x18\x08 \x01(\x03\x12\x18\n\x10log_start_offset\x18\t \x01(\x03\"h\n\x0e\x41\x63knowledgment\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x14\n\x0cleader_epoch\x18\x02 \x01(\x05\x12\x16\n\x0e\x66lushed_offset\x18\x03 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x04 \x01(\x03\"A\n\rLeaderMessage\x12\x30\n\x08sections\x18\x01 \x03(\x0b\x32\x1e.quorumlog.replication.Section\"\xe0\x01\n\x07Section\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x14\n\x0cleader_epoch\x18\x02 \x01(\x05\x12\x16\n\x0ehigh_watermark\x18\x03 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x04 \x01(\x03\x12\x0c\n\x04size\x18\x05 \x01(\r\x12\x36\n\tdiverging\x18\x06 \x01(\x0b\x32!.quorumlog.replication.DivergenceH\x00\x12\x16\n\x0creset_offset\x18\x07 \x01(\x03H\x00\x12\x14\n\nerror_code\x18\x08 \x01(\x05H\x00\x42\t\n\x07refusal\"/\n\nDivergence\x12\r\n\x05\x65poch\x18\x01 \x01(\x05\x12\x12\n\nend_offset\x18\x02 \x01(\x03\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!quorumlog/proto/replication.proto\x12\x15quorumlog.replication\"\xae\x01\n\x0f\x46ollowerMessage\x12,\n\x06\x62\x65gins\x18\x01 \x03(\x0b\x32\x1c.quorumlog.replication.Begin\x12>\n\x0f\x61\x63knowledgments\x18\x02 \x03(\x0b\x32%.quorumlog.replication.Acknowledgment\x12\x0c\n\x04\x65nds\x18\x03 \x03(\r\x12\x0e\n\x06pauses\x18\x04 \x03(\r\x12\x0f\n\x07resumes\x18\x05 \x03(\r\"\xdd\x01\n\x05\x42\x65gin\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x04 \x01(\x05\x12\x14\n\x0c\x66\x65tch_offset\x18\x05 \x01(\x03\x12\x16\n\x0e\x66lushed_offset\x18\x06 \x01(\x03\x12\x12\n\nlast_epoch\x18\x07 \x01(\x05\x12\x14\n\x0c\x62roker_epoch\x18\x08 \x01(\x03\x12\x18\n\x10log_start_offset\x18\t \x01(\x03\x12\x17\n\x0flacks_producers\x18\n \x01(\x08\"h\n\x0e\x41\x63knowledgment\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x14\n\x0cleader_epoch\x18\x02 \x01(\x05\x12\x16\n\x0e\x66lushed_offset\x18\x03 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x04 \x01(\x03\"A\n\rLeaderMessage\x12\x30\n\x08sections\x18\x01 \x03(\x0b\x32\x1e.quorumlog.replication.Section\"\xf5\x01\n\x07Section\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x14\n\x0cleader_epoch\x18\x02 \x01(\x05\x12\x16\n\x0ehigh_watermark\x18\x03 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x04 \x01(\x03\x12\x0c\n\x04size\x18\x05 \x01(\r\x12\x36\n\tdiverging\x18\x06 \x01(\x0b\x32!.quorumlog.replication.DivergenceH\x00\x12\x16\n\x0creset_offset\x18\x07 \x01(\x03H\x00\x12\x14\n\nerror_code\x18\x08 \x01(\x05H\x00\x12\x13\n\tproducers\x18\t \x01(\x0cH\x00\x42\t\n\x07refusal\"/\n\nDivergence\x12\r\n\x05\x65poch\x18\x01 \x01(\x05\x12\x12\n\nend_offset\x18\x02 \x01(\x03\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,13 +34,13 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_FOLLOWERMESSAGE']._serialized_start=61
   _globals['_FOLLOWERMESSAGE']._serialized_end=235
   _globals['_BEGIN']._serialized_start=238
-  _globals['_BEGIN']._serialized_end=434
-  _globals['_ACKNOWLEDGMENT']._serialized_start=436
-  _globals['_ACKNOWLEDGMENT']._serialized_end=540
-  _globals['_LEADERMESSAGE']._serialized_start=542
-  _globals['_LEADERMESSAGE']._serialized_end=607
-  _globals['_SECTION']._serialized_start=610
-  _globals['_SECTION']._serialized_end=834
-  _globals['_DIVERGENCE']._serialized_start=836
-  _globals['_DIVERGENCE']._serialized_end=883
+  _globals['_BEGIN']._serialized_end=459
+  _globals['_ACKNOWLEDGMENT']._serialized_start=461
+  _globals['_ACKNOWLEDGMENT']._serialized_end=565
+  _globals['_LEADERMESSAGE']._serialized_start=567
+  _globals['_LEADERMESSAGE']._serialized_end=632
+  _globals['_SECTION']._serialized_start=635
+  _globals['_SECTION']._serialized_end=880
+  _globals['_DIVERGENCE']._serialized_start=882
+  _globals['_DIVERGENCE']._serialized_end=929
 # @@protoc_insertion_point(module_scope)

@@ -21,7 +21,7 @@ class FollowerMessage(_message.Message):
     def __init__(self, begins: _Optional[_Iterable[_Union[Begin, _Mapping]]] = ..., acknowledgments: _Optional[_Iterable[_Union[Acknowledgment, _Mapping]]] = ..., ends: _Optional[_Iterable[int]] = ..., pauses: _Optional[_Iterable[int]] = ..., resumes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Begin(_message.Message):
-    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "fetch_offset", "flushed_offset", "last_epoch", "broker_epoch", "log_start_offset")
+    __slots__ = ("handle", "topic_id", "partition", "leader_epoch", "fetch_offset", "flushed_offset", "last_epoch", "broker_epoch", "log_start_offset", "lacks_producers")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -31,6 +31,7 @@ class Begin(_message.Message):
     LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    LACKS_PRODUCERS_FIELD_NUMBER: _ClassVar[int]
     handle: int
     topic_id: bytes
     partition: int
@@ -40,7 +41,8 @@ class Begin(_message.Message):
     last_epoch: int
     broker_epoch: int
     log_start_offset: int
-    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., fetch_offset: _Optional[int] = ..., flushed_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., log_start_offset: _Optional[int] = ...) -> None: ...
+    lacks_producers: bool
+    def __init__(self, handle: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., fetch_offset: _Optional[int] = ..., flushed_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., lacks_producers: _Optional[bool] = ...) -> None: ...
 
 class Acknowledgment(_message.Message):
     __slots__ = ("handle", "leader_epoch", "flushed_offset", "log_start_offset")
@@ -61,7 +63,7 @@ class LeaderMessage(_message.Message):
     def __init__(self, sections: _Optional[_Iterable[_Union[Section, _Mapping]]] = ...) -> None: ...
 
 class Section(_message.Message):
-    __slots__ = ("handle", "leader_epoch", "high_watermark", "log_start_offset", "size", "diverging", "reset_offset", "error_code")
+    __slots__ = ("handle", "leader_epoch", "high_watermark", "log_start_offset", "size", "diverging", "reset_offset", "error_code", "producers")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
@@ -70,6 +72,7 @@ class Section(_message.Message):
     DIVERGING_FIELD_NUMBER: _ClassVar[int]
     RESET_OFFSET_FIELD_NUMBER: _ClassVar[int]
     ERROR_CODE_FIELD_NUMBER: _ClassVar[int]
+    PRODUCERS_FIELD_NUMBER: _ClassVar[int]
     handle: int
     leader_epoch: int
     high_watermark: int
@@ -78,7 +81,8 @@ class Section(_message.Message):
     diverging: Divergence
     reset_offset: int
     error_code: int
-    def __init__(self, handle: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., size: _Optional[int] = ..., diverging: _Optional[_Union[Divergence, _Mapping]] = ..., reset_offset: _Optional[int] = ..., error_code: _Optional[int] = ...) -> None: ...
+    producers: bytes
+    def __init__(self, handle: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., size: _Optional[int] = ..., diverging: _Optional[_Union[Divergence, _Mapping]] = ..., reset_offset: _Optional[int] = ..., error_code: _Optional[int] = ..., producers: _Optional[bytes] = ...) -> None: ...
 
 class Divergence(_message.Message):
     __slots__ = ("epoch", "end_offset")

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from quorumlog.host.ports import Clock, PeerGone, Peers, PeerStream
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.partitions.partition import Partition
-from quorumlog.partitions.results import Diverging
+from quorumlog.partitions.results import Diverging, EarlierProducers
 from quorumlog.proto.replication_pb2 import FollowerMessage, Section
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
@@ -225,6 +225,7 @@ class ReplicaFetcher:
             last_epoch=position.last_epoch,
             broker_epoch=self._broker_epoch(),
             log_start_offset=position.log_start_offset,
+            lacks_producers=position.lacks_producers,
         )
 
     # --- what the leader says
@@ -258,6 +259,9 @@ class ReplicaFetcher:
                 what = "%s: behind the leader's log start, begins again at %d"
                 self._summary.add([("begins", "again at their leader's log start")], what, partition.tp, section.reset_offset)
                 self._replicas.effects.perform(partition)
+                self._begin(partition)
+            case "producers":
+                partition.follower.on_earlier_producers(section.leader_epoch, EarlierProducers(section.producers))
                 self._begin(partition)
             case "error_code" if section.error_code == ErrorCode.ineligible_replica and self._replicas.repairs.on_released(
                 partition

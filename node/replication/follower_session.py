@@ -9,6 +9,7 @@ When a stream ends, its followings end too: the follower connects again and begi
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
@@ -16,7 +17,7 @@ from google.protobuf.message import DecodeError
 
 from quorumlog.host.ports import Buffer, Clock, PeerGone, PeerStream
 from quorumlog.partitions.partition import Partition, Role
-from quorumlog.partitions.results import Appended, Batches, Diverging, OutOfRange, Position
+from quorumlog.partitions.results import Appended, Batches, Diverging, EarlierProducers, OutOfRange, Position
 from quorumlog.proto.replication_pb2 import Acknowledgment, Begin, Divergence, FollowerMessage, LeaderMessage, Section
 from quorumlog.wire.cursor import uuid_of
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -111,7 +112,7 @@ class FollowerSession:
         self._loop = asyncio.get_running_loop()
         self._records_sent_at = float("-inf")  # by the loop's time
         self._release_timer: asyncio.TimerHandle | None = None
-        self._refusals: list[Section] = []
+        self._refusals: deque[Section] = deque()
         self._fresh_room = Room(FRESH_BYTES_MAX)
         self._wakeup = Wakeup()
         self._is_collecting = False  # the sender waits for an acknowledgment or for its deadline, because little is due
@@ -182,11 +183,7 @@ class FollowerSession:
             if begin.flushed_offset == DAMAGED:
                 self.drop(partition)
                 self._replicas.repairs.release_follower(partition, self.follower, begin.leader_epoch)
-            refusal = partition.leader.on_position(
-                self.follower,
-                Position(begin.leader_epoch, begin.fetch_offset, begin.flushed_offset, begin.last_epoch, begin.log_start_offset),
-                self._clock.now(),
-            )
+            refusal = partition.leader.on_position(self.follower, _position(begin), self._clock.now())
         except ClusterError as error:
             logger.debug("node %d cannot follow: %s", self.follower, error)  # the follower logs one line for all
             self._refuse(Section(handle=begin.handle, leader_epoch=begin.leader_epoch, error_code=error.code))
@@ -199,6 +196,8 @@ class FollowerSession:
                 self._refuse(Section(handle=begin.handle, leader_epoch=begin.leader_epoch, diverging=divergence))
             case OutOfRange(log_start_offset=log_start_offset):
                 self._refuse(Section(handle=begin.handle, leader_epoch=begin.leader_epoch, reset_offset=log_start_offset))
+            case EarlierProducers(snapshot=snapshot):
+                self._refuse(Section(handle=begin.handle, leader_epoch=begin.leader_epoch, producers=snapshot))
 
     def _find(self, begin: Begin) -> Partition:
         if len(begin.topic_id) != UUID_BYTES:
@@ -339,10 +338,10 @@ class FollowerSession:
     def _next_message(self) -> list[Buffer]:
         message = LeaderMessage()
         records: list[Buffer] = []
-        if self._refusals:
-            message.sections.extend(self._refusals)
-            self._refusals.clear()
         room = self._message_bytes
+        while self._refusals and room > 0:
+            room -= len(self._refusals[0].producers)
+            message.sections.append(self._refusals.popleft())
         for following in list(self._due_records):
             if room <= 0:
                 break
@@ -401,6 +400,17 @@ class FollowerSession:
             log_start_offset=log_start_offset,
             size=size,
         )
+
+
+def _position(begin: Begin) -> Position:
+    return Position(
+        begin.leader_epoch,
+        begin.fetch_offset,
+        begin.flushed_offset,
+        begin.last_epoch,
+        begin.log_start_offset,
+        begin.lacks_producers,
+    )
 
 
 def _next_batches(following: Following, max_bytes: int) -> Batches:

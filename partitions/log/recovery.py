@@ -275,7 +275,8 @@ class _Recovery:
         self._save_scanned(segments[first:], end)
 
     def _restore_snapshot(self) -> int:
-        snapshot = self.log.derived.newest_snapshot(self.recovery_point)
+        # The checkpoint may be older than the log start, and only a snapshot knows the producers of deleted records.
+        snapshot = self.log.derived.newest_snapshot(max(self.recovery_point, self.log.start_offset))
         if snapshot is None:
             return self.log.start_offset
         self.log.producers.restore(snapshot[1])

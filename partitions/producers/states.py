@@ -11,7 +11,7 @@ producer id int64, epoch int16, last seen ms int64, batch count uint8, coordinat
 of its open transaction int64 (-1: none), then for each batch, oldest first,
 first sequence int32, last sequence int32, first offset int64, timestamp int64 (ms; -1 where the producer set the time);
 then for each transaction that has ended, but whose marker was not committed yet: marker offset int64, first offset int64.
-(Version 2 has neither coordinator epochs nor transactions.)
+(Version 2 has neither coordinator epochs nor transactions.) A leader also sends snapshots to followers, which may be older nodes.
 """
 
 import struct
@@ -194,6 +194,14 @@ class ProducerStates:
 
     # --- snapshots
 
+    def before(self, offset: Offset) -> "ProducerStates":
+        """The remembered batches that end below `offset`, with their producers, and without transactions."""
+        earlier = ProducerStates(expiration_ms=self._expiration_ms, producers_max=self._producers_max)
+        for producer_id, state in self._producers.items():
+            if batches := [batch for batch in state.batches if batch.last_offset < offset]:
+                earlier._producers[producer_id] = ProducerState(state.epoch, state.last_seen_ms, batches)
+        return earlier
+
     def encode(self) -> bytes:
         """A snapshot."""
         parts = [_HEAD.pack(_VERSION, self._has_forgotten, len(self._producers))]
@@ -207,7 +215,7 @@ class ProducerStates:
         return b"".join(parts)
 
     def restore(self, snapshot: bytes) -> None:
-        """Become what a snapshot says."""
+        """Become what a snapshot says. Raises struct.error if it is malformed."""
         self._producers.clear()
         version, has_forgotten, count = _HEAD.unpack_from(snapshot)
         self._has_forgotten = bool(has_forgotten)

@@ -15,7 +15,7 @@ from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.image import NO_LEADER, PartitionState
 from quorumlog.partitions.flushing import Flush, sync_together
 from quorumlog.partitions.partition import Partition, PartitionSettings, Role
-from quorumlog.partitions.results import Diverging, OutOfRange, Position
+from quorumlog.partitions.results import Diverging, EarlierProducers, OutOfRange, Position
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.partitions.stage import Host, batch_of, joined, state_of, stored
@@ -29,7 +29,7 @@ EXPECTED = {
     ErrorCode.offset_out_of_range,
 }
 
-Sent = Diverging | OutOfRange | tuple[bytes, int, int]  # the last: records, high watermark, log start offset
+Sent = Diverging | OutOfRange | EarlierProducers | tuple[bytes, int, int]  # the last: records, high watermark, log start offset
 
 
 @dataclass(slots=True)
@@ -240,7 +240,7 @@ class Trio:
             case None:
                 stream.next_offset = position.fetch_offset
                 node.serving[follower] = stream
-            case (Diverging() | OutOfRange()) as refusal:
+            case (Diverging() | OutOfRange() | EarlierProducers()) as refusal:
                 stream.sent.append((position.leader_epoch, refusal))
 
     def send(self, n: int) -> None:
@@ -283,6 +283,9 @@ class Trio:
                 self.begin(n)
             case OutOfRange(log_start_offset=start):
                 partition.follower.reset(epoch, start)
+                self.begin(n)
+            case EarlierProducers():
+                partition.follower.on_earlier_producers(epoch, content)
                 self.begin(n)
             case (data, high_watermark, log_start_offset):
                 partition.follower.apply(

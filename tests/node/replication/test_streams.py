@@ -32,6 +32,7 @@ from tests.fakes.clock import SimClock
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
 from tests.fakes.virtual_time import InlineWorker, run
+from tests.partitions.stage import send
 from tests.sim.peers import SimNetwork
 
 TOPIC_ID = UUID(int=7)
@@ -369,6 +370,27 @@ def test_a_beginning_that_cannot_be_is_refused(how: dict[str, Any], code: ErrorC
         await stream.close()
 
     play(script)
+
+
+def test_the_producers_of_many_partitions_are_spread_over_messages() -> None:
+    """All in one message could be more than a node accepts."""
+
+    async def script(stage: Stage) -> None:
+        stage.show(image_of(isr=(LEADER,)), LEADER)
+        partition = stage.leader.partition
+        for producer_id in range(100):  # more than `message_bytes` as a snapshot
+            send(partition, [b"x"], producer_id=producer_id, base_sequence=0)
+        stage.leader.replicas.effects.perform(partition)
+        await stage.until(lambda: partition.high_watermark == 100)
+        partition.appender.delete_records(100)
+        stream = await stage.network.find(FOLLOWER).connect(LEADER, SERVICE, 1.0)  # type: ignore[union-attr]
+        await stream.send([b"".join(begin(handle=handle, fetch_offset=100, lacks_producers=True) for handle in range(3))])
+        for handle in range(3):
+            (section,) = sections_of(await stream.receive())
+            assert (section.handle, section.producers) == (handle, partition.log.producers.encode())
+        await stream.close()
+
+    play(script, min_insync=1)
 
 
 def test_strange_bytes_of_a_follower_end_its_stream() -> None:

@@ -180,7 +180,7 @@ REPLICATION: tuple[Mutant, ...] = (
             ),
             edit(
                 "quorumlog.partitions.leading:Leader.on_position",
-                "bd2bff8d81ad",
+                "7b6e18234d33",
                 (
                     "diverging = context.divergence(position.last_epoch, position.fetch_offset) or self._misplaced(position)",
                     "diverging = None",
@@ -197,7 +197,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.leading:Leader.on_position",
-                "bd2bff8d81ad",
+                "7b6e18234d33",
                 (
                     "diverging = context.divergence(position.last_epoch, position.fetch_offset) or self._misplaced(position)",
                     "diverging = None",
@@ -267,7 +267,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{FETCHER}._add_begin",
-                "be2ef331faf3",
+                "bea52517d4c1",
                 (
                     "handle = self._next_handle\n    self._next_handle += 1\n",
                     "handle = next(free for free in range(len(self._partitions) + 1) if free not in self._partitions)\n",

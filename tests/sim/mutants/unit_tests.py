@@ -48,4 +48,5 @@ UNIT_TESTS = (
     "node/handlers/test_produce_verified.py::test_no_batch_overtakes_those_that_wait_for_the_coordinator",
     "sim/test_restart.py::test_a_broker_stays_fenced_while_its_logs_wait_to_be_opened",
     "coordinators/test_consumer_migration.py::test_the_rebalance_of_a_downgrade_survives_a_fail_over",
+    "partitions/producers/test_earlier_producers.py::test_a_new_replica_recognises_retries[0-before the fetch-between batches]",
 )
