@@ -9,6 +9,7 @@ from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from .admission import Overlap, admit_fetched
 from .context import PartitionContext
+from .log.directory import LOGS_DIRECTORY
 from .log.recovery import Damage
 from .log.scan import DamagedBatch
 from .results import Diverging, EarlierProducers, Position, Role
@@ -106,7 +107,8 @@ class Follower:
             log.producers.clear()
             message = f"{context.tp}: producers from node {context.leader_id}: {error}"
             raise ClusterError(ErrorCode.corrupt_message, message) from error
-        log.sync_directories()  # recovery reads no snapshot for a log without segments
+        for directory in (log.directory, LOGS_DIRECTORY):  # recovery reads no snapshot for a log without segments
+            log.disk.sync_directory(directory)
         batch = WriteBatch()
         log.put_snapshot(batch, log.start_offset)
         log.store.write(batch)

@@ -193,9 +193,12 @@ class Derived:
             if old not in bases:
                 batch.delete(keys.producers(old))
 
-    def newest_snapshot(self, offset: Offset) -> tuple[int, bytes] | None:
-        """(offset, value) of the newest snapshot of the producers that is not behind `offset`."""
-        found = self._store.floor(self._keys.producers(offset), self._keys.producers(0))
+    def newest_snapshot(self, offset: Offset, *, first_base: Offset = 0) -> tuple[int, bytes] | None:
+        """(offset, value) of the newest snapshot of the producers that is not behind `offset`.
+
+        A snapshot before `first_base`, the base of the first segment, is useless: the batches that follow it are lost.
+        """
+        found = self._store.floor(self._keys.producers(offset), self._keys.producers(first_base))
         return (self._keys.number_of(found[0]), found[1]) if found is not None else None
 
     # --- inside

@@ -254,8 +254,8 @@ class Log:
 
     def restore_producers(self, wall_ms: int) -> None:
         """Set the producers to what the log says up to its end: the newest snapshot, and the batches behind it."""
-        snapshot = self.derived.newest_snapshot(self.end_offset)
-        start = self.start_offset if snapshot is None else snapshot[0]
+        snapshot = self.derived.newest_snapshot(self.end_offset, first_base=self._bases[0])
+        start = self._bases[0] if snapshot is None else snapshot[0]  # batches below the log start count, too
         behind = self.walk_from(start) if start < self.end_offset else ()
         self.derived.restore_producers(behind, snapshot, wall_ms)
 

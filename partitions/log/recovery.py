@@ -253,7 +253,7 @@ class _Recovery:
 
     def _scan(self, segments: list[Segment], vouched: int) -> None:
         log = self.log
-        snapshot_offset = self._restore_snapshot()
+        snapshot_offset = self._restore_snapshot(segments[0].base_offset)
         if log.derived.dedup is not None:
             log.derived.dedup.load(snapshot_offset, self.wall_ms)
         start = max(segments[0].base_offset, min(self.recovery_point, snapshot_offset))
@@ -274,11 +274,12 @@ class _Recovery:
         end = self._scan_from(segments, first, entry, snapshot_offset)
         self._save_scanned(segments[first:], end)
 
-    def _restore_snapshot(self) -> int:
+    def _restore_snapshot(self, first_base: Offset) -> Offset:
+        """Restore the producers; returns the offset from which batches must be replayed for them."""
         # The checkpoint may be older than the log start, and only a snapshot knows the producers of deleted records.
-        snapshot = self.log.derived.newest_snapshot(max(self.recovery_point, self.log.start_offset))
+        snapshot = self.log.derived.newest_snapshot(max(self.recovery_point, self.log.start_offset), first_base=first_base)
         if snapshot is None:
-            return self.log.start_offset
+            return first_base
         self.log.producers.restore(snapshot[1])
         return snapshot[0]
 

@@ -7,6 +7,7 @@ from quorumlog.partitions.results import EarlierProducers, OutOfRange
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.partitions.stage import Host, send
 from tests.partitions.test_partition import fetch, followed, leading
+from tests.partitions.transactions import end, write
 
 BATCHES, RECORDS = 4, 3  # of producer 7; records of one batch
 
@@ -24,6 +25,11 @@ def leader_from(log_start: int) -> Partition:
     host.flush(leader)
     leader.appender.delete_records(log_start)
     return leader
+
+
+def fill(leader: Partition, *, segment_count: int) -> None:
+    while leader.segment_count < segment_count:
+        send(leader, [b"y" * 100])
 
 
 def begin(follower: Partition, leader: Partition) -> list[type]:
@@ -74,6 +80,68 @@ def test_the_earlier_producers_survive_many_snapshots_and_a_truncation(log_start
         follower.log.save_derived(follower.log_end_offset)
     follower.truncate(BATCHES * RECORDS)
     assert_recognises_retries(host, follower)
+
+
+@pytest.mark.parametrize("cause", ["a kill", "a truncation"])
+def test_a_replica_that_had_the_deleted_batches_reads_them_again_if_it_has_no_snapshot(cause: str) -> None:
+    leader, host = leader_from(0), Host(node_id=2)
+    follower = followed(host)
+    fetch(follower, leader)
+    leader.appender.delete_records(6)
+    sent(leader, 0, producer_id=8)
+    fetch(follower, leader)
+    host.flush(follower)
+    if cause == "a kill":
+        host.crash(power=False)
+        follower = host.open()
+    else:
+        follower.truncate(BATCHES * RECORDS)
+    host.lead(follower, leader_epoch=2)
+    assert (follower.log_start_offset, sent(follower, 0)) == (6, 0)
+
+
+@pytest.mark.parametrize("lost", [slice(1), slice(None)], ids=["the first segment", "all segments"])
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_a_snapshot_is_ignored_if_the_batches_behind_it_are_lost(lost: slice, is_killed: bool) -> None:
+    """It has old sequences, and a transaction that seems open for ever."""
+    leaders_host, host = Host(), Host(node_id=2)
+    leader, follower = leading(leaders_host), followed(host)
+    sent(leader, 0)
+    write(leader, [b"t"], producer_id=9)
+    fill(leader, segment_count=2)
+    sent(leader, 1)
+    end(leader, producer_id=9, commit=True)
+    log_start = leader.log_end_offset
+    fill(leader, segment_count=3)
+    leaders_host.flush(leader)
+    fetch(follower, leader)
+    leader.appender.delete_records(log_start)
+    fetch(follower, leader)
+    host.flush(follower)
+    follower.close()
+    for name in host.segment_names()[lost]:
+        host.disk.delete(f"{host.directory}/{name}")
+    follower = followed(host)
+    follower.follower.repair()
+    if is_killed:
+        host.crash(power=False)
+        follower = followed(host)
+    assert begin(follower, leader) == [EarlierProducers]
+    fetch(follower, leader)
+    host.flush(follower)
+    host.lead(follower, leader_epoch=2)
+    assert follower.last_stable_offset == leader.log_end_offset == sent(follower, 2)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_the_earlier_producers_are_durable_before_the_first_flush_has_ended(seed: int) -> None:
+    leader, host = leader_from(BATCHES * RECORDS), Host(seed, node_id=2)
+    follower = followed(host)
+    follower.follower.reset(1, leader.log_start_offset)
+    follower.flushes.begin()
+    begin(follower, leader)
+    host.crash(power=True)
+    assert_recognises_retries(host, host.open())
 
 
 def test_batches_that_the_follower_has_not_fetched_are_not_sent() -> None:

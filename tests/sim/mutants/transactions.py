@@ -157,7 +157,7 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._scan",
-                "dab782f4d1cf",
+                "b1e9398d2498",
                 (", replayed_from=max(entry.offset, snapshot_offset)", ""),
             ),
         ),
