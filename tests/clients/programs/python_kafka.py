@@ -23,11 +23,10 @@ TYPES = {name: getattr(kafka.admin.ConfigResourceType, name.upper(), None) for n
 class KafkaPythonConsumer:
     def __init__(self, settings: dict[str, Any], topics: Sequence[str]) -> None:
         self._consumer = kafka.KafkaConsumer(**settings)
-        # Who leads a group and joins again only because it has learnt of partitions loses what it is given when the
-        # poll ends before the join (kafka-python 3.0.12): so learn of them first, and poll long.
-        for topic in topics:
-            self._consumer.partitions_for_topic(topic)
         self._consumer.subscribe(list(topics))
+        # kafka-python 3.0.12 notes the partitions of a subscription only when metadata arrives after `subscribe`. If that is
+        # after the first join, the leader of the group joins again, which repeats records and refuses commits.
+        self._consumer.topics()
 
     def poll(self) -> list[tuple[int, Message]]:
         try:
