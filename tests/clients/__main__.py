@@ -13,7 +13,7 @@ from tests.clients.catalogue import CLIENTS
 from tests.clients.driver import Client
 from tests.clients.matrix import BEGIN_SECURED, Cell, Matrix, Outcome
 from tests.clients.peers import PEERS
-from tests.clients.run import TOOLS, Programs, find_tools, report, run_faults, run_scenarios, run_tools
+from tests.clients.run import TOOLS, Programs, find_tools, report, run_faults, run_scenarios, run_tools, stalling
 
 PAGE = Path(__file__).parents[2] / "docs" / "compatibility.md"
 
@@ -26,6 +26,8 @@ def arguments() -> argparse.Namespace:
     parser.add_argument(
         "-k", "--scenario", default="", help="only scenarios whose title contains one of these, separated by commas"
     )
+    parser.add_argument("--rounds", type=int, default=1, help="repeat the scenarios without faults, to find rare failures")
+    parser.add_argument("--stall-ms", type=int, default=0, help="keep stopping nodes and clients for up to this time")
     parser.add_argument("--write", action="store_true", help="write docs/compatibility.md")
     parser.add_argument("--output", choices=["table", "json"], default="table")
     parser.add_argument("--logs", type=Path, help="directory for what the programs say, kept")
@@ -66,9 +68,11 @@ def main() -> int:
         running, cells = start(programs, names, stack)
         versions = {client.name: client.version for client in running}
         benches, without = find_tools(peer, tool_names, versions)
-        aside = stack.enter_context(ThreadPoolExecutor(1)).submit(run_tools, benches, is_chosen)
-        cells += run_scenarios(programs, running, is_chosen)
-        cells += without + aside.result()
+        pids = [*filter(None, map(peer.pid, (1, 2, 3))), *(client.pid for client in running)]
+        with stalling(pids, chosen.stall_ms / 1000), ThreadPoolExecutor(1) as pool:
+            aside = pool.submit(run_tools, benches, is_chosen)
+            cells += run_scenarios(programs, running, is_chosen, chosen.rounds)
+            cells += without + aside.result()
         cells += run_faults(programs, running, benches, peer, is_chosen)
         bugs = peer.bugs()
     matrix = Matrix(peer.name, versions, cells)
@@ -83,9 +87,11 @@ def main() -> int:
             matrix.write(PAGE, [matrix.summary([*names, *tool_names])], BEGIN_SECURED)
         else:
             matrix.write(PAGE, [matrix.markdown(clients) for clients in tables])
+    not_run = [cell for cell in cells if cell.outcome == Outcome.NOT_RUN]
+    for cell in not_run + matrix.failed:  # once more, because a log that is shortened keeps only its end
+        report(cell)
     for line in bugs:
         print(f"the cluster has logged: {line}", file=sys.stderr)
-    not_run = [cell for cell in cells if cell.outcome == Outcome.NOT_RUN]
     return 1 if matrix.failed or bugs or (not_run and os.environ.get("CI") == "true") else 0
 
 

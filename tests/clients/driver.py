@@ -87,6 +87,10 @@ class Client:
         threading.Thread(target=self._listen, daemon=True).start()
         self.version = self._ready.result(START_TIMEOUT_S)
 
+    @property
+    def pid(self) -> int:
+        return self._process.pid
+
     def start(self, op: str, **arguments: Any) -> Future[Any]:
         """Ask, and go on. The future raises Refused or NotSupported."""
         future: Future[Any] = Future()

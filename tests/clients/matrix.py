@@ -48,7 +48,7 @@ class Matrix:
 
     def rows(self, clients: Sequence[str]) -> list[tuple[str, str, dict[str, Cell]]]:
         found: dict[tuple[str, str], dict[str, Cell]] = {}
-        for cell in self.cells:
+        for cell in self.cells + self.failed:  # of several rounds, one that failed is shown
             if cell.client in clients:
                 found.setdefault((cell.section, cell.title), {})[cell.client] = cell
         sections = list(dict.fromkeys(section for section, _ in found))

@@ -25,6 +25,7 @@ class Peer(Protocol):
     def __exit__(self, *error: Any) -> None: ...
     def kill(self, node_id: int) -> None: ...
     def start(self, node_id: int) -> None: ...
+    def pid(self, node_id: int) -> int | None: ...
     def log(self, node_id: int) -> str: ...
     def segments(self, topic: str, partition: int) -> list[Path]: ...
     def bugs(self) -> list[str]:
@@ -62,6 +63,9 @@ class _Nodes(Generic[Cluster]):
     def start(self, node_id: int) -> None:
         self._cluster.start(node_id)
 
+    def pid(self, node_id: int) -> int | None:
+        return self._cluster.pid(node_id)
+
     def log(self, node_id: int) -> str:
         return self._cluster.log(node_id)
 
@@ -76,6 +80,7 @@ class Quorumlog(_Nodes[ListenersCluster]):
         settings |= self._gate.quorumlog_settings if self._gate else {}
         protocols = {LISTENER: PROTOCOL} if secure else {}
         more: dict[str, object] = {**settings, "leader_rebalance_interval_s": 0, "num_partitions": 2}
+        more["session_timeout_ms"] = 9_000  # Kafka's default: a busy machine must not move leaders; a kill is noticed at once
         self._cluster = ListenersCluster(protocols, self._ports, 3, **more)
 
     def __exit__(self, *error: Any) -> None:

@@ -1,11 +1,15 @@
 """Runs the scenarios: clients side by side on one cluster, then the faults, which strike all of them at once."""
 
+import os
+import random
+import signal
 import sys
 import threading
 import time
 import traceback
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -78,9 +82,9 @@ class Programs:
         return Stage(client, self._peer, lambda: self.start(client.name))
 
 
-def run_scenarios(programs: Programs, clients: Sequence[Client], chosen: Chosen) -> list[Cell]:
+def run_scenarios(programs: Programs, clients: Sequence[Client], chosen: Chosen, rounds: int) -> list[Cell]:
     def run(client: Client) -> list[Cell]:
-        return [_run(programs.stage(client), scenario) for scenario in SCENARIOS if chosen(scenario.title)]
+        return [_run(programs.stage(client), scenario) for scenario in SCENARIOS * rounds if chosen(scenario.title)]
 
     with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
         return [cell for cells in pool.map(run, clients) for cell in cells]
@@ -94,6 +98,27 @@ def _run(stage: Stage, scenario: Scenario) -> Cell:
             stage.clear()
 
     return judged(scenario.section, scenario.title, stage.client.name, perform)
+
+
+@contextmanager
+def stalling(pids: Sequence[int], stall_max_s: float) -> Iterator[None]:
+    """Keep stopping one of the processes for a random time, as a busy machine does. A scenario with a race then fails often."""
+    is_over = threading.Event()
+
+    def stall() -> None:
+        while stall_max_s and not is_over.wait(random.uniform(0, stall_max_s / 4)):
+            pid = random.choice(pids)
+            os.kill(pid, signal.SIGSTOP)
+            is_over.wait(random.uniform(0, stall_max_s))
+            os.kill(pid, signal.SIGCONT)
+
+    with ThreadPoolExecutor(1) as pool:
+        stalls = pool.submit(stall)
+        try:
+            yield
+        finally:
+            is_over.set()
+            stalls.result()
 
 
 def find_tools(peer: Peer, names: Sequence[str], versions: dict[str, str]) -> tuple[dict[str, tools.Bench], list[Cell]]:

@@ -49,6 +49,11 @@ def test_whoever_fails_before_the_kill_holds_nobody_up() -> None:
     assert cleared.is_set()
 
 
+def test_a_failed_round_is_shown_although_later_ones_passed() -> None:
+    cells = [Cell("produce", "acks=all", "java", outcome) for outcome in (Outcome.PASSED, Outcome.FAILED, Outcome.PASSED)]
+    assert "| acks=all | **failed** |" in Matrix("quorumlog", {}, cells).markdown(["java"])
+
+
 def test_only_what_is_between_the_marks_is_written(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     page.write_text(f"before\n{BEGIN}old\n{END}after\n")
