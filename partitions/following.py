@@ -2,7 +2,7 @@
 
 import struct
 
-from quorumlog.host.ports import Buffer, WriteBatch
+from quorumlog.host.ports import Buffer
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, Offset
@@ -109,9 +109,7 @@ class Follower:
             raise ClusterError(ErrorCode.corrupt_message, message) from error
         for directory in (log.directory, LOGS_DIRECTORY):  # recovery reads no snapshot for a log without segments
             log.disk.sync_directory(directory)
-        batch = WriteBatch()
-        log.put_snapshot(batch, log.start_offset)
-        log.store.write(batch)
+        log.save_derived(context.synced_offset)
         log.store.sync()
 
     def repair(self) -> None:

@@ -235,9 +235,7 @@ class Log:
         self.segments = []
         self.end_offset = base_offset
         self._add_segment(base_offset, wall_ms)
-        batch = WriteBatch()
-        self.put_snapshot(batch, base_offset)  # only a snapshot at the base of a segment is kept for long
-        self.store.write(batch)
+        self.save_derived(base_offset)  # only a snapshot at the base of a segment is kept for long
 
     def cut_files(self, segment: Segment, position: int, offset: Offset) -> None:
         """Make `segment`, cut at `position`, the last one; durable on return."""
