@@ -110,6 +110,12 @@ class Stage:
         replicas.effects.perform(replicas.partitions[TP], [appended])
         return appended.last_offset + 1
 
+    async def connect(self) -> PeerStream:
+        """A stream to the leader, on which the test speaks as the follower."""
+        peers = self.network.find(FOLLOWER)
+        assert peers is not None
+        return await peers.connect(LEADER, SERVICE, 1.0)
+
     async def until(self, condition: Callable[[], bool]) -> None:
         for _ in range(2500):
             if condition():
@@ -265,7 +271,7 @@ def test_little_waits_for_company_until_the_follower_has_answered(is_acknowledge
 
     async def script(stage: Stage) -> None:
         stage.show(image_of(), LEADER)
-        stream = await stage.network.find(FOLLOWER).connect(LEADER, SERVICE, 1.0)  # type: ignore[union-attr]
+        stream = await stage.connect()
         await stream.send([begin()])
         first = stage.append(b"first")
         while not (sent := sections_of(await stream.receive())[0].size):
@@ -312,7 +318,7 @@ def test_much_waits_for_nobody() -> None:
 
     async def script(stage: Stage) -> None:
         stage.show(image_of(), LEADER)
-        stream = await stage.network.find(FOLLOWER).connect(LEADER, SERVICE, 1.0)  # type: ignore[union-attr]
+        stream = await stage.connect()
         await stream.send([begin()])
         with patch.object(follower_session, "LITTLE_WAITS_S", 60.0):
             for _ in range(3):
@@ -360,7 +366,7 @@ def test_a_beginning_that_cannot_be_is_refused(how: dict[str, Any], code: ErrorC
     async def script(stage: Stage) -> None:
         stage.show(image_of(), LEADER)
         stage.append(b"x")
-        stream = await stage.network.find(FOLLOWER).connect(LEADER, SERVICE, 1.0)  # type: ignore[union-attr]
+        stream = await stage.connect()
         await stream.send([begin(**how)])
         (refusal,) = sections_of(await stream.receive())
         assert (refusal.handle, refusal.error_code) == (5, code)
@@ -383,7 +389,7 @@ def test_the_producers_of_many_partitions_are_spread_over_messages() -> None:
         stage.leader.replicas.effects.perform(partition)
         await stage.until(lambda: partition.high_watermark == 100)
         partition.appender.delete_records(100)
-        stream = await stage.network.find(FOLLOWER).connect(LEADER, SERVICE, 1.0)  # type: ignore[union-attr]
+        stream = await stage.connect()
         await stream.send([b"".join(begin(handle=handle, fetch_offset=100, lacks_producers=True) for handle in range(3))])
         for handle in range(3):
             (section,) = sections_of(await stream.receive())
