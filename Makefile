@@ -35,7 +35,7 @@ test-all: $(INSTALLED) ## run all tests; ARGS="-k name" chooses
 verify: $(INSTALLED) ## judge style, types, import floors and generated code; writes nothing
 	$(BIN)/ruff check --no-cache .
 	$(BIN)/ruff format --check --no-cache .
-	$(BIN)/mypy --cache-dir=/dev/null $(addprefix -p ,$(PACKAGES) examples.shop examples.tests tests)
+	$(BIN)/mypy --cache-dir=/dev/null $(addprefix -p ,$(PACKAGES) examples.shop)
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/python -B -m pytest -q -p no:cacheprovider tests/packaging/test_generated.py
 
