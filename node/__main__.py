@@ -17,7 +17,6 @@ import click
 
 from quorumlog.host.grpc_tuning import tune_grpc
 from quorumlog.host.late_methods import late_methods
-from quorumlog.host.node_extra import lack_of_node_extra
 from quorumlog.host.ports import KVStore, StorageError
 
 from .storage.opening import EXIT_REFUSED, open_storage
@@ -57,8 +56,6 @@ class _NodeProgram(click.Group):
 @click.group(cls=_NodeProgram, context_settings={"help_option_names": ["-h", "--help"]})
 def main() -> None:
     """Run or prepare one quorumlog node."""
-    if lack := lack_of_node_extra():
-        _refuse(lack)
 
 
 @main.command("format")
@@ -142,11 +139,14 @@ def _format(
 def run_command(config_file: str | None, settings: Sequence[str]) -> None:
     """Run a node until SIGTERM or SIGINT."""
     with _importing_a_node():
+        from quorumlog.raft.identity import FIRST_GENERATION
+
         from .config import ConfigError, load_config
         from .process import run_node
 
     try:
-        config = load_config(file=config_file, overrides=_parse_settings(settings))
+        # `run_node` checks the risks again, when it knows the generation of the data directory.
+        config = load_config(file=config_file, overrides=_parse_settings(settings), generation=FIRST_GENERATION)
     except ConfigError as error:
         _refuse(str(error))
     sys.exit(run_node(config))

@@ -26,6 +26,7 @@ from quorumlog.raft.thread import QuorumThread
 
 from .compaction.process_cleaner import ProcessCleaner
 from .config import ConfigError, NodeConfig, parse_address, sends_passwords_openly
+from .config.risks import check_risks
 from .http.listener import HttpListener, read_users
 from .http.schemas import SchemaRoutes
 from .kafka.tls.certificates import Certificates
@@ -60,7 +61,9 @@ async def _run(config: NodeConfig, started: float) -> int:
     try:
         _require_directory(config)
         with open_storage(config.data_dir) as (disk, store):
-            _check_identity(store, config)
+            identity = _check_identity(store, config)
+            for warning in check_risks(config, identity.generation):
+                logger.warning("%s", warning)
             check_listeners(config)
             certificates = Certificates(config)
             if config.http_users_file:

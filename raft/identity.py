@@ -3,7 +3,7 @@
 A voter that lost its disk must not vote under its old id: it could elect a leader without the entries it once acknowledged.
 Therefore storage is formatted once, explicitly, and a quorum refuses storage without the record.
 
-    b"raft/identity" -> JSON {"cluster_id", "node_id", "storage_id", "voters", "only_new_cluster"}
+    b"raft/identity" -> JSON {"cluster_id", "node_id", "storage_id", "voters", "only_new_cluster", "generation"}
 """
 
 import json
@@ -16,6 +16,11 @@ from quorumlog.raft.errors import StorageRefused
 from quorumlog.raft.journal import begin_journal
 
 IDENTITY_KEY = b"raft/identity"
+
+# The generation says which version formatted a directory, and never changes: 1 is version 0.1, 2 is version 0.2. A version that
+# refuses settings which the last one accepted begins a new generation (node/config/risks.py).
+FIRST_GENERATION = 1
+GENERATION = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +36,7 @@ class StorageIdentity:
     storage_id: str
     voters: tuple[int, ...]
     only_new_cluster: bool = False
+    generation: int = GENERATION
 
 
 def format_quorum(
@@ -73,6 +79,7 @@ def read_identity(store: KVStore) -> StorageIdentity | None:
             fields["storage_id"],
             tuple(fields["voters"]),
             fields.get("only_new_cluster", False),
+            fields.get("generation", 2 if "only_new_cluster" in fields else FIRST_GENERATION),  # neither of the two wrote it
         )
     except (ValueError, KeyError, TypeError) as error:
         raise StorageRefused(f"the storage's identity record is unreadable: {value[:100]!r}") from error
@@ -131,5 +138,6 @@ def _encode(identity: StorageIdentity) -> bytes:
         "storage_id": identity.storage_id,
         "voters": list(identity.voters),
         "only_new_cluster": identity.only_new_cluster,
+        "generation": identity.generation,
     }
     return json.dumps(fields).encode()

@@ -130,12 +130,15 @@ def _check(file: HostFile) -> None:
 def plan_nodes(file: HostFile) -> list[HostedNode]:
     """The nodes of the machine. Raises LocalClusterError for a setting that a node would refuse."""
     from quorumlog.node.config import ConfigError, load_config
+    from quorumlog.raft.identity import FIRST_GENERATION, GENERATION
 
     nodes = []
     for index, node_id in enumerate(file.node_ids):
         settings = _settings_of(file, index, node_id) | file.settings | file.nodes.get(str(node_id), {})
+        # Only the node can read the generation of a directory that exists. It checks the risks when it starts.
+        generation = FIRST_GENERATION if Path(settings["data_dir"]).exists() else GENERATION
         try:
-            config = load_config(environment={}, overrides=settings)
+            config = load_config(environment={}, overrides=settings, generation=generation)
         except ConfigError as error:
             raise LocalClusterError(f"node {node_id}: {error}") from error
         known = config.voter_addresses.get(node_id)

@@ -114,13 +114,7 @@ class AccessSettings(OAuthSettings):
     @property
     def listeners(self) -> tuple[ListenerConfig, ...]:
         """Raises ConfigError."""
-        return parse_listeners(
-            listen=self.kafka_listen,
-            advertised=self.kafka_advertised,
-            protocols=self.kafka_protocols,
-            allow_anonymous_network_access=self.allow_anonymous_network_access,
-            has_client_certificates=self.tls_client_auth == "required",
-        )
+        return parse_listeners(listen=self.kafka_listen, advertised=self.kafka_advertised, protocols=self.kafka_protocols)
 
     def client_auth(self, listener: ListenerConfig) -> ssl.VerifyMode:
         """Whether its clients must have certificates. With SASL they prove their identity otherwise, as in Kafka."""

@@ -43,9 +43,7 @@ class ListenerConfig:
     advertised: Address  # as clients reach it
 
 
-def parse_listeners(
-    *, listen: str, advertised: str, protocols: str, allow_anonymous_network_access: bool, has_client_certificates: bool = False
-) -> tuple[ListenerConfig, ...]:
+def parse_listeners(*, listen: str, advertised: str, protocols: str) -> tuple[ListenerConfig, ...]:
     """In the order of `listen`. Raises ConfigError."""
     listening = _named_addresses("kafka_listen", listen)
     known = _named_addresses("kafka_advertised", advertised)
@@ -53,15 +51,10 @@ def parse_listeners(
         if name not in listening:
             raise ConfigError(f"kafka_advertised names the listener {name}; kafka_listen has {', '.join(listening)}")
     by_name = _protocols(protocols)
-    listeners = tuple(
+    return tuple(
         ListenerConfig(name, _protocol_of(name, by_name), address, known.get(name, address))
         for name, address in listening.items()
     )
-    for listener in listeners:
-        _check_reachable(listener)
-        if not allow_anonymous_network_access:
-            _check_guarded(listener, has_client_certificates)
-    return listeners
 
 
 def _named_addresses(setting: str, text: str) -> dict[str, Address]:
@@ -94,22 +87,26 @@ def _protocol_of(name: str, protocols: dict[str, SecurityProtocol]) -> SecurityP
     return protocol
 
 
-def _check_reachable(listener: ListenerConfig) -> None:
-    """A client cannot connect to the address that stands for all addresses of this machine."""
-    if _is_wildcard(listener.advertised.host):
-        raise ConfigError(
-            f"clients of the listener {listener.name} would be sent to {listener.advertised}, where no client can connect: "
-            f"set kafka_advertised to the address by which they reach this node"
-        )
+def unreachable(listener: ListenerConfig) -> str | None:
+    """Why clients on other machines cannot connect, if the advertised address stands for all addresses of this machine."""
+    if not _is_wildcard(listener.advertised.host):
+        return None
+    return (
+        f"clients of the listener {listener.name} would be sent to {listener.advertised}, where no client can connect: "
+        f"set kafka_advertised to the address by which they reach this node"
+    )
 
 
-def _check_guarded(listener: ListenerConfig, has_client_certificates: bool) -> None:
+def unguarded(listener: ListenerConfig, has_client_certificates: bool) -> str | None:
+    """What to change, if anybody on the network can use the listener."""
     authenticates = listener.protocol.uses_sasl or (listener.protocol is SecurityProtocol.SSL and has_client_certificates)
-    if not authenticates and not is_loopback(listener.listen.host):
-        raise ConfigError(
-            f"the listener {listener.name} at {listener.listen} does not authenticate its clients, and is open to the network: "
-            f"use SASL_SSL, or SSL with tls_client_auth=required, listen on 127.0.0.1, or set allow_anonymous_network_access=true"
-        )
+    if authenticates or is_loopback(listener.listen.host):
+        return None
+    return (
+        f"the listener {listener.name} at {listener.listen} does not authenticate its clients, and is open to the network: "
+        f"in kafka_listen use SASL_SSL, or SSL with tls_client_auth=required, listen on 127.0.0.1, "
+        f"or set allow_anonymous_network_access=true"
+    )
 
 
 def _is_wildcard(host: str) -> bool:

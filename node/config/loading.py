@@ -18,6 +18,7 @@ from quorumlog.host.ports import MESSAGE_BYTES_MAX
 from quorumlog.metadata.configs.group import check_coordinator_config
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.topics import check_name
+from quorumlog.raft.identity import GENERATION
 from quorumlog.security.sasl.mechanisms import OAUTHBEARER
 from quorumlog.security.tokens import SECRET_LENGTH_MIN
 from quorumlog.wire.errors import ClusterError
@@ -25,15 +26,23 @@ from quorumlog.wire.errors import ClusterError
 from .address import ConfigError, parse_address, parse_voters
 from .mechanisms import check_passwords_are_safe
 from .node_config import NodeConfig
+from .risks import check_risks
 
 ENVIRONMENT_PREFIX = "QUORUMLOG_"
 MESSAGE_MARGIN_BYTES = 1 << 20  # of a message between nodes, around the records
 
 
 def load_config(
-    *, file: str | None = None, environment: Mapping[str, str] | None = None, overrides: Mapping[str, str] | None = None
+    *,
+    file: str | None = None,
+    environment: Mapping[str, str] | None = None,
+    overrides: Mapping[str, str] | None = None,
+    generation: int = GENERATION,
 ) -> NodeConfig:
-    """Settings from all sources. Raises ConfigError for an unknown name, a wrong type or a value out of bounds."""
+    """Settings from all sources. Raises ConfigError for an unknown name, a wrong type or a value out of bounds.
+
+    `generation` is that of the data directory, and decides which risks are refused (risks.py).
+    """
     values: dict[str, Any] = {}
     if file is not None:
         values.update(_read_file(file))
@@ -53,6 +62,7 @@ def load_config(
             raise ConfigError(f"{name} is not set: {spec.metadata['doc']}")
     config = NodeConfig(**{name: _convert(known[name], value) for name, value in values.items()})
     _check_together(config)
+    check_risks(config, generation)
     return config
 
 

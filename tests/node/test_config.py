@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from quorumlog.node.config import ConfigError, load_config, parse_voters
+from quorumlog.node.config.risks import check_risks
 
 LEAST = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@127.0.0.1:1"}
 
@@ -110,3 +111,19 @@ def test_a_listener_with_tls_needs_its_files() -> None:
         load_config(environment={}, overrides=needed | files | {"kafka_listen": "SSL://10.0.0.1:1"})
     with pytest.raises(ConfigError, match="tls_principal_mapping_rules"):
         load_config(environment={}, overrides=needed | files | {"tls_principal_mapping_rules": "RULE"})
+
+
+@pytest.mark.parametrize(
+    ("settings", "named"),
+    [
+        ({"kafka_listen": "0.0.0.0:9092", "kafka_advertised": "node-1:9092"}, "allow_anonymous_network_access"),
+        ({"kafka_listen": "0.0.0.0:9092", "allow_anonymous_network_access": "true"}, "kafka_advertised"),
+    ],
+)
+def test_a_risk_is_a_warning_only_on_a_directory_of_a_version_that_accepted_it(settings: dict[str, str], named: str) -> None:
+    config = load_config(environment={}, overrides=LEAST | settings, generation=1)
+    [warning] = check_risks(config, 1)
+    assert named in warning
+    for generation in (2, 3):
+        with pytest.raises(ConfigError, match=named):
+            check_risks(config, generation)
