@@ -11,7 +11,6 @@ from typing import Any, NoReturn
 import click
 
 from quorumlog.cli.stopping import TimeIsUp
-from quorumlog.host.node_extra import lack_of_node_extra
 from quorumlog.local.layout import LocalClusterError
 
 NODE_MODULE = "quorumlog.node"
@@ -74,7 +73,6 @@ COMMANDS = {
     "transactions": ("quorumlog.cli.topics.transactions", "transactions", "List transactions, and abort hanging ones."),
     "users": ("quorumlog.cli.access.users", "users", "Create, list and delete users that log in with a password."),
 }
-NEED_NODE_EXTRA = ("certs", "demo", "host")  # `local` and the node program check for themselves
 
 
 class LazyGroup(click.Group):
@@ -93,9 +91,7 @@ class LazyGroup(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name not in COMMANDS:
             return super().get_command(ctx, cmd_name)
-        module, attribute, text = COMMANDS[cmd_name]
-        if cmd_name in NEED_NODE_EXTRA and (lack := lack_of_node_extra()):
-            return _refusing(cmd_name, text, lack)
+        module, attribute, _ = COMMANDS[cmd_name]
         command = getattr(importlib.import_module(module), attribute)
         assert isinstance(command, click.Command), cmd_name
         return command
@@ -105,16 +101,6 @@ class LazyGroup(click.Group):
         rows = sorted((own | {name: text for name, (_, _, text) in COMMANDS.items()}).items())
         with formatter.section("Commands"):
             formatter.write_dl(rows)
-
-
-def _refusing(name: str, text: str, reason: str) -> click.Command:
-    """In place of a command that cannot run. It fails only when it is called, because completion gets all commands."""
-
-    @click.command(name, help=text, context_settings=PASS_ON | {"allow_extra_args": True})
-    def refuse() -> None:
-        raise click.ClickException(reason)
-
-    return refuse
 
 
 @click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110})

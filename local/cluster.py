@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
-from quorumlog.host.node_extra import lack_of_node_extra
 from quorumlog.local.layout import (
     Layout,
     LocalClusterError,
@@ -75,7 +74,6 @@ class LocalProcesses:
 
         Raises LocalClusterError if the node program cannot run in this installation.
         """
-        require_node_program(node_command)
         self.directory = directory.resolve()
         self._die_with_parent = die_with_parent
         self._node_command = tuple(node_command or NODE_COMMAND)
@@ -339,12 +337,6 @@ class LocalProcesses:
         nodes = self.nodes
         pids = {node.node_id: self._pid_of(node) for node in nodes}
         write_atomic(self.cluster_file, cluster_file_text(nodes, pids))
-
-
-def require_node_program(node_command: Sequence[str] | None) -> None:
-    """Raises LocalClusterError without the extra `node`. Another program than ours has its own libraries."""
-    if node_command is None and (lack := lack_of_node_extra()):
-        raise LocalClusterError(lack)
 
 
 def environment() -> dict[str, str]:

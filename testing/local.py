@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Self
 
 from quorumlog.local.admin import exchange_over_tcp
-from quorumlog.local.cluster import LocalProcesses, NodeStatus, require_node_program
+from quorumlog.local.cluster import LocalProcesses, NodeStatus
 from quorumlog.local.controls import Controls, with_test_settings
 from quorumlog.local.layout import LocalNode, ReservedPorts
 from quorumlog.local.scratch import ScratchDirectory
@@ -22,7 +22,7 @@ class LocalCluster(Controls):
 
     No process outlives the block, nor this process, however it ends. A directory that was given keeps its data, so that a
     later LocalCluster finds it again; without one the data goes with the block. If the block fails, the exception ends in
-    the last lines of each node's log. Its methods raise quorumlog.testing.LocalClusterError. It needs the extra `node`.
+    the last lines of each node's log. Its methods raise quorumlog.testing.LocalClusterError.
     """
 
     def __init__(
@@ -37,7 +37,6 @@ class LocalCluster(Controls):
     ) -> None:
         """`nodes` is 3 unless the directory holds a cluster; `settings` go to every node, over TEST_SETTINGS. In them,
         `{node_id}` is its id and `{kafka}` its address in `bootstrap_servers`. `node_command` runs another program."""
-        require_node_program(node_command)
         super().__init__()
         self._node_count = nodes
         self._given_directory = Path(directory) if directory is not None else None

@@ -85,11 +85,8 @@ def quorumlog_history(quorumlog: Cluster) -> History:
 @pytest.fixture
 def quorumlog_cluster(request: pytest.FixtureRequest) -> Iterator[LocalCluster]:
     """A cluster of real node processes, three unless the marker `quorumlog` says otherwise, for one test."""
-    from quorumlog.host.node_extra import lack_of_node_extra
     from quorumlog.testing import LocalCluster
 
-    if lack := lack_of_node_extra():
-        pytest.fail(f"quorumlog_cluster: {lack}", pytrace=False)
     marker = request.node.get_closest_marker("quorumlog")
     with LocalCluster(**(marker.kwargs if marker else {})) as cluster:
         yield cluster

@@ -17,7 +17,7 @@ EXIT_REFUSED = 1
 @contextmanager
 def open_storage(data_dir: str, *, create: bool = False) -> Iterator[tuple[RealDisk, "RocksStore"]]:
     """Both, for this process alone; closed at the end. Raises StorageError if there is no such directory, or it is in use."""
-    from quorumlog.host.store import RocksStore  # its library is in the extra `node`, and not all importers need it
+    from quorumlog.host.store import RocksStore  # commands that only import this module need not load RocksDB
 
     disk = RealDisk(data_dir, create=create)
     try:
