@@ -2,6 +2,8 @@
 PYTHON ?= python3
 BIN := .venv/bin
 INSTALLED := .venv/.installed
+# Generated code needs a protobuf at least as new as its generator. This one is of 5.29.0, the lower bound in pyproject.toml.
+OLDEST_PROTOC := grpcio-tools==1.71.0
 SIDE_BY_SIDE := -n 2 --dist loadfile --no-loadscope-reorder
 PACKAGES := $(patsubst %/py.typed,quorumlog.%,$(wildcard */py.typed))
 
@@ -45,7 +47,8 @@ fix: $(INSTALLED) ## tidy what can be tidied mechanically
 
 proto: $(INSTALLED) ## generate proto/*_pb2.py and .pyi from proto/*.proto, and wire/messages.txt from kio
 	$(BIN)/python -m tests.wire.kio_tables
-	$(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --python_out=.typing --pyi_out=.typing proto/*.proto
+	PYTHONPATH=.venv/protoc $(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --python_out=.typing proto/*.proto
+	$(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --pyi_out=.typing proto/*.proto
 
 bench: $(INSTALLED) ## measure; PEER=kafka or PEER=nats beside that system, YARDSTICK=path, ARGS="--only throughput,latency"
 	$(BIN)/python -m tests.bench $(ARGS)
@@ -115,4 +118,5 @@ $(INSTALLED): pyproject.toml constraints.txt
 		|| { echo "make: $(PYTHON) cannot make virtual environments; on Debian and Ubuntu: apt-get install python3-venv" >&2; exit 1; }
 	$(PYTHON) -m venv .venv
 	$(BIN)/pip install --quiet --disable-pip-version-check --use-pep517 -c constraints.txt -e '.[test,dev]'
+	$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --upgrade --target .venv/protoc $(OLDEST_PROTOC)
 	@touch $@

@@ -1,5 +1,6 @@
 """Generated files say what their sources say. `make proto` mends a difference; `make verify` runs this file."""
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +12,7 @@ from tests.wire.kio_tables import table_text
 
 ROOT = Path(__file__).resolve().parents[2]
 PROTO = ROOT / "proto"
+OLDEST_PROTOC = Path(sys.prefix) / "protoc"  # the Makefile installs it
 
 
 def generated_in(folder: Path) -> dict[str, str]:
@@ -22,15 +24,11 @@ def test_generated_modules_match_the_proto_files(tmp_path: Path) -> None:
     pytest.importorskip("grpc_tools", reason="the generator comes with the dev extra")
     sources = sorted(str(path.relative_to(ROOT)) for path in PROTO.glob("*.proto"))
     assert sources, "no .proto file found"
-    protoc = [
-        sys.executable,
-        "-m",
-        "grpc_tools.protoc",
-        "-Iquorumlog/proto=proto",
-        f"--python_out={tmp_path}",
-        f"--pyi_out={tmp_path}",
-    ]
-    subprocess.run([*protoc, *sources], cwd=ROOT, check=True, timeout=60)
+    assert OLDEST_PROTOC.is_dir(), "run: make proto"
+    protoc = [sys.executable, "-m", "grpc_tools.protoc", "-Iquorumlog/proto=proto", *sources]
+    oldest = os.environ | {"PYTHONPATH": str(OLDEST_PROTOC)}
+    subprocess.run([*protoc, f"--python_out={tmp_path}"], cwd=ROOT, env=oldest, check=True, timeout=60)
+    subprocess.run([*protoc, f"--pyi_out={tmp_path}"], cwd=ROOT, check=True, timeout=60)
     assert generated_in(PROTO) == generated_in(tmp_path / "quorumlog" / "proto"), "run: make proto"
 
 
