@@ -1,4 +1,4 @@
-"""The settings that `docs/operations/busy-machines.md` proposes are accepted together."""
+"""The settings that `docs/operations/failed-node.md` proposes for busy machines are accepted together."""
 
 import re
 from pathlib import Path
@@ -8,7 +8,7 @@ from tests.deploy.pages import ROOT
 
 
 def test_a_node_accepts_the_proposed_settings(tmp_path: Path) -> None:
-    page = (ROOT / "docs" / "operations" / "busy-machines.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "operations" / "failed-node.md").read_text(encoding="utf-8")
     [block] = re.findall(r"^```toml\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
     file = tmp_path / "node.toml"
     file.write_text(block)

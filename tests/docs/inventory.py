@@ -4,6 +4,7 @@ import re
 import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 
 from markdown_it import MarkdownIt
@@ -40,12 +41,27 @@ class Step:
     fate: str
 
 
-def plan_of(page: str) -> Plan:
-    return Plan(**RULES["pages"].get(page) or RULES["pages"].get(f"{Path(page).parent}/", {}))
+@dataclass(frozen=True, slots=True)
+class Part:
+    """The blocks that run in one shell."""
+
+    plan: Plan
+    blocks: list[list[Step]]
+
+
+def parts_of(page: str) -> list[Part]:
+    """A new part begins at each heading that has a table of its own."""
+    tables, lines = RULES["pages"], (DOCS / page).read_text(encoding="utf-8").splitlines(keepends=True)
+    plans = {0: Plan(**tables.get(page) or tables.get(f"{Path(page).parent}/", {}))}
+    for index, line in enumerate(lines):
+        if line.startswith("## ") and (name := f"{page}#{line[3:].strip()}") in tables:
+            plans[index] = Plan(**tables[name])
+    texts = ("\n" * start + "".join(lines[start:end]) for start, end in pairwise([*plans, len(lines)]))  # keeps line numbers
+    return [Part(plan, blocks_in(text, plan)) for plan, text in zip(plans.values(), texts, strict=True)]
 
 
 def blocks_of(page: str) -> list[list[Step]]:
-    return blocks_in((DOCS / page).read_text(encoding="utf-8"), plan_of(page))
+    return [block for part in parts_of(page) for block in part.blocks]
 
 
 def blocks_in(text: str, plan: Plan) -> list[list[Step]]:

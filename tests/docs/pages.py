@@ -18,7 +18,7 @@ from pathlib import Path
 from tests import databases
 from tests.clients.tools import java_command
 from tests.docs.blocks import ROOT
-from tests.docs.inventory import PAGES, RUN, UNKNOWN, Plan, Step, blocks_of, chosen, plan_of, replaced
+from tests.docs.inventory import PAGES, RUN, UNKNOWN, Part, Plan, Step, blocks_of, chosen, parts_of, replaced
 
 ISOLATED = ("unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc")
 TIMEOUT_S = 900
@@ -37,18 +37,19 @@ def main() -> int:
         for step in steps:
             if options.list or step.fate == UNKNOWN:
                 print(f"{page}:{step.line}: {step.fate}: {step.code.splitlines()[0][:60]}")
-        if any(step.fate == UNKNOWN for step in steps) or not (options.list or passes(page, steps, verbose=options.verbose)):
+        results = (options.list or passes(page, part, verbose=options.verbose) for part in parts_of(page))
+        if any(step.fate == UNKNOWN for step in steps) or not all(results):
             failed.append(page)
     print_counts([block for blocks in found.values() for block in blocks])
     print(f"failed pages: {' '.join(failed) or 'none'}")
     return 1 if failed else 0
 
 
-def passes(page: str, steps: list[Step], *, verbose: bool) -> bool:
-    steps = [step for step in steps if step.fate == RUN]
+def passes(page: str, part: Part, *, verbose: bool) -> bool:
+    steps = [step for block in part.blocks for step in block if step.fate == RUN]
     if not steps:
         return True
-    output = run(steps, plan_of(page))
+    output = run(steps, part.plan)
     passed = re.findall(r"^=== passed (\d+)$", output, re.MULTILINE)
     missing = [step.line for step in steps if str(step.line) not in passed]
     if missing or verbose:
