@@ -2,6 +2,7 @@
 
 import ast
 import re
+import tomllib
 from collections import defaultdict
 from functools import cache
 from pathlib import Path
@@ -12,6 +13,7 @@ ROOT = Path(__file__).resolve().parents[2]
 ARCHITECTURE = [ROOT / "ARCHITECTURE.md", *sorted((ROOT / "docs" / "architecture").glob("*.md"))]
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
+SHIPPED = [folder for folder in FOLDERS if folder != "tests"]
 INHERITANCE_DEPTH_MAX = 5
 
 CLASS = re.compile(r"^class (\w+)([^\n]*)\n(.*?)(?=^\S|\Z)", re.MULTILINE | re.DOTALL)
@@ -51,13 +53,18 @@ def code_in(page: Path) -> str:
 
 
 def test_every_folder_is_described() -> None:
-    """A reader of ARCHITECTURE.md finds what is in each folder, and what to change there."""
-    shipped = [folder for folder in FOLDERS if folder != "tests"]
-    packages = sorted(path.parent.relative_to(ROOT) for folder in shipped for path in (ROOT / folder).rglob("__init__.py"))
+    """ARCHITECTURE.md lists the top folders, and the docstring of each package says what to change there."""
     text = ARCHITECTURE[0].read_text(encoding="utf-8")
-    assert [f"{package}/" for package in packages if f"`{package}/`" not in text] == []
-    changes = re.findall(r"^\| `([\w/]+)/` \| .* \| (.+) \|$", text, re.MULTILINE)
-    assert [folder for folder, change in changes if f"Change here: {change}." not in docstring_of(ROOT / folder)] == []
+    assert sorted(re.findall(r"^\| `(\w+)/` \|", text, re.MULTILINE)) == FOLDERS
+    packages = [path.parent for folder in SHIPPED for path in (ROOT / folder).rglob("__init__.py")]
+    assert [package for package in packages if "Change here: " not in docstring_of(package)] == []
+
+
+def test_the_floors_are_those_of_the_contract() -> None:
+    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["importlinter"]["contracts"]
+    drawing = ARCHITECTURE[0].read_text(encoding="utf-8").split("```\n")[1]
+    drawn = [line.strip().partition("  ")[0] for line in drawing.splitlines()]
+    assert drawn == [layer.replace("quorumlog.", "") for layer in contracts[0]["layers"]]
 
 
 def docstring_of(package: Path) -> str:
