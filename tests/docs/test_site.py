@@ -3,24 +3,23 @@
 import re
 from pathlib import Path
 
-import pytest
-
 from quorumlog.wire.errors import ErrorCode
 from tests.docs import contents, reference
 from tests.docs.blocks import ROOT
 
 
-@pytest.mark.parametrize(
-    ("page", "text"),
-    [
-        ("apis", "| 1 | Fetch | 4 to "),
-        ("commands", "Usage: quorumlog log dump"),
-        ("errors", "### NOT_ENOUGH_REPLICAS\n\n- "),
-        ("python", "::: quorumlog.clients.retries.handler.Handler"),
-    ],
-)
-def test_the_reference_comes_from_the_code(page: str, text: str) -> None:
-    assert text in reference.completed((ROOT / "docs" / "reference" / f"{page}.md").read_text())
+def test_the_reference_comes_from_the_code() -> None:
+    pages = reference.pages_of_the_site()
+    assert "Usage: quorumlog log dump" in pages["docs/reference/commands.md"]
+    assert "## NOT_ENOUGH_REPLICAS\n\n- " in pages["docs/reference/messages.md"]
+    assert "::: quorumlog.clients.retries.handler.Handler" in pages["docs/reference/python.md"]
+
+
+def test_the_page_of_apis_is_current() -> None:
+    """`python -m tests.docs.reference > docs/reference/apis.md` renews it."""
+    page = (ROOT / "docs" / "reference" / "apis.md").read_text(encoding="utf-8")
+    assert page == reference.apis_page() + "\n"
+    assert "| Fetch (1) | 4-" in page
 
 
 def test_the_symptoms_name_errors_that_exist() -> None:
