@@ -1,6 +1,8 @@
 """Generates `docs/configuration.md` from the tables of settings. A test compares the two."""
 
 import dataclasses
+import textwrap
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -13,6 +15,9 @@ from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 from .access import AccessSettings
 from .loading import ENVIRONMENT_PREFIX
 from .node_config import NodeConfig
+
+NO_EFFECT = "Has no effect: "  # the reason follows
+PAGE_WIDTH = 130
 
 HEAD = """# Configuration
 
@@ -39,7 +44,8 @@ TOPICS = """
 
 The names and meanings are Kafka's. A setting can be set when a topic is created, and changed while it is used
 (`kafka-configs --entity-type topics`). If a topic does not have its own value, the broker setting in the last column applies.
-Dynamic broker settings take precedence over those of the node. Settings that have no effect are stored and shown.
+Dynamic broker settings take precedence over those of the node. The defaults here are Kafka's: a node's own default,
+such as `min_insync_replicas`, replaces them.
 
 | Setting | Default | Allowed | Meaning | Broker setting |
 |---|---|---|---|---|
@@ -73,7 +79,7 @@ broker settings in the table of topics can be changed in the same way. `{cluster
 changed for all brokers only.
 
 Other settings of Kafka are refused, because Kafka cannot change them while a broker runs either. Names that Kafka does not know
-are stored. They have no effect, and are shown without their value. Known settings that have no effect are stored and shown.
+are stored. They have no effect, and are shown without their value.
 
 | Setting | Default | Allowed | Meaning |
 |---|---|---|---|
@@ -82,15 +88,23 @@ are stored. They have no effect, and are shown without their value. Known settin
 FIXED = """
 ## Static broker settings
 
-`DescribeConfigs` shows these settings. A node reads them when it starts. To change one, set the node setting in the last column.
+`DescribeConfigs` shows these settings under Kafka's names. A node reads them when it starts.
 
-| Setting | Default | Meaning | Node setting |
-|---|---|---|---|
+| Setting | Meaning, or the node setting that changes it |
+|---|---|
+"""
+
+WITHOUT_EFFECT = """
+## Settings without an effect
+
+These settings of topics and brokers are accepted and shown, so that Kafka's tools work.
+
 """
 
 
 def render() -> str:
     """The whole page, in Markdown."""
+    brokers = [setting for setting in BROKER_SETTINGS.values() if not _is_topics(setting)]
     of_access = {spec.name for spec in dataclasses.fields(AccessSettings)}
     return "".join(
         (
@@ -99,21 +113,38 @@ def render() -> str:
             ACCESS,
             _rows(map(_node_row, dataclasses.fields(AccessSettings))),
             TOPICS,
-            _rows(map(_inherited_row, TOPIC_SETTINGS.values())),
+            _rows(map(_inherited_row, _effective(TOPIC_SETTINGS.values()))),
             GROUPS,
             _rows(map(_inherited_row, GROUP_SETTINGS.values())),
             CLIENT_METRICS,
             _rows(map(_row, CLIENT_METRICS_SETTINGS.values())),
             BROKERS.format(cluster_only="` and `".join(CLUSTER_ONLY)),
-            _rows(_row(setting) for setting in BROKER_SETTINGS.values() if not setting.read_only and not _is_topics(setting)),
+            _rows(_row(setting) for setting in _effective(brokers) if not setting.read_only),
             FIXED,
-            _rows(_fixed_row(setting) for setting in BROKER_SETTINGS.values() if setting.read_only),
+            _rows(_fixed_row(setting) for setting in _effective(BROKER_SETTINGS.values()) if setting.read_only),
+            WITHOUT_EFFECT,
+            _rows(_by_reason([*TOPIC_SETTINGS.values(), *brokers])),
         )
     )
 
 
 def _rows(rows: Iterable[str]) -> str:
     return "".join(f"{row}\n" for row in rows)
+
+
+def _effective(settings: Iterable[Setting]) -> list[Setting]:
+    return [setting for setting in settings if not setting.documentation.startswith(NO_EFFECT)]
+
+
+def _by_reason(settings: Iterable[Setting]) -> Iterator[str]:
+    """One list item for each reason why settings have no effect."""
+    names: defaultdict[str, list[str]] = defaultdict(list)
+    for setting in settings:
+        if setting.documentation.startswith(NO_EFFECT):
+            both = dict.fromkeys(name for name in (setting.name, setting.broker_name) if name)
+            names[setting.documentation.removeprefix(NO_EFFECT)] += map(_code, both)
+    for reason, of_reason in names.items():
+        yield textwrap.fill(f"- {', '.join(of_reason)}: {reason}", PAGE_WIDTH, subsequent_indent="  ")
 
 
 def _is_topics(setting: Setting) -> bool:
@@ -138,12 +169,13 @@ def _inherited_row(setting: Setting) -> str:
 
 
 def _row(setting: Setting) -> str:
-    return f"| `{setting.name}` | {_code(setting.default)} | {setting.allowed} | {setting.documentation} |"
+    allowed = setting.allowed.removeprefix("a whole number from ")
+    return f"| `{setting.name}` | {_code(setting.default)} | {allowed} | {setting.documentation} |"
 
 
 def _fixed_row(setting: Setting) -> str:
     node_names = [spec.name for spec in dataclasses.fields(NodeConfig) if spec.metadata["kafka"] == setting.name]
-    return f"| `{setting.name}` | {_code(setting.default)} | {setting.documentation} | {_code(''.join(node_names))} |"
+    return f"| `{setting.name}` | {_code(''.join(node_names)) or setting.documentation} |"
 
 
 def _code(text: str) -> str:

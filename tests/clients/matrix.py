@@ -84,9 +84,11 @@ class Matrix:
         return "\n".join(lines) + "\n"
 
     def write(self, page: Path, tables: Sequence[str], begin: str = BEGIN) -> None:
-        """Put the tables between two marks of the page."""
+        """Replace the text between two marks of the page by the tables."""
         before, _, rest = page.read_text().partition(begin)
-        _, _, after = rest.partition(END)
+        _, end, after = rest.partition(END)
+        if not end:
+            raise ValueError(f"{page} lacks the line {begin.strip()!r}, or {END.strip()!r} after it")
         page.write_text(before + begin + "".join("\n" + table for table in tables) + "\n" + END + after)
 
     def json(self) -> str:
