@@ -7,6 +7,7 @@ from dataclasses import dataclass
 import click
 
 from quorumlog.cli.groups.resets import UNITS_S
+from quorumlog.cli.machine import measured
 from quorumlog.cli.options import rate
 from quorumlog.cli.output import output_option, print_data, print_rows, size_text
 
@@ -18,46 +19,44 @@ MEASURED_REPLICAS = 3
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """A measured value."""
+    """A value that the command computes with."""
 
     value: float
     unit: str
     meaning: str
-    source: str  # in docs/benchmarks.md
+    source: str  # the case of the workload
     workload: str  # of `make bench`, which measures it again
 
 
 WRITE_MS = Figure(
-    12, "ms per MB", "Processor time of three nodes for records in large batches", "1 KiB, four producers", "throughput"
+    measured.WRITE_MS,
+    "ms per MB",
+    "Processor time of three nodes for records in large batches",
+    "1 KiB, four producers",
+    "throughput",
 )
 BATCH_MS = Figure(
-    0.42,
+    measured.BATCH_MS,
     "ms per batch",
     "Processor time of three nodes for a batch, in addition to that of its bytes",
-    "100 producers, 10 records of 100 B at a time: 435 ms per MB, with 1,000 batches",
+    "100 producers, 10 records of 100 B at a time",
     "many",
 )
 READ_MS = Figure(
-    2.5, "ms per MB", "Processor time of the nodes for records that consumers read", "4 consumers and a producer", "consuming"
+    measured.READ_MS,
+    "ms per MB",
+    "Processor time of the nodes for records that consumers read",
+    "4 consumers and a producer",
+    "consuming",
 )
 NODE_MIB = Figure(
-    222,
-    "MiB per node",
-    "Peak memory of a node that receives records",
-    "1 KiB, four producers: 665 MiB for three nodes",
-    "throughput",
+    measured.NODE_MIB, "MiB per node", "Peak memory of a node that receives records", "1 KiB, four producers", "throughput"
 )
-REPLICA_KIB = Figure(
-    12,
-    "KiB per replica",
-    "Memory of a replica",
-    "An empty cluster has 258 MiB, and one with 3,000 replicas 294 MiB",
-    "start",
-)
+REPLICA_KIB = Figure(measured.REPLICA_KIB, "KiB per replica", "Memory of a replica", "1,000 partitions, after a restart", "start")
+FIGURES = (WRITE_MS, BATCH_MS, READ_MS, NODE_MIB, REPLICA_KIB)
 REPLICAS_MAX = Figure(
-    1_000, "replicas per node", "Most replicas of a node for which a rate was measured", "1 KiB to 1,000 partitions", "many"
+    5_000, "replicas per node", "Most replicas of a node", "chosen: a quarter of the tested limit", "partitions"
 )
-FIGURES = (WRITE_MS, BATCH_MS, READ_MS, NODE_MIB, REPLICA_KIB, REPLICAS_MAX)
 BUSY_SHARE = 0.5  # of a core that a node may use: the rest is for failures, returning nodes and compaction. Chosen, not measured
 
 
@@ -166,7 +165,7 @@ def capacity(
 ) -> None:
     """Compute the cores, memory and disks that a load needs.
 
-    The figures behind it were measured on one kind of machine: docs/capacity.md lists them, and how to measure yours.
+    The figures behind it were measured on one kind of machine: docs/capacity.md explains them, and how to measure yours.
 
     Example: quorumlog capacity --rate 50MB/s --partitions 3000 --replicas 3 --retention 7d
     """

@@ -1,6 +1,5 @@
 """Benchmarks. `python -m tests.bench` runs the workloads, a workload's name runs that one, `--help` says which there are."""
 
-import os
 import signal
 import sys
 import tempfile
@@ -15,29 +14,27 @@ from tests.bench import compaction, dedup, fairness, groups, opening, report, sc
 from tests.bench.contestants import Contestant, Site, kafka, nats, quorumlog
 from tests.bench.cores import Cores, decide, parse
 from tests.bench.hot_path import hotpath_command
-from tests.bench.load.records import real_lines
 from tests.bench.nodes import nodes_command
 from tests.bench.partitions import partitions_command
-from tests.bench.run import ANY_PROTOCOL, OF_FAULTS, WORKLOADS, Run
+from tests.bench.published.commands import figures_command, render_command
+from tests.bench.run import ANY_PROTOCOL, OF_FAULTS, WORKLOADS, new_run
 from tests.bench.stream import stream_command
 from tests.bench.versions import versions_command
-from tests.bench.workloads import FULL, QUICK, SHORT, Scale, yardstick
+from tests.bench.workloads import FULL, QUICK, SHORT, Scale
 from tests.clients.cache import LackingError
 
 Command = Callable[..., None]
 
-BUSY = 0.5  # load average a core
 SIZES = ", ".join(f"{field.name} {field.default}" for field in fields(Scale))
 OPTIONS = (
     click.option("--peer", type=click.Choice(["kafka", "nats"]), envvar="PEER", help="Measure it too, in turn with us."),
-    click.option("--yardstick", envvar="YARDSTICK", help="The yardstick's script: its load on its nodes and on each cluster."),
     click.option("--quick", is_flag=True, help="A smoke run: seconds, and figures that say nothing."),
     click.option("--rounds", type=click.IntRange(1), help="How often each has its turn; of faults, how many of each kind."),
     click.option("--size", "sizes", multiple=True, metavar="NAME=NUMBER", help=f"How much of something: {SIZES}."),
     click.option("--directory", type=click.Path(path_type=Path), help="Where data lies; by default where temporary files do."),
     click.option("--broker-cores", help="As taskset takes them: 0,1 or 0-3."),
     click.option("--client-cores", help="As taskset takes them."),
-    click.option("--write", is_flag=True, help="Append the run to docs/benchmarks.md."),
+    click.option("--write", is_flag=True, help="With --peer kafka and nothing else: the same as the command `figures`."),
 )
 
 
@@ -57,34 +54,35 @@ def main(context: click.Context, /, only: str | None, **given: Any) -> None:
     All workloads are run, or those named by --only. JSON and a plot go to .bench/.
     """
     if context.invoked_subcommand is None:
-        measure(only.split(",") if only else _usual(given["peer"], given["yardstick"]), **given)
+        measure(only.split(",") if only else _usual(given["peer"]), **given)
 
 
-def _usual(peer: str | None, script: str | None) -> list[str]:
+def _usual(peer: str | None) -> list[str]:
     """The workloads for any protocol repeat parts of the others, so only a run with NATS has them."""
     if peer == "nats":
         return list(ANY_PROTOCOL)
-    return [name for name in WORKLOADS if name not in ANY_PROTOCOL and (name != yardstick.NAME or script)]
+    return [name for name in WORKLOADS if name not in ANY_PROTOCOL]
 
 
-def measure(names: list[str], *, peer: str | None, yardstick: str | None, quick: bool, write: bool, **given: Any) -> None:
+def measure(names: list[str], *, peer: str | None, quick: bool, write: bool, **given: Any) -> None:
     unknown = sorted(set(names) - set(WORKLOADS))
     if unknown:
         raise click.UsageError(f"no workload is called {', '.join(unknown)}; there are {', '.join(WORKLOADS)}")
-    if "yardstick" in names and not yardstick:
-        raise click.UsageError("name the yardstick's script: YARDSTICK=path")
+    if write:
+        if peer != "kafka" or names != _usual(peer) or quick or any(given.values()):
+            raise click.UsageError("--write replaces docs/benchmarks.md, which needs the whole fixed run: use `make figures`")
+        click.get_current_context().invoke(figures_command)
+        return
     if peer == "nats" and not set(names) <= set(ANY_PROTOCOL):
         raise click.UsageError(f"NATS runs only the workloads {', '.join(ANY_PROTOCOL)}")
     site = _site(**given)
     scale = _scale(QUICK if quick else SHORT if peer == "nats" else FULL, names, **given)
-    run = Run(site, scale, [quorumlog.contestant(site), *_peers(peer, site)], real_lines(), yardstick, _say)
-    if run.load_before > BUSY * (os.cpu_count() or 1):
-        _say(f"the machine is busy (load average {run.load_before:.1f}): what comes out says little")
+    run = new_run(site, scale, [quorumlog.contestant(site), *_peers(peer, site)])
     try:
         run.measure(names)
     finally:  # a run that is interrupted tells what it has found
         click.echo(f"{table.as_text(run.figures)}\n\n{targets.as_text(targets.judged(run.figures))}")
-        click.echo(report.keep(run, write=write))
+        click.echo(report.keep(run))
     if run.failures:
         raise click.ClickException("\n".join(run.failures))
 
@@ -124,10 +122,6 @@ def _sized(scale: Scale, text: str) -> Scale:
     return changed
 
 
-def _say(line: str) -> None:
-    click.echo(line, err=True)
-
-
 def _command(name: str) -> click.Command:
     """The workload of that name alone."""
 
@@ -143,6 +137,8 @@ def _command(name: str) -> click.Command:
 
 for _name in WORKLOADS:
     main.add_command(_command(_name))
+main.add_command(figures_command)
+main.add_command(render_command)
 main.add_command(groups.command)
 main.add_command(hotpath_command)
 main.add_command(stream_command)

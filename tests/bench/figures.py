@@ -6,6 +6,8 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 OURS = "quorumlog"
+# If a system is slower than a schedule, its backlog grows. At 5 % too slow, the median wait of a phase of 4 s is this long.
+BEHIND_MS = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +27,8 @@ CPU_S_M = Unit("CPU s/M records")
 CPU_MS_MB = Unit("CPU ms/MB")
 TIMES = Unit("x")
 BYTES = Unit("bytes")
+CORES = Unit("cores")
+UNITS = {unit.name: unit for unit in (RECORDS_S, RECORDS, MB_S, PER_S, MS, S, MIB, CPU_S_M, CPU_MS_MB, TIMES, BYTES, CORES)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +83,15 @@ class Figures:
         values = self.values(key, contestant)
         return statistics.median(values) if values else None
 
+    def is_behind(self, key: Key, contestant: str) -> bool:
+        """Whether the contestant did not keep up with the rate that the key's case offers."""
+        workload, case, _, _ = key
+        return (self.median((workload, case, "acknowledged, p50", MS), contestant) or 0.0) > BEHIND_MS
+
     def ratio(self, key: Key, peer: str) -> float | None:
-        """Our median by the peer's: above 1 is more of it, be it records or milliseconds. None where one is nothing or less."""
+        """Our median divided by the peer's. None if one is not positive, or if one system did not keep up."""
+        if self.is_behind(key, OURS) or self.is_behind(key, peer):
+            return None
         ours, theirs = self.median(key, OURS) or 0.0, self.median(key, peer) or 0.0
         return ours / theirs if ours > 0 and theirs > 0 else None
 
@@ -89,6 +100,14 @@ class Figures:
             {"workload": m.workload, "contestant": m.contestant, "round": m.round, **asdict(m.figure), "unit": m.figure.unit.name}
             for m in self.measured
         ]
+
+    @classmethod
+    def from_json(cls, entries: Iterable[dict[str, Any]]) -> "Figures":
+        figures = cls()
+        for one in entries:
+            figure = Figure(one["case"], one["what"], UNITS[one["unit"]], one["value"])
+            figures.add(one["workload"], one["contestant"], one["round"], [figure])
+        return figures
 
 
 def percentile(values: Sequence[float], percent: float) -> float:

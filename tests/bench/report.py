@@ -1,40 +1,25 @@
-"""What is kept of a run: JSON in .bench/, and with --write a section in docs/benchmarks.md."""
+"""What is kept of a run: JSON and plots in .bench/."""
 
 import json
-import shutil
 import time
-from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from tests.bench import machine, plot, table, targets
+from tests.bench import machine, plot, targets
 from tests.bench.figures import OURS
 from tests.bench.run import Run
 
 KEPT = Path(".bench")
-PAGE = Path("docs/benchmarks.md")
-PICTURES = PAGE.with_suffix("")
 
 
-def keep(run: Run, *, write: bool) -> str:
+def keep(run: Run) -> str:
     """Where it is kept, for people."""
     KEPT.mkdir(exist_ok=True)
     stem = KEPT / time.strftime("%Y-%m-%dT%H-%M-%S")
     kept = [stem.with_suffix(".json"), *_plots(run, stem)]
     kept[0].write_text(json.dumps(as_json(run), indent=1) + "\n")
-    if write:
-        kept += _write(run, kept[1:])
     return f"kept in {', '.join(map(str, kept))}"
-
-
-def _write(run: Run, plots: list[Path]) -> list[Path]:
-    """A section of the page, with its plots beside it."""
-    PICTURES.mkdir(exist_ok=True)
-    copies = [Path(shutil.copy(each, PICTURES / each.name)) for each in plots]
-    with PAGE.open("a") as page:
-        page.write("\n" + section(run, copies))
-    return [PAGE, *copies]
 
 
 def _plots(run: Run, stem: Path) -> list[Path]:
@@ -67,20 +52,3 @@ def circumstances(run: Run) -> dict[str, Any]:
         "order lines": "real" if run.lines else "made up",
         "contestants": {each.name: {"version": each.version, "settings": each.settings} for each in run.contestants},
     }
-
-
-def section(run: Run, pictures: Sequence[Path]) -> str:
-    told = circumstances(run)
-    lines = [f"## {told['date']}, {told['contestants']['quorumlog']['version']}", ""]
-    lines += [f"- {name}: {value}" for name, value in _flat(told)]
-    verdicts = targets.as_markdown(targets.judged(run.figures))
-    shown = [f"![Times better, by figure]({path.relative_to(PAGE.parent)})\n" for path in pictures]
-    return "\n".join([*lines, "", *shown, verdicts, "", table.as_markdown(run.figures), ""])
-
-
-def _flat(told: Mapping[str, Any]) -> list[tuple[str, str]]:
-    machines = list(told["machine"].items())
-    contestants = [(f"{name} {each['version']}", each["settings"]) for name, each in told["contestants"].items()]
-    scale = ("scale", ", ".join(f"{name} {value:g}" for name, value in told["scale"].items()))
-    others = [(name, str(told[name])) for name in ("cores", "load average before", "order lines")]
-    return [*machines, *others, scale, *contestants]

@@ -5,16 +5,15 @@ Only one contestant is up at a time: each block starts an empty cluster, warms i
 
 import os
 import statistics
-import subprocess
 import traceback
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from confluent_kafka import KafkaException
+import click
 
 from tests.bench.contestants import Contestant, Site
-from tests.bench.crew import CrewError
-from tests.bench.figures import RECORDS_S, Figure, Figures
+from tests.bench.figures import OURS, RECORDS_S, Figure, Figures
+from tests.bench.load.records import REAL_EVENTS, real_lines
 from tests.bench.machine import load_average
 from tests.bench.workloads import (
     Bench,
@@ -23,13 +22,14 @@ from tests.bench.workloads import (
     consuming,
     failover,
     growth,
+    idle,
+    kit,
     latency,
     many,
     publishing,
     start,
     throughput,
     transactions,
-    yardstick,
 )
 
 WORKLOADS: dict[str, Workload] = {
@@ -42,13 +42,16 @@ WORKLOADS: dict[str, Workload] = {
     "moves": failover.measure_moves,
     "start": start.measure,
     "growth": growth.measure,
-    "yardstick": yardstick.measure,
+    "idle": idle.measure,
+    "kit": kit.measure,
     "publish": publishing.publish,
     "crash": publishing.crash,
     "restart": publishing.restart,
 }
 ANY_PROTOCOL = ("publish", "crash", "restart")
 OF_FAULTS = ("failover", "moves", "crash")
+BUSY = 0.5  # load average per core
+ONLY_OURS = ("idle", "kit")
 LONG = {"many", "start", "growth", "restart"}
 PEAK = ("throughput", throughput.ONE_KIB, "rate", RECORDS_S)
 
@@ -62,14 +65,12 @@ def rounds_of(workload: str, rounds: int) -> int:
 
 @dataclass(slots=True)
 class Run:
-    """Who is measured, how much, and what was found so far. `lines` is the file of real order lines, `yardstick` the script;
-    `say` takes a line for whoever waits."""
+    """The systems, the sizes, and the results so far. `lines` is the file of real order lines; `say` reports progress."""
 
     site: Site
     scale: Scale
     contestants: Sequence[Contestant]
     lines: str | None
-    yardstick: str | None
     say: Callable[[str], None]
     figures: Figures = field(default_factory=Figures)
     failures: list[str] = field(default_factory=list)
@@ -78,21 +79,17 @@ class Run:
     def measure(self, workloads: Sequence[str]) -> None:
         for workload in workloads:
             for round_ in range(1, rounds_of(workload, self.scale.rounds) + 1):
-                for contestant in self._contestants_of(workload):
-                    self._block(workload, contestant, round_)
+                for contestant in self.contestants:
+                    if contestant.name == OURS or workload not in ONLY_OURS:
+                        self.turn(workload, contestant, round_, WORKLOADS[workload], self.scale)
 
-    def _contestants_of(self, workload: str) -> list[Contestant]:
-        if workload != yardstick.NAME:
-            return list(self.contestants)
-        return [*self.contestants, yardstick.contestant()]
-
-    def _block(self, workload: str, contestant: Contestant, round_: int) -> None:
-        """A contestant that fails is reported, and the others are measured on."""
+    def turn(self, workload: str, contestant: Contestant, round_: int, measure: Workload, scale: Scale) -> None:
+        """Measure one contestant once. A failure is reported, and does not end the run."""
         self.say(f"{workload}, round {round_}: {contestant.name}")
-        bench = Bench(self.site, self.scale, self.lines, self.yardstick, self.half_peak, self.say)
+        bench = Bench(self.site, scale, self.lines, self.half_peak, self.say)
         try:
-            self.figures.add(workload, contestant.name, round_, WORKLOADS[workload](contestant, bench))
-        except (CrewError, KafkaException, RuntimeError, OSError, TimeoutError, subprocess.TimeoutExpired) as error:
+            self.figures.add(workload, contestant.name, round_, measure(contestant, bench))
+        except Exception as error:
             self.failures.append(f"{workload}, round {round_}: {contestant.name}: {type(error).__name__}: {error}")
             self.say("".join(traceback.format_exception(error)))
         os.sync()  # what one contestant left to the kernel to write is not the next one's burden
@@ -107,9 +104,21 @@ class Run:
         return min(statistics.median(values) for values in peaks) / 2
 
     def _peak(self, contestant: Contestant) -> list[Figure]:
-        bench = Bench(self.site, self.scale, self.lines, None, lambda: 0.0, self.say)
+        bench = Bench(self.site, self.scale, self.lines, lambda: 0.0, self.say)
         with contestant.fresh() as cluster:
             throughput.warm_up(cluster, bench)
             return throughput.measure_case(
                 cluster, bench, throughput.ONE_KIB, value_bytes=1024, producers=1, seconds=self.scale.seconds
             )
+
+
+def new_run(site: Site, scale: Scale, contestants: Sequence[Contestant]) -> Run:
+    """Warns of each condition that changes the meaning of the results."""
+    run = Run(site, scale, contestants, real_lines(), lambda line: click.echo(line, err=True))
+    if run.lines is None:
+        run.say(f"{REAL_EVENTS} is not set: the real order lines are left out, and generated ones take their place")
+    elif not os.path.isfile(run.lines):
+        raise click.ClickException(f"{REAL_EVENTS} names {run.lines}, which is no file")
+    if run.load_before > BUSY * (os.cpu_count() or 1):
+        run.say(f"the machine is busy (load average {run.load_before:.1f}): the results will be unreliable")
+    return run

@@ -1,5 +1,7 @@
 """The figures as a table: the median of every contestant with its spread, and our median by the peer's."""
 
+import statistics
+
 from tests.bench.figures import OURS, Figures, Key
 
 HEAD = ("workload", "case", "what", "unit")
@@ -22,12 +24,13 @@ def rows(figures: Figures) -> list[list[str]]:
 def spread(values: list[float]) -> str:
     if not values:
         return "-"
-    middle = sorted(values)[len(values) // 2] if len(values) % 2 else None
-    median = middle if middle is not None else sum(sorted(values)[len(values) // 2 - 1 : len(values) // 2 + 1]) / 2
+    median = statistics.median(values)
     return number(median) if len(values) == 1 else f"{number(median)} ({number(min(values))}-{number(max(values))})"
 
 
 def ratio(figures: Figures, key: Key, peer: str) -> str:
+    if behind := [name for name in (OURS, peer) if figures.is_behind(key, name)]:
+        return f"none: too slow for the offered rate: {', '.join(behind)}"
     found = figures.ratio(key, peer)
     if found is None:
         return "-"
@@ -47,8 +50,3 @@ def as_text(figures: Figures) -> str:
     widths = [max(len(line[column]) for line in lines) for column in range(len(lines[0]))]
     aligned = ["  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in lines]
     return "\n".join(aligned)
-
-
-def as_markdown(figures: Figures) -> str:
-    head, *body = rows(figures)
-    return "\n".join(f"| {' | '.join(line)} |" for line in (head, ["---"] * len(head), *body))

@@ -7,7 +7,7 @@ from fnmatch import fnmatchcase
 from tests.bench.figures import OURS, Figures, Key
 from tests.bench.table import number
 
-KAFKA, YARDSTICK, NATS, NATS_SYNC = "kafka", "yardstick", "nats", "nats-sync"
+KAFKA, NATS, NATS_SYNC = "kafka", "nats", "nats-sync"
 ACKNOWLEDGED, NEW_CLIENT = "to the next acknowledgment", "to a new client's acknowledgment"
 MORE_TIME, MORE_CPU = "time per MB", "brokers' processor time per MB"
 
@@ -70,10 +70,6 @@ TARGETS = (
     Target("growth", "*instead of", MORE_CPU, 1.3),
     Target("growth", "a topic of", "creation", 0.4),
     Target("growth", "a topic of", "disk of all nodes, a partition", 1000),
-    ratio("yardstick", "100 B", "rate", 0.85, at_least=True, against=YARDSTICK),
-    ratio("yardstick", "1 KiB", "rate", 0.95, at_least=True, against=YARDSTICK),
-    ratio("yardstick", "", "acknowledged, p50", 2.0, against=YARDSTICK),
-    ratio("yardstick", "", "acknowledged, p99", 3.0, against=YARDSTICK),
     # With its default settings NATS promises less: it acknowledges what no disk has.
     ratio("publish", "", "rate", 1.0, at_least=True, against=NATS_SYNC),
     ratio("publish", "", "acknowledged, p50", 1.0, against=NATS_SYNC),
@@ -113,8 +109,3 @@ def as_text(verdicts: Sequence[Verdict]) -> str:
     return "\n".join(
         f"{'met   ' if each.met else 'MISSED'}  {number(each.seen):>8}  {each.wanted:24}  {each.what}" for each in verdicts
     )
-
-
-def as_markdown(verdicts: Sequence[Verdict]) -> str:
-    lines = [f"| {each.what} | {each.wanted} | {number(each.seen)} | {'met' if each.met else 'missed'} |" for each in verdicts]
-    return "\n".join(["| target | wanted | seen | |", "|---|---|---|---|", *lines])

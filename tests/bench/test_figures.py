@@ -88,8 +88,8 @@ def test_less_is_better_where_it_is_time() -> None:
 def test_the_plot_is_drawn_where_there_is_a_peer(tmp_path: Path) -> None:
     path = tmp_path / "ratios.svg"
     assert plot.draw(run_of([1.0, 2.0], [2.0, 2.0]), "kafka", path)
-    assert CASE in path.read_text() or path.stat().st_size > 0
-    assert not plot.draw(run_of([1.0], [2.0]), "yardstick", tmp_path / "none.svg")
+    assert CASE in path.read_text()
+    assert not plot.draw(run_of([1.0], [2.0]), "nats", tmp_path / "none.svg")
 
 
 def test_a_percentile_is_one_of_the_values() -> None:

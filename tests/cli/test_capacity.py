@@ -9,7 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.cli.machine.capacity import BUSY_SHARE, FIGURES, REPLICAS_MAX, Load, needs, node_count, processor_ms, stored_bytes
+from quorumlog.cli.machine.capacity import BUSY_SHARE, REPLICAS_MAX, Load, needs, node_count, processor_ms, stored_bytes
+from tests.bench.published.data import Data
+from tests.bench.published.pages import DATA, ROOT
 from tests.cli.conftest import Run
 
 PAGE = (Path(__file__).parents[2] / "docs" / "capacity.md").read_text(encoding="utf-8")
@@ -28,18 +30,23 @@ loads = st.builds(
 
 
 def test_the_page_shows_what_the_command_prints(run: Run) -> None:
-    """Its example, and each figure with its source."""
     [(words, shown)] = re.findall(r"^\$ quorumlog (.*)\n((?:.+\n)+)```", PAGE, re.MULTILINE)
     printed = run(*words.split()).output
     assert [line.rstrip() for line in printed.splitlines()] == shown.splitlines()
-    for one in FIGURES:
-        assert f'| {one.meaning} | {one.value:,} {one.unit} | {one.source} | `make bench ARGS="--only {one.workload}"` |' in PAGE
 
 
-def test_the_processor_time_is_that_of_the_benchmark() -> None:
-    """At 122 MB/s in large batches, two cores were full, of which the clients used a quarter."""
-    measured = replace(SMALL, bytes_per_s=122 * 10**6, batch_bytes=10**6, reads=0)
-    assert 1.4 < processor_ms(measured) / 1000 < 1.6
+def test_it_predicts_a_load_from_which_no_cost_is_derived() -> None:
+    """The costs come from four producers. The benchmark with one producer is an independent measurement."""
+    data = Data.load(ROOT / DATA)
+    megabytes, ms_per_mb, peak_mib = (
+        data.median("throughput", "1 KiB, one producer", what)
+        for what in ("bytes", "brokers' processor time per MB", "brokers' peak memory")
+    )
+    load = replace(SMALL, bytes_per_s=round(megabytes * 10**6), partitions=6, batch_bytes=10**6, reads=0)
+    predicted = {need.what: need.amount for need in needs(load)}
+    node_mib = predicted["memory per machine"] / predicted["nodes per machine"] / 2**20
+    assert 0.6 < predicted["busy cores"] / (megabytes * ms_per_mb / 1000) < 1.7
+    assert 0.6 < 3 * node_mib / peak_mib < 1.7
 
 
 @given(loads)

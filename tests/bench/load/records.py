@@ -3,12 +3,11 @@
 import itertools
 import os
 from collections.abc import Iterator
-from pathlib import Path
 
 from tests.events import made_up, order_lines
 
 CHUNK = 500  # records that one call hands to librdkafka, and that go to one partition in a row
-REAL_EVENTS = Path("../shared/data/online-retail.csv.gz")
+REAL_EVENTS = "QUORUMLOG_REAL_EVENTS"
 LINES_MAX = 200_000
 
 Messages = list[dict[str, bytes]]
@@ -26,8 +25,5 @@ def keyed(lines: str | None) -> Iterator[Messages]:
 
 
 def real_lines() -> str | None:
-    """The file of real order lines, or None if this machine has none."""
-    named = os.environ.get("QUORUMLOG_REAL_EVENTS")
-    if named:
-        return named
-    return str(REAL_EVENTS) if REAL_EVENTS.exists() else None
+    """The file of real order lines, or None if the environment names none. docs/benchmarks.md says where it comes from."""
+    return os.environ.get(REAL_EVENTS) or None

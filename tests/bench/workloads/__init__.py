@@ -52,7 +52,6 @@ class Bench:
     site: Site
     scale: Scale
     lines: str | None  # the file of real order lines
-    yardstick: str | None  # the script of the yardstick
     half_peak: Callable[[], float]  # records of 1 KiB a second
     say: Callable[[str], None]
 

@@ -19,7 +19,7 @@ TIMEOUT_S = 300.0
 GROUPS = 4
 
 
-def measure(contestant: Contestant, bench: Bench) -> list[Figure]:
+def measure(contestant: Contestant, bench: Bench, *, from_disk: bool = True) -> list[Figure]:
     with contestant.fresh() as cluster:
         warm_up(cluster, bench)
         topic = new_topic(cluster.bootstrap_servers, config=KEPT)
@@ -27,8 +27,9 @@ def measure(contestant: Contestant, bench: Bench) -> list[Figure]:
         reading = Reading(topic, tuple((0, end) for end in ends(cluster.bootstrap_servers, topic, PARTITIONS)))
         _read(cluster, bench, reading)  # warm-up
         figures = _figures("from the page cache", *_read(cluster, bench, reading))
-        caches.drop(cluster.data_dirs())
-        figures += _figures("from the disk", *_read(cluster, bench, reading))
+        if from_disk:
+            caches.drop(cluster.data_dirs())
+            figures += _figures("from the disk", *_read(cluster, bench, reading))
         return figures + measure_while_producing(cluster, bench)
 
 

@@ -37,12 +37,15 @@ class Fault:
     undo: Callable[[int], None]
 
 
-def faults_of_processes(cluster: Cluster) -> list[Fault]:
+def kills(cluster: Cluster) -> list[Fault]:
     return [
         Fault("kill -9 of a leader", False, cluster.kill, cluster.start),
         Fault("kill -9 of the controller", True, cluster.kill, cluster.start),
-        Fault("SIGSTOP of a leader", False, cluster.pause, cluster.resume),
     ]
+
+
+def faults_of_processes(cluster: Cluster) -> list[Fault]:
+    return [*kills(cluster), Fault("SIGSTOP of a leader", False, cluster.pause, cluster.resume)]
 
 
 def pulled_cable(cluster: Networked) -> Fault:
@@ -80,6 +83,15 @@ def measure(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
     with contestant.networked() as apart, _scene(apart.bootstrap_servers) as scene:
         for _ in times:
             yield from _measure_fault(scene, pulled_cable(apart))
+
+
+def measure_kills(contestant: Contestant, bench: Bench, *, of_controller: bool = True) -> Iterator[Figure]:
+    """Only kill -9: of a leader, and then, with `of_controller`, of the controller."""
+    with contestant.fresh() as cluster, _scene(cluster.bootstrap_servers) as scene:
+        for fault in kills(cluster):
+            if of_controller or not fault.of_controller:
+                for _ in range(bench.scale.faults):
+                    yield from _measure_fault(scene, fault)
 
 
 def measure_moves(contestant: Contestant, bench: Bench) -> Iterator[Figure]:

@@ -26,6 +26,13 @@ def measure(contestant: Contestant, bench: Bench) -> list[Figure]:
         return figures + measure_groups(cluster, bench)
 
 
+def measure_small_batches(contestant: Contestant, bench: Bench) -> list[Figure]:
+    """Only the producers."""
+    with contestant.fresh() as cluster:
+        warm_up(cluster, bench)
+        return measure_producers(cluster, bench)
+
+
 def measure_producers(cluster: Cluster, bench: Bench) -> list[Figure]:
     count = bench.scale.producers
     topic = new_topic(cluster.bootstrap_servers)

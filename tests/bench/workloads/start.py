@@ -24,15 +24,25 @@ IN_SMALL_SEGMENTS = KEPT | {"segment.bytes": str(2 << 20)}
 
 def measure(contestant: Contestant, bench: Bench) -> list[Figure]:
     with contestant.fresh() as cluster:
-        ready_at = time.monotonic()
-        small = new_topic(cluster.bootstrap_servers, 1, KEPT)
-        figures = _figures("empty cluster", cluster, small, cluster.started_at, ready_at)
+        figures = _cold_start(cluster)
         config = IN_SMALL_SEGMENTS if bench.scale.stored_mb > PORTION_MB else KEPT
         topic = new_topic(cluster.bootstrap_servers, bench.scale.partitions, config)
         fill_sparsely(cluster, bench, topic, bench.scale.partitions, bench.scale.stored_mb)
         stored = f"{bench.scale.stored_mb / 1e3:g} GB in {bench.scale.partitions:,} partitions"
         figures += _restarted(f"{stored}, after a clean stop", cluster, topic, cluster.stop)
         return figures + _restarted(f"{stored}, after kill -9 of all", cluster, topic, cluster.kill)
+
+
+def measure_empty(contestant: Contestant, bench: Bench) -> list[Figure]:
+    """Only the start of an empty cluster."""
+    with contestant.fresh() as cluster:
+        return _cold_start(cluster)
+
+
+def _cold_start(cluster: Cluster) -> list[Figure]:
+    ready_at = time.monotonic()
+    small = new_topic(cluster.bootstrap_servers, 1, KEPT)
+    return _figures("empty cluster", cluster, small, cluster.started_at, ready_at)
 
 
 def _restarted(case: str, cluster: Cluster, topic: str, end: Callable[..., None]) -> list[Figure]:
