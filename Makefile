@@ -11,7 +11,7 @@ PACKAGES := $(patsubst %/py.typed,quorumlog.%,$(wildcard */py.typed))
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo shop test test-rest test-all verify fix proto bench chaos attacks sim clients reactions streams foreign-suites million nightly compose-test docs tutorials pages wheels release clean
+.PHONY: help demo shop test test-rest test-all verify fix proto bench figures picture chaos attacks sim clients reactions streams foreign-suites million nightly compose-test docs tutorials pages wheels release clean
 
 help: ## say what can be made
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1	\2/p' Makefile | expand -t 20
@@ -50,8 +50,14 @@ proto: $(INSTALLED) ## generate proto/*_pb2.py and .pyi from proto/*.proto, and 
 	PYTHONPATH=.venv/protoc $(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --python_out=.typing proto/*.proto
 	$(BIN)/python -m grpc_tools.protoc -Iquorumlog/proto=proto --pyi_out=.typing proto/*.proto
 
-bench: $(INSTALLED) ## measure; PEER=kafka or PEER=nats beside that system, YARDSTICK=path, ARGS="--only throughput,latency"
+bench: $(INSTALLED) ## measure and print; PEER=kafka or PEER=nats beside that system, ARGS="--only throughput,latency"
 	$(BIN)/python -m tests.bench $(ARGS)
+
+figures: $(INSTALLED) ## measure beside Kafka for 20 minutes, and replace all published figures; ARGS=--quick is a smoke run
+	$(BIN)/python -m tests.bench figures $(ARGS)
+
+picture: $(INSTALLED) ## run the demo, and save its output as the README's picture
+	$(BIN)/python -m tests.picture
 
 chaos: $(INSTALLED) ## a cluster under drawn faults, its promises checked; MINUTES=5 SEED=7 TARGET=compose
 	$(BIN)/python -m tests.chaos $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(TARGET),--target $(TARGET)) $(ARGS)

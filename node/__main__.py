@@ -154,7 +154,7 @@ def run_command(config_file: str | None, settings: Sequence[str]) -> None:
 
 @contextmanager
 def _importing_a_node() -> Iterator[None]:
-    """Imports are most of a start (docs/performance.md). What they create stays, so no collection needs to search it."""
+    """Imports are most of a start. What they create stays, so no collection needs to search it."""
     tune_grpc()  # before anything imports grpc
     gc.disable()
     hidden = [name for name in OPTIONAL_FOR_LIBRARIES if name not in sys.modules]

@@ -4,7 +4,7 @@
     stream, link, port         one request, one connection and the listening sockets, on the event loop
     calls, tls, resolver       what grpcio, OpenSSL and DNS do
 
-grpc.aio passes each message through a thread of its own, which doubles the cost of a small one (docs/performance.md).
+grpc.aio passes each message through a thread of its own, which doubles the cost of a small one.
 
 Change here: how bytes travel between nodes.
 """

@@ -61,7 +61,8 @@ def _draw_panel(axis: Any, figures: Figures, peer: str, title: str, rows: Mappin
         axis.plot(rounds, [height] * len(rounds), "o", color=colour, markersize=3, alpha=0.4)
         axis.plot([median], [height], "o", color=colour, markersize=7)
         place: dict[str, Any] = {"xytext": (8, -3)} if median >= 1 else {"xytext": (-8, -3), "ha": "right"}
-        axis.annotate(f"{number(median)}x", (median, height), textcoords="offset points", fontsize=8, color=colour, **place)
+        outermost = (max if median >= 1 else min)([median, *rounds])
+        axis.annotate(f"{number(median)}x", (outermost, height), textcoords="offset points", fontsize=8, color=colour, **place)
     axis.set_yticks(range(len(rows)), list(rows.values())[::-1], fontsize=8)
     axis.set_xscale("log")
     axis.xaxis.set_major_locator(LogLocator(subs=(1, 2, 5)))
