@@ -17,7 +17,7 @@ SHIPPED = [folder for folder in FOLDERS if folder != "tests"]
 INHERITANCE_DEPTH_MAX = 5
 
 CLASS = re.compile(r"^class (\w+)([^\n]*)\n(.*?)(?=^\S|\Z)", re.MULTILINE | re.DOTALL)
-MEMBER = re.compile(r"\bdef (\w+)|\bself\.(\w+)|^    (\w+): ", re.MULTILINE)
+MEMBER = re.compile(r"\bdef (\w+)|\bself\.(\w+)|^    (\w+)(?::| =) ", re.MULTILINE)
 TOP_LEVEL = re.compile(r"^(?:async )?def (\w+)|^class (\w+)", re.MULTILINE)
 
 every_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -90,6 +90,32 @@ def test_functions_exist(page: Path) -> None:
             if is_code and member not in {"md", *known.get(owner, ())}:
                 missing.append(f"{owner}.{member}")
     assert missing == []
+
+
+@pytest.mark.parametrize("folder", SHIPPED)
+def test_docstrings_name_methods_that_exist(folder: str) -> None:
+    """Each `Class.method` of one of our classes."""
+    paths = sorted((ROOT / folder).rglob("*.py"))
+    assert [f"{path.relative_to(ROOT)}: {name}" for path in paths for name in unknown_methods(docstrings_in(path))] == []
+
+
+def test_a_method_that_is_gone_is_noticed() -> None:
+    assert unknown_methods("Log.append -> Log.fly, then `Partition.begin_flush`. Thread.start") == [
+        "Log.fly",
+        "Partition.begin_flush",
+    ]
+
+
+def docstrings_in(path: Path) -> str:
+    nodes = ast.walk(ast.parse(path.read_text(encoding="utf-8")))
+    documented = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
+    return "\n".join(ast.get_docstring(node) or "" for node in nodes if isinstance(node, documented))
+
+
+def unknown_methods(text: str) -> list[str]:
+    known = members_in_code()
+    named = re.findall(r"(?<![\w/.<])([A-Z]\w+)\.(_?[a-z]\w+)\b(?!/|\.\w)", text)
+    return [f"{owner}.{member}" for owner, member in named if owner in known and member not in known[owner]]
 
 
 @every_page
