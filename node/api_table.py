@@ -1,6 +1,7 @@
 """All Kafka APIs that this node offers: the `API` of each file in `handlers/`, by key.
 
-ApiVersions, the dispatcher and the metrics read this table. A new API is a new file.
+ApiVersions, the dispatcher and the metrics read this table. A new API needs a file there, its permissions in
+`kafka/permissions.py`, and an entry in `kafka/audited.py` if it is an administrative change.
 """
 
 from importlib import import_module

@@ -1,4 +1,4 @@
-"""Whether bytes from a producer or a leader may become batches of the log. Work per batch: the records inside stay opaque."""
+"""Checks the headers and checksums of batches from a producer or a leader. The records inside are not read."""
 
 from crc32c import crc32c
 
@@ -32,7 +32,7 @@ _AFTER_CRC_FIELD = 21
 
 
 class Overlap(BatchError):
-    """The leader has a batch across the end of our log: the offset of our last one rotted behind a hole, and no CRC showed it."""
+    """A batch of the leader spans the end of this log: the offset of our last batch is damaged, and no CRC covers it."""
 
     def __init__(self, offset: Offset, reason: str) -> None:
         super().__init__(reason)
@@ -40,7 +40,7 @@ class Overlap(BatchError):
 
 
 def admit(tp: TopicPartition, records: Buffer, config: TopicConfig, *, by_coordinator: bool = False) -> BatchHeader:
-    """The header of the one sound batch that a producer sent, or a coordinator in its name. Raises ClusterError."""
+    """Check that a producer or coordinator sent exactly one valid batch, and return its header. Raises ClusterError."""
     if len(records) > config.max_message_bytes:
         raise ClusterError(
             ErrorCode.message_too_large, f"{tp}: a batch of {len(records)} bytes, max.message.bytes is {config.max_message_bytes}"
@@ -76,12 +76,11 @@ def admit_fetched(
     *,
     high_watermark: Offset,
 ) -> tuple[list[Found], bool]:
-    """The batches a leader sent, and whether they leave offsets out. Raises BatchError, unless each is sound and they go on where
-    the log ends.
+    """Check the batches that a leader sent. Returns them, and whether offsets are missing between them. Raises BatchError.
 
-    Epochs may not fall, nor exceed the leader's. Offsets may be left out below the leader's high watermark only, where a
-    compaction may have removed what was there. Into an empty log a batch may come that begins before its start: records were
-    deleted up to the middle of it.
+    Each batch must be valid and continue the log. Epochs must not fall, or exceed the leader's. Offsets may be missing only below
+    the leader's high watermark, where a compaction may have removed them. The first batch of an empty log may begin before the
+    log start offset, if records were deleted up to the middle of that batch.
     """
     expected, epoch = end_offset, last_epoch
     if start_offset == end_offset and (first := read_header(view)).base_offset < end_offset < first.next_offset:
@@ -114,7 +113,7 @@ def append_time_buffers(records: Buffer, header: BatchHeader, wall_ms: int) -> t
 
 
 def stored_buffers(records: Buffer, header: BatchHeader) -> list[Buffer]:
-    """The batch with the leader's offset and epoch in place; everything behind them as it came."""
+    """The batch with the leader's offset and epoch. The remaining bytes are unchanged."""
     prefix = stamped_prefix(header, base_offset=header.base_offset, leader_epoch=header.leader_epoch)
     return [prefix, memoryview(records)[len(prefix) :]]
 
@@ -129,7 +128,7 @@ def _read(tp: TopicPartition, records: Buffer) -> BatchHeader:
 
 
 def _check_frame(tp: TopicPartition, records: Buffer) -> None:
-    """Apache Kafka's own consumers read some lz4 frames only: another one would stop them for good."""
+    """Kafka's Java consumers can read only some kinds of lz4 frames. Another kind would stop them permanently."""
     try:
         check_lz4_frame(memoryview(records)[HEADER_SIZE:])
     except BatchError as error:

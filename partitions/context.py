@@ -69,7 +69,7 @@ class PartitionContext:
         self.synced_log_start_offset = log.start_offset  # the log start that this replica's disk has
         self.is_matched = False  # as a follower: the leader, now connected, has found this log to be a prefix of its own
         self.has_consumers = False  # as a follower: one has read here in this leader epoch (KIP-392)
-        self.flush_limit = 0  # the running flush proves nothing above it: the log was truncated meanwhile
+        self.flush_limit = 0  # the running flush proves nothing above this offset; a truncation lowers it
         self.replica = ReplicaCore(
             node_id,
             lag_time_max_s=settings.replica_lag_time_max_s,
@@ -103,7 +103,7 @@ class PartitionContext:
 
     @property
     def high_watermark(self) -> Offset:
-        """Every record below it is on the disks of the whole in-sync set, and stays."""
+        """Every record below this offset is on the disks of the whole in-sync set."""
         return self.replica.high_watermark
 
     @property
@@ -120,7 +120,7 @@ class PartitionContext:
 
     @property
     def first_unstable_offset(self) -> Offset | None:
-        """Where the first transaction begins that is open, or whose marker is above the high watermark; None without one."""
+        """The first offset of a transaction that is open, or whose marker is not committed. None if there is none."""
         transactions = self.log.producers.transactions
         return transactions.first_unstable(self.replica.high_watermark) if transactions else None
 
@@ -140,7 +140,7 @@ class PartitionContext:
     # --- checks
 
     def check_leads(self, leader_epoch: LeaderEpoch = -1) -> None:
-        """Raises NOT_LEADER_OR_FOLLOWER, or the error for a client that believes in another leader epoch (-1: in none)."""
+        """Raises NOT_LEADER_OR_FOLLOWER, or the error for a wrong `leader_epoch`. With -1 the epoch is not checked."""
         if self.role is not Role.LEADER:
             raise ClusterError(
                 ErrorCode.not_leader_or_follower, f"{self.tp}: node {self.node_id} does not lead it, node {self.leader_id} does"
@@ -176,7 +176,7 @@ class PartitionContext:
             self.replica.on_flushed(self.log.end_offset)
 
     def note_damage(self, bad: DamagedBatch) -> ClusterError:
-        """The error with which the request that met the damage is answered."""
+        """Record the damage. Returns the error for the request that found it."""
         if self.damage is None or bad.offset < self.damage.offset:
             self.damage = Damage(bad.offset, bad.reason)
         return ClusterError(ErrorCode.kafka_storage_error, f"{self.tp}: {bad.reason}")
@@ -194,7 +194,7 @@ class PartitionContext:
     def raise_start(self, offset: Offset) -> Offset:
         """Delete the segments below `offset`; returns how many."""
         log = self.log
-        # The start may have come to the end of the active segment, which had to stay; rolled since, it can be deleted.
+        # A segment below the log start could not be deleted while it was active. It may have been rolled since.
         is_overdue = offset == log.start_offset and len(log.segments) > 1 and log.segments[0].next_offset <= offset
         return log.raise_start(offset) if offset > log.start_offset or is_overdue else 0
 

@@ -1,4 +1,4 @@
-"""A partition's part of a flush round: what to sync, and what follows when it is durable."""
+"""A partition's part of a flush round: which files to sync, and what changes when they are durable."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -13,8 +13,9 @@ from .page_cache import PageCache, Unneeded
 
 @dataclass(slots=True, eq=False)
 class Flush:
-    """Made by `Flushes.begin` on the loop, given back to `Flushes.end` there. Between the two, in another thread, first
-    `sync_together`, then `checkpoint`: a checkpoint must never be written before its data are durable.
+    """One flush of one partition, from `Flushes.begin` to `Flushes.end`.
+
+    In between, another thread calls `sync_together` and then `checkpoint`. A checkpoint must not precede the sync of its data.
     """
 
     disk: Disk
@@ -23,13 +24,13 @@ class Flush:
     store: KVStore | None  # to be synced as well: it has a new log, or a log start that is not durable yet
     keys: Keys
     end_offset: Offset  # of the log when the flush began: all below is durable after `sync_together`
-    truncations: int  # the store believes no checkpoint that is older than a truncation beyond it
+    truncations: int  # recovery ignores a checkpoint beyond a later truncation
     high_watermark: Callable[[], Offset]
     start_offset: Offset = 0  # of the log when the flush began: durable after `sync_together` if `store` is given
     unneeded: Unneeded | None = None  # released from the page cache after the sync
 
     def checkpoint(self, batch: WriteBatch) -> None:
-        """Add what the next start may rely on."""
+        """Add the checkpoint from which the next recovery starts."""
         high_watermark = min(self.high_watermark(), self.end_offset)
         put_checkpoint(batch, self.keys, Checkpoint(self.end_offset, high_watermark, self.truncations))
 
@@ -98,7 +99,7 @@ class Flushes:
             context.replica.on_flushed(context.synced_offset)
 
     def save_derived(self) -> None:
-        """Save what the next start would read the end of the log for, if that is worth it."""
+        """Save the derived data now, if that is cheaper than reading the end of the log at the next start."""
         context, log = self._context, self._context.log
         if not context.is_closed and context.damage is None and log.derived.is_worth_saving:
             log.save_derived(context.synced_offset)

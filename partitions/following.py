@@ -42,11 +42,11 @@ class Follower:
     def apply(
         self, leader_epoch: LeaderEpoch, data: Buffer, *, high_watermark: Offset, log_start_offset: Offset, wall_ms: int
     ) -> None:
-        """Append what the leader sent: whole batches, from the end of this log on; all of them, or none and ClusterError."""
+        """Append whole batches from the leader, which must continue this log. Raises ClusterError, and then appends none."""
         context = self._context
         self._check_follows(leader_epoch)
         context.check_sound()
-        context.is_matched = True  # the leader sends nothing before
+        context.is_matched = True  # the leader sends records only after it has matched this log
         view = memoryview(data)
         if view.nbytes:
             self._append(view, high_watermark, wall_ms)
@@ -121,7 +121,7 @@ class Follower:
             offset, context.damage = context.damage.offset, None
             try:
                 context.truncate(offset, at_damage=True)
-            except DamagedBatch as bad:  # more of it, in what is left
+            except DamagedBatch as bad:  # the remaining log is damaged, too
                 context.note_damage(bad)
 
     # --- inside

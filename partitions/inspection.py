@@ -1,15 +1,14 @@
-"""Whether a batch's header is true of its records. Its checksum says only that nothing changed on the way.
+"""Checks that a batch's header matches its records. The checksum only shows that the batch was not changed in transit.
 
-One batch that cannot be read stops every consumer behind it, and a wrong timestamp in a header makes retention delete new
-records. So the leader reads them before the append, and at once, so that batches keep their order. How much it reads is the
-topic's `quorumlog.record.validation`:
+An unreadable batch would stop every consumer, and a wrong timestamp in a header would make retention delete new records. The
+leader therefore reads the records before the append. The topic's `quorumlog.record.validation` says how many:
 
-    uncompressed    all of a small batch; of a larger one the first records and the last; compressed batches stay closed
-    sample          the same of every batch
+    uncompressed    all records of a small batch, the first ones and the last of a larger one; none of a compressed batch
+    sample          the same, also for compressed batches
     all             every record
 
-All records are read as well where a setting is about each (keys on a compacted topic, a bound of old timestamps), and where the
-header cannot be right. What it says wrongly of timestamps is put right, as by Apache Kafka.
+All records are also read if a setting applies to each one (keys on a compacted topic, a limit for old timestamps), or if the
+header cannot be correct. A wrong max timestamp is corrected, as in Apache Kafka.
 """
 
 import sys
@@ -39,7 +38,7 @@ from .topic_rules import check_records, wanted_compression
 
 UNCOMPRESSED, ALL = "uncompressed", "all"
 GROWTH_ALLOWED = 4  # times `max.message.bytes`
-BELIEVED_MS = 60_000  # a header may claim so much more than the records that were read: one between them may be that late
+BELIEVED_MS = 60_000  # the header's max timestamp may exceed those of the sample by so much
 BROKERS_BITS = ~(COMPRESSION_MASK | TRANSACTIONAL)  # of the attributes: no producer may set them
 
 Inspected = tuple[Buffer, BatchHeader]
@@ -119,7 +118,7 @@ def inspected(
 
 
 def _is_believable(header: BatchHeader, contents: Contents) -> bool:
-    """Whether the header's greatest timestamp can be that of all records, going by those that were read."""
+    """Whether the header's max timestamp is plausible, given the records that were read."""
     return 0 <= header.max_timestamp - header.base_timestamp - contents.newest <= BELIEVED_MS
 
 
@@ -131,7 +130,7 @@ def _put_right(batch: Buffer, header: BatchHeader, newest_timestamp: int) -> tup
 def _numbered(
     tp: TopicPartition, header: BatchHeader, data: Buffer, config: TopicConfig, *, newest_timestamp: int
 ) -> tuple[Buffer, BatchHeader]:
-    """The batch with the offset deltas 0, 1, 2 ... Like Kafka, refuse one that would be stored compressed and as it came."""
+    """The batch with the offset deltas 0, 1, 2 ... As in Kafka, a batch that keeps its compression is refused instead."""
     if header.compression and wanted_compression(config) in (None, header.compression):
         raise ClusterError(ErrorCode.invalid_record, f"{tp}: the offset deltas in a compressed batch are not 0, 1, 2 and so on")
     whole = rebuilt(

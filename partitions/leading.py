@@ -16,7 +16,7 @@ class Leader:
 
     @property
     def low_watermark(self) -> Offset:
-        """The smallest log start on the disks of the in-sync set, -1 if unknown. Records below it never come back."""
+        """The smallest log start offset on the disks of the in-sync set, or -1. Records below it are deleted permanently."""
         return self._replica.low_watermark(self._context.synced_log_start_offset)
 
     def on_position(self, follower: NodeId, position: Position, now: float) -> Diverging | OutOfRange | EarlierProducers | None:
@@ -56,7 +56,7 @@ class Leader:
         self._replica.on_log_start(follower, leader_epoch, offset)
 
     def on_paused(self, follower: NodeId, *, is_paused: bool) -> None:
-        """The follower takes no records for now, or takes them again."""
+        """The follower has paused or resumed."""
         self._replica.on_paused(follower, is_paused=is_paused)
 
     def on_lost(self, follower: NodeId) -> None:
@@ -70,7 +70,7 @@ class Leader:
         return self._replica.release(follower)
 
     def read_replicas(self, offset: Offset) -> tuple[NodeId, ...]:
-        """In-sync followers that have all before this offset, the most advanced one first (KIP-392)."""
+        """The in-sync followers that have all records before this offset, the most advanced one first (KIP-392)."""
         return self._replica.read_replicas(offset)
 
     # --- the in-sync set
@@ -85,11 +85,11 @@ class Leader:
         self._replica.isr_proposed(isr, now)
 
     def isr_refused(self) -> None:
-        """The controller refused the last proposal for good; a lost answer is no refusal. The high watermark may advance."""
+        """The controller refused the last proposal. A lost response is not a refusal. The high watermark may advance."""
         self._replica.isr_refused()
 
     def _misplaced(self, position: Position) -> Diverging | None:
-        """A follower's last epoch began later here: a bit of the epoch rotted in its log, which no CRC covers."""
+        """Detect a follower whose last epoch begins later in this log. Its epoch field is damaged; no CRC covers that field."""
         epochs = self._context.log.epochs
         epoch = epochs.epoch_at(position.fetch_offset - 1)
         if not 0 <= epoch < position.last_epoch or position.fetch_offset > self._context.log.end_offset:

@@ -1,15 +1,15 @@
 """One partition on one node: its log, its role, and its parts.
 
-    appender   the leader's way of a batch into the log        appending.py
-    reader     records and offsets for consumers and followers  reading.py
-    leader     the followers as their leader sees them          leading.py
-    follower   what the leader sends, and where logs diverge    following.py
-    flushes    what is to be synced, and what is durable        flushing.py
-    compaction which old values go                              compaction/compaction.py
-    scrubbing  whether closed segments are still valid          scrubbing.py
+    appender    appends batches on the leader                      appending.py
+    reader      reads records and offsets                          reading.py
+    leader      tracks the followers, on the leader                leading.py
+    follower    appends what the leader sends, and truncates       following.py
+    flushes     decides what to sync, and tracks what is durable   flushing.py
+    compaction  plans compactions, and applies their results       compaction/compaction.py
+    scrubbing   checks that closed segments are still valid        scrubbing.py
 
-Plain functions on the node's loop; only `sync_together` and `Flush.checkpoint` run elsewhere. `take_progress` says what has
-changed, from which the node derives what follows for others (`node/replication/effects.py`).
+All functions run on the node's event loop, except `sync_together` and `Flush.checkpoint`. `take_progress` returns what has
+changed, so that the node can notify others (`node/replication/effects.py`).
 """
 
 from collections.abc import Sequence
@@ -94,10 +94,10 @@ class Partition(PartitionContext):
         is_blank: bool = False,
         unsaved: Unsaved | None = None,
     ) -> "Partition":
-        """Open what is on the disk, or begin a new log. Recovery is part of it; `recovery` and `damage` say what it found.
+        """Open and recover the log on disk, or begin a new one. The attributes `recovery` and `damage` have the findings.
 
-        `is_blank`: the caller knows that there are no files, and that the store has only what `put_blank` writes. With
-        `unsaved`, the caller saves that before it uses the partition.
+        `is_blank`: the caller knows that there are no files, and that the store has only what `put_blank` writes. If the caller
+        passes `unsaved`, it must save it before it uses the partition.
         """
         expiration_ms = int(settings.producer_id_expiration_s * 1000)
         keys, directory = Keys(topic_id, tp.partition), directory_name(tp, topic_id)
@@ -134,7 +134,7 @@ class Partition(PartitionContext):
 
     @property
     def batch_bytes_max(self) -> int:
-        """Of one batch that is appended: `max.message.bytes`."""
+        """The size limit of one batch: `max.message.bytes`."""
         return self.config.max_message_bytes
 
     @property
@@ -144,7 +144,7 @@ class Partition(PartitionContext):
 
     @property
     def segment_bytes(self) -> int:
-        """Size of its largest segments."""
+        """The size limit of one segment."""
         return self.log.segment_bytes
 
     @property
@@ -162,7 +162,7 @@ class Partition(PartitionContext):
         return self.config.is_compacted
 
     def known_producers(self) -> list[tuple[int, ProducerState]]:
-        """Those that wrote here and are not forgotten, by producer id."""
+        """The producers that have written here and have not expired, by producer id."""
         return self.log.producers.known()
 
     def transaction_start(self, producer_id: int) -> int | None:
@@ -209,7 +209,7 @@ class Partition(PartitionContext):
         return True
 
     def apply_config(self, config: TopicConfig) -> None:
-        """New settings hold from here on; the high watermark may advance."""
+        """Apply new settings. The high watermark may advance."""
         self.config = config
         log, derived = self.log, self.log.derived
         log.segment_bytes = segment_bytes_max(config)
@@ -221,14 +221,14 @@ class Partition(PartitionContext):
     # --- retention
 
     def apply_retention(self, wall_ms: int) -> int:
-        """Delete segments that are too old or too many, below the high watermark only. Returns how many."""
+        """Delete the committed segments that exceed the limits of age or size. Returns their number."""
         if self.is_closed or self.damage is not None:
             return 0
         self.log.producers.expire(wall_ms)
         if self.dedup is not None:
             self.dedup.ids.expire(wall_ms)
         if not self.config.is_deleting:
-            return self.raise_start(self.log.start_offset)  # segments below it go whatever the policy
+            return self.raise_start(self.log.start_offset)  # segments below the log start are deleted with every policy
         self._roll_if_expired(wall_ms)
         high_watermark = self.replica.high_watermark
         return self.raise_start(retained_from(self.log.segments, self.config, high_watermark=high_watermark, wall_ms=wall_ms))
@@ -241,7 +241,7 @@ class Partition(PartitionContext):
     # --- the end
 
     def retire(self) -> None:
-        """The node is about to delete or close this partition: refuse everything from here on."""
+        """Refuse all further requests, because the node is about to delete or close this partition."""
         self.role = Role.OFFLINE
         self.leader_id = NO_LEADER
         self.is_retired = True
@@ -267,7 +267,7 @@ class Partition(PartitionContext):
         return Role.FOLLOWER
 
     def _end_doubt(self) -> None:
-        """The controller elects a replica in doubt only if no other has more of what is committed."""
+        """Truncate the doubtful end. The controller elects a replica in doubt only if no other has more committed records."""
         if self.damage is not None and not self.damage.is_certain:
             offset, self.damage = self.damage.offset, None
             try:
@@ -294,12 +294,12 @@ def delete_together(partitions: Sequence[Partition]) -> None:
             partition.is_closed = True
             log.close()
         if not log.has_files and is_stored_as_blank(log.store, log.keys):
-            batch.delete(log.keys.checkpoint)  # each removed range costs every later read of the store
+            batch.delete(log.keys.checkpoint)  # each deleted range slows down later reads of the store
         else:
             batch.delete_range(*log.keys.everything())
     store = partitions[0].log.store
     store.write(batch)
-    # The store first: files without keys are a log to be read again, keys without files would be damage.
+    # Sync the store first. Files without keys are only read again, but keys without files would count as damage.
     store.sync()
     for partition in partitions:
         partition.log.disk.delete(partition.log.directory)

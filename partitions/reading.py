@@ -68,7 +68,7 @@ class Reader:
         return tuple(self._context.log.aborted.between(start, end))
 
     def offset_for_leader_epoch(self, epoch: LeaderEpoch, current_leader_epoch: LeaderEpoch = -1) -> EpochEnd:
-        """The end of the greatest epoch held that is not above `epoch`; (-1, -1) for an epoch not begun."""
+        """The end of the greatest known epoch that is not above `epoch`; (-1, -1) if `epoch` has not begun."""
         context, log = self._context, self._context.log
         context.check_leads(current_leader_epoch)
         context.check_sound()
@@ -79,7 +79,7 @@ class Reader:
         return log.epochs.end_of(epoch, log.end_offset)
 
     def offset_for_timestamp(self, timestamp_ms: int, *, isolation_committed: bool = False) -> TimedOffset | None:
-        """The first committed record that is not older."""
+        """The first committed record whose timestamp is at least `timestamp_ms`."""
         context = self._context
         context.check_leads(-1)
         try:
@@ -116,10 +116,10 @@ class Reader:
         return self._context.last_stable_offset if isolation_committed else self._context.replica.high_watermark
 
     def _check_serves_as_follower(self, offset: Offset, leader_epoch: LeaderEpoch) -> None:
-        """Raises ClusterError unless all below the high watermark known here is what the leader has.
+        """Raises ClusterError unless this follower's log is known to equal the leader's below the high watermark.
 
-        Before the leader of this epoch has matched this log, records that an unclean election dropped may still be in it. A
-        replica out of the in-sync set may stay far behind. In both cases the consumer is sent back to the leader.
+        Until the leader has matched this log, it may contain records that an unclean election dropped. A replica outside the
+        in-sync set may stay far behind. In both cases the consumer is sent back to the leader.
         """
         context = self._context
         if leader_epoch >= 0:

@@ -1,15 +1,16 @@
-"""What one replica of a partition knows of all of them: who is in sync, and how far is committed. Pure.
+"""The replication state of one partition on one replica: the in-sync set and the high watermark. No I/O.
 
-The high watermark is the smallest flushed offset over the in-sync set. Four rules were found by model checking:
-1. when the epoch rises, a follower finds where its log parts from the leader's, and cuts it, before it fetches;
-2. that cut is fenced by the epoch;
-3. the high watermark advances only on acknowledgments of in-sync members made in the leader's own epoch;
-4. the in-sync set grows only by a follower that has reached the high watermark and the start of the leader's epoch.
-And KIP-966: it advances only while the in-sync set has `min.insync.replicas` members, so that none of those who left it under
-that size misses anything committed. While a change of the in-sync set is under way, old and new members all count.
+The high watermark is the smallest flushed offset in the in-sync set. Four rules keep committed records safe:
+  1. When the leader epoch rises, a follower truncates its log to match the leader's before it fetches.
+  2. That truncation is valid only in that epoch.
+  3. The high watermark rises only by acknowledgments that in-sync members made in the leader's own epoch.
+  4. A follower joins the in-sync set only after it has reached the high watermark and the start of the leader's epoch.
 
-Deleted records stay deleted by the same rules: a log start counts when the whole in-sync set has it on disk (`low_watermark`),
-and a follower joins the set only with the leader's log start on its disk.
+The high watermark also rises only while the set has `min.insync.replicas` members (KIP-966). If the set becomes smaller, those
+that left it therefore keep every committed record. While the set is being changed, old and new members all count.
+
+The same rules apply to deletions: a log start offset counts when the whole in-sync set has it on disk (`low_watermark`), and a
+follower joins the set only with the leader's log start offset on its disk.
 """
 
 from dataclasses import dataclass
@@ -24,9 +25,9 @@ UNKNOWN_OFFSET = -1
 class _Follower:
     """A follower as its leader sees it, in the leader's epoch."""
 
-    flushed_offset: Offset = UNKNOWN_OFFSET  # nothing counts before its position matched ours
-    caught_up_at: float = -inf  # when it last had all there was
-    mark_offset: int = UNKNOWN_OFFSET  # the log end at its last sign of life: reaching it means it had all there was then
+    flushed_offset: Offset = UNKNOWN_OFFSET  # unknown until its position has matched the leader's log
+    caught_up_at: float = -inf  # when it last had the whole log
+    mark_offset: int = UNKNOWN_OFFSET  # the log end at its last message; if it reaches this, it was caught up at `mark_at`
     mark_at: float = -inf
     is_fetching: bool = False  # from its position until its stream ends
     log_start_offset: Offset = UNKNOWN_OFFSET  # the log start on its disk
@@ -34,7 +35,7 @@ class _Follower:
 
 
 class ReplicaCore:
-    """Owned by its partition, which reports what happens to the log and reads what follows from it."""
+    """Owned by its partition, which reports changes of the log and reads the results."""
 
     def __init__(
         self,
@@ -68,12 +69,12 @@ class ReplicaCore:
 
     @property
     def min_insync_replicas(self) -> int:
-        """The configured number, or all replicas if there are fewer; those that a reassignment brings do not count yet."""
+        """The configured number, or all replicas if there are fewer. Replicas that a move is adding do not count."""
         return min(self.configured_min_insync_replicas, max(1, self._settled_count))
 
     @property
     def knows_committed(self) -> bool:
-        """False on a new leader until what it began with is committed: the last leader may have committed more than it knows."""
+        """False on a new leader until its initial log is committed: the previous leader may have committed more than it knows."""
         return self.high_watermark >= self._epoch_start_offset
 
     @property
@@ -146,7 +147,7 @@ class ReplicaCore:
     def on_appended(self, log_end_offset: Offset, now: float) -> None:
         for follower in self._followers.values():
             if follower.flushed_offset >= self.log_end_offset:
-                follower.caught_up_at = now  # it was, until now
+                follower.caught_up_at = now  # it had the whole log until this append
         self.log_end_offset = log_end_offset
 
     def on_flushed(self, offset: Offset) -> bool:
@@ -158,7 +159,7 @@ class ReplicaCore:
         return self._advance()
 
     def on_truncated(self, offset: Offset) -> None:
-        """The log ends at `offset` now. Whether that may be below the high watermark was for the caller to decide."""
+        """The log now ends at `offset`. The caller has decided whether that may be below the high watermark."""
         self.log_end_offset = offset
         self.flushed_offset = min(self.flushed_offset, offset)
         self.high_watermark = min(self.high_watermark, offset)
@@ -177,17 +178,18 @@ class ReplicaCore:
     # --- followers, to their leader
 
     def on_position(self, follower: NodeId, flushed_offset: Offset, now: float, *, log_start_offset: Offset = 0) -> bool:
-        """A follower whose log is a beginning of ours starts to fetch. True if the high watermark moved."""
+        """A follower whose log is a prefix of the leader's starts to fetch. True if the high watermark moved."""
         seen = self._followers[follower]
-        # Its disk may have lost what it once acknowledged (it was repaired): believe the newest word.
+        # A repair may have removed records that it acknowledged earlier, so only the new position counts.
         seen.flushed_offset = UNKNOWN_OFFSET
         seen.is_fetching, seen.is_paused = True, False
         seen.log_start_offset = log_start_offset
         return self._note(seen, flushed_offset, now)
 
     def on_lost(self, follower: NodeId) -> None:
-        """The follower's stream ended. What it flushed still counts, but it may come back with another disk: it joins the
-        in-sync set only after it has reported its position again.
+        """The follower's stream has ended.
+
+        Its flushed offset still counts. It may return with another disk, so it must report a position again to join the set.
         """
         seen = self._followers.get(follower)
         if seen is not None:
@@ -209,7 +211,7 @@ class ReplicaCore:
         return True
 
     def on_paused(self, follower: NodeId, *, is_paused: bool) -> None:
-        """The follower takes no records for now, or does again. While it does not, no commit is to wait for it."""
+        """The follower has paused or resumed. Commits must not wait for a paused follower."""
         seen = self._followers.get(follower)
         if seen is not None:
             seen.is_paused = is_paused
@@ -220,7 +222,7 @@ class ReplicaCore:
         if not self.is_leader or leader_epoch != self.leader_epoch or seen is None:
             return False  # rule 3
         if seen.flushed_offset == UNKNOWN_OFFSET or flushed_offset > self.log_end_offset:
-            return False  # rule 1: its position was not matched in this epoch, or it speaks of another log
+            return False  # rule 1: its position was not matched in this epoch, or the offset belongs to another log
         return self._note(seen, max(flushed_offset, seen.flushed_offset), now)
 
     def on_log_start(self, follower: NodeId, leader_epoch: LeaderEpoch, offset: Offset) -> None:
@@ -230,7 +232,7 @@ class ReplicaCore:
             seen.log_start_offset = offset
 
     def read_replicas(self, offset: Offset) -> tuple[NodeId, ...]:
-        """Followers from whom a consumer may read at this offset, in Kafka's order: the furthest, of them who was there last."""
+        """The followers that can serve a consumer at this offset, sorted as in Kafka: by flushed offset, then by time."""
         found = [
             (follower.flushed_offset, follower.caught_up_at, node)
             for node, follower in self._followers.items()
@@ -257,13 +259,13 @@ class ReplicaCore:
         return result if result != self.isr else None
 
     def isr_proposed(self, isr: tuple[NodeId, ...], now: float) -> None:
-        """The request to the controller is under way. Until it has answered, all who are in any proposed set count."""
+        """The set was proposed to the controller. Until it responds, the members of all proposed sets count."""
         self._proposed |= set(isr)
         self._proposal_count += 1
         self._proposed_at = now
 
     def isr_refused(self) -> None:
-        """The controller refused for good. An earlier proposal without an answer may still be decided, and goes on counting."""
+        """The controller refused the proposal. An earlier one without a response may still be accepted, and still counts."""
         if self._proposal_count == 1:
             self._forget_proposals()
             self._advance()

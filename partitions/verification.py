@@ -1,14 +1,13 @@
-"""Transactions that are about to begin on a partition: the leader checks with their coordinator before the first batch (KIP-890).
+"""Transactions that are about to begin on a partition. The leader verifies them with their coordinator first (KIP-890).
 
-    begin -> (a request to the coordinator) -> the batch comes with the guard it got -> appended, forgotten
+    begin -> (a request to the coordinator) -> the batch returns with its guard -> appended, and the guard is dropped
 
-A guard is good until a marker ends the transaction that the question is about: an answer that was given for a transaction which
-has ended since opens no other one. The marker of the transaction before leaves the guard alone: with version 2 a producer goes on
-before that marker is everywhere (KIP-890). The lowest sequence with a request is kept, so that of several under way a later
-one cannot be the first to be stored.
+A guard is valid until a marker ends its transaction, so a late response cannot open another transaction. The marker of the
+previous transaction does not invalidate it, because with version 2 a producer continues before that marker has arrived
+everywhere. The lowest waiting sequence is kept, so that a later batch cannot be stored first.
 
-For as long as a leader leads it also knows which decision ended each producer's last transaction: the same marker, delayed on its
-way and sent again meanwhile, ends no later one. The next leader begins anew, and takes no marker that was meant for the last one.
+A leader also remembers which decision ended each producer's last transaction. A delayed copy of that marker therefore does not
+end a later one. A new leader starts without this state, and refuses markers that were sent to its predecessor.
 """
 
 from dataclasses import dataclass

@@ -1,11 +1,11 @@
-"""Compacts the logs of this node in the background, the dirtiest first; leaders and followers alike, each by itself.
+"""Compacts the logs of this node in the background, the dirtiest first. Each replica compacts its own log.
 
-Compactor._run -> Partition.cleaning_urgency          whose turn is it?
-               -> Partition.begin_cleaning            what exactly is to be done
-               -> Cleaner.next                        done elsewhere, segment by segment
-               -> Partition.swap_in               a new segment takes the place of old ones: on the loop for all who use the log,
-                  PendingSwap.finish              in a thread on the disk
-               -> Partition.end_cleaning
+Compactor.dirtiest -> Compaction.urgency    chooses the next log
+Compaction.begin                            plans the pass
+Cleaner.next                                writes new segments, in another process
+Compaction.swap_in                          replaces old segments for all users of the log, on the event loop
+PendingSwap.finish                          replaces their files, in a thread
+Compaction.end
 """
 
 import asyncio
@@ -68,12 +68,12 @@ class Compactor(Listener):
         self.grow()
 
     def on_settings_changed(self) -> None:
-        """A compaction may be requested, or the rate may be new."""
+        """A compaction may have been requested, or the rate may have changed."""
         for runner in self._runners:
             runner.wake()
 
     def grow(self) -> None:
-        """Have as many runners as `log.cleaner.threads` says; those beyond it rest."""
+        """Start runners up to `log.cleaner.threads`. Runners beyond that number stay idle."""
         while len(self._runners) < max(1, min(self.threads, THREADS_MAX)):
             number = len(self._runners)
             runner = _Runner(self, number, self._make_cleaner(), self._make_worker(f"compaction {number}"))
@@ -103,7 +103,7 @@ class Compactor(Listener):
             await runner.close()
 
     def dirtiest(self) -> Partition | None:
-        """Whose turn it is, of those that nobody works on."""
+        """The most urgent partition that no runner is compacting."""
         now, wall_ms = self.clock.now(), self.clock.wall_ms()
         busy = {runner.partition for runner in self._runners}
         best, most = None, 0.0
@@ -182,7 +182,7 @@ class _Runner:
             owner.grow()
             while not self._is_over and self._number < owner.threads and (partition := owner.dirtiest()) is not None:
                 await self._clean(partition)
-            await self._cleaner.stop()  # its memory goes back until there is work again
+            await self._cleaner.stop()  # release its memory until there is work again
 
     async def interrupt(self) -> None:
         await self._cleaner.stop()
@@ -200,7 +200,7 @@ class _Runner:
         self.partition = partition
         self._idle.clear()
         try:
-            # No note of an earlier swap may come back with a power cut, beside the files that are made now.
+            # A power failure must not restore the note of an earlier swap beside the new files.
             await self._worker.run(self._owner.store.sync)
             cleaning = self._begun(partition)
             if cleaning is not None:

@@ -63,8 +63,10 @@ class GroupCoordinator(Coordinator[LedGroups]):
     # --- operations
 
     def submit(self, group_id: str, operation: Operation, *, logs: bool = True) -> Answer:
-        """What a group's shard decides now, when that is committed. The outcome is a ClusterError if the operation is refused, or
-        if this node is not the group's coordinator. `logs` is False for an operation that changes nothing.
+        """Let the group's shard decide now. The answer arrives when the decision is committed.
+
+        The outcome is a ClusterError if the operation is refused, or if this node is not the group's coordinator. `logs` is False
+        for an operation that changes nothing.
         """
         try:
             return self.led_by_us(group_id).submit(operation, logs=logs)

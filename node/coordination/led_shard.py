@@ -1,12 +1,11 @@
 """One partition of an internal topic that this node leads, and the shard of groups or transactions that is replayed from it.
 
-    load: Partition.read -> shard.replay, a slice at a time -> shard.on_loaded
-submit: shard.<operation> -> Partition.append -> replies and effects are held back until the high watermark is there
-    time: one timer -> shard.tick -> Partition.append
+    load:    Reader.read -> shard.replay, a slice at a time -> shard.on_loaded
+    submit:  shard.<operation> -> Appender.append -> replies and effects wait for the high watermark
+    time:    one timer -> shard.tick -> Appender.append
 
-Nothing is awaited between a decision and its append. If the append fails, or anything else is in doubt, the shard is dropped and
-loaded again ("in doubt, drop and reload"). Requests that wait get the response that makes the client find the coordinator
-again.
+Nothing is awaited between a decision and its append. If the append fails, or the state is uncertain for another reason, the
+shard is dropped and loaded again. Waiting requests get the error that makes the client look for the coordinator again.
 """
 
 import asyncio
@@ -279,7 +278,7 @@ class LedShard(Generic[ShardT]):
             self._set_timer(self._clock.now() + RETRY_S)
 
     def leave(self) -> None:
-        """This node no longer leads the partition."""
+        """Drop the shard, because this node has lost the leadership of the partition."""
         self._drop(State.GONE, f"{self.partition.tp} is now led by node {self.partition.leader_id}")
 
     def _can_log(self) -> bool:

@@ -1,8 +1,8 @@
 """Markers of transactions: the coordinator's side, which sends them, and the leaders' side, which appends them.
 
-MarkerSender.send(node, order) -> (gRPC, a few calls a node at a time, each with all that is waiting) -> MarkerWriter.write
-  -> Partition.append_marker, or GroupCoordinator.end_transaction for the offsets of groups
-  -> a code for each partition, once its marker is committed
+MarkerSender.send(node, order) -> (gRPC; one call takes all orders that wait for the node) -> MarkerWriter.write
+  -> Appender.append_marker, or GroupCoordinator.end_transaction for the offsets of groups
+  -> an error code for each partition, when its marker is committed
 """
 
 import asyncio

@@ -57,7 +57,7 @@ class Read:
     error: ClusterError | None = None
     summary: ReadSummary | None = None  # in a session
     replica: int | None = None  # from which the client should read instead of the leader
-    fetched: FetchedPartition | None = None  # what the answer says, where that was written down at once
+    fetched: FetchedPartition | None = None  # its entry in the response, if that was built during the read
 
     @property
     def size(self) -> int:
@@ -65,7 +65,7 @@ class Read:
 
     @property
     def is_urgent(self) -> bool:
-        """The client must learn of it at once."""
+        """Whether the response must be sent without waiting for more records."""
         if self.error is not None or self.replica is not None:
             return True
         return self.result is not None and self.result.diverging is not None
@@ -138,7 +138,7 @@ class Fetch:
         self._rack = ClosestReplica.of(services, self._request.rack_id, call.client.listener)
         bytes_max = min(self._request.max_bytes, services.config.fetch_bytes_max)
         self._bytes_max = services.throttling.fetch_bytes_max(call, bytes_max)
-        # The bytes for which a response is sent: never more than it may have.
+        # The response is sent when it has this many bytes. This must not exceed its limit.
         self._enough = min(self._request.min_bytes, self._bytes_max)
 
     @property
@@ -388,7 +388,7 @@ class SessionFetch(Fetch):
         return super().is_enough(attempt) or self._session.refusal(self._epoch) is not None
 
     def attempt(self) -> Attempt:
-        """The changes in the partitions that may have changed."""
+        """Read the partitions that may have changed, and keep the results that did."""
         attempt = Attempt([])
         room = self._room()
         for item in self._session.changed:

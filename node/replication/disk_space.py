@@ -1,8 +1,8 @@
-"""How much room the node's disk has, and whether records may still be written to it.
+"""Tracks the free space of the node's disk, and decides whether records may still be written.
 
-Below a least number of free bytes the node takes no more records of its users: as a leader it refuses them, as a follower it
-has its leaders pause. All that frees room goes on (retention, deletions, compaction), and so does what little the cluster writes
-for itself (metadata, offsets, transactions): the rest is kept for it. With a quarter more, records are taken again.
+Below a minimum of free bytes, the node accepts no records of users. As a leader it refuses them, and as a follower it asks its
+leaders to pause. The remaining space is for retention, deletions and compaction, and for metadata, offsets and transactions,
+which all continue. Records are accepted again when the free space is a quarter above the minimum.
 """
 
 import logging

@@ -1,16 +1,16 @@
-"""What follows for others when a partition has changed. Nothing else decides it.
+"""Notifies the other parts of the node when a partition has changed.
 
-    a part of the partition changes something -> Effects.perform(partition) -> Partition.take_progress
+    a partition changes -> Effects.perform(partition) -> Partition.take_progress
 
     role, leader epoch     replication streams and coordinators; producers that wait at a former leader are refused
-    in-sync set            producers are refused if it is too small; consumers of a follower that left it go back to the leader
+    in-sync set            producers are refused if it is too small; consumers of a follower that left it return to the leader
     high watermark         waiting producers and consumers, followers, coordinators
     log start              waiting consumers, followers
     unsynced records       the flusher
     damaged bytes          the controller, and the repair (repairs.py)
 
-The partition itself knows what has changed since the last call. So a caller cannot forget a consequence, and a change that an
-error interrupted is not lost: the next call performs it.
+The partition tracks what has changed since the last call. A caller therefore cannot forget a notification, and if an error
+interrupts a change, the next call sends it. The streams report two events themselves: a lost leader, and an acknowledgment.
 """
 
 from collections.abc import Sequence
@@ -28,7 +28,7 @@ from .waits import OffsetWaits, ReadWaits
 
 
 class Listener:
-    """What other parts of the node do when a partition has changed. Each overrides what concerns it, and subscribes itself."""
+    """Receives the changes of partitions. A subclass overrides the methods that it needs, and subscribes itself."""
 
     def on_appended(self, partition: Partition, appended: Sequence[Appended]) -> None:
         """The leader here has appended these batches."""
@@ -80,9 +80,9 @@ class Effects:
                 listeners.append(listener)
 
     def perform(self, partition: Partition, appended: Sequence[Appended] = ()) -> Progress:
-        """Perform what follows from all changes since the last call. `appended`: the batches that the leader here has added."""
+        """Notify all that the changes since the last call concern. `appended`: the batches that this node appended as leader."""
         progress = partition.take_progress()
-        if appended:  # before the flusher, because the way to the followers' disks is the longer one
+        if appended:  # before the flusher, because the followers need longer than the local sync
             for listener in self._of_appends:
                 listener.on_appended(partition, appended)
         if progress.needs_flush:
@@ -101,7 +101,7 @@ class Effects:
         return progress
 
     def detach(self, partition: Partition, error: ClusterError) -> None:
-        """The partition leaves this node: refuse all that waits for it."""
+        """The partition leaves this node: fail all requests that wait for it."""
         partition.retire()
         partition.take_progress()
         self.flusher.forget(partition)

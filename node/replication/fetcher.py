@@ -1,8 +1,8 @@
-"""One stream to a leading node, over which this node follows all partitions that the other one leads.
+"""The follower's side of the replication stream to one leader. It carries all partitions that this node follows there.
 
-`ReplicaFetcher` keeps the stream: it connects, says where each partition begins, applies what arrives, and acknowledges what the
-flusher has made durable. Acknowledgments of one round travel in one message. A partition that the leader refuses begins again
-after a pause. A stream that ends is opened again as long as a partition is followed on it.
+`ReplicaFetcher` connects, sends its position in each partition, appends what the leader pushes, and acknowledges what the flusher
+has synced. The acknowledgments of one round share a message. If the leader refuses a partition, it begins again after a pause.
+If the stream ends, it is opened again as long as a partition needs it.
 """
 
 import asyncio
@@ -136,7 +136,7 @@ class ReplicaFetcher:
             self._on_stream_ended()
 
     def _on_stream_ended(self) -> None:
-        """Consumers that read here must return to the leader, because this node no longer learns what is committed (KIP-392)."""
+        """Send consumers back to the leader: without the stream, this node does not learn what is committed (KIP-392)."""
         for partition in self._handles:
             partition.follower.on_leader_lost()
             self._replicas.reads.wake(partition.tp)
@@ -228,7 +228,7 @@ class ReplicaFetcher:
             lacks_producers=position.lacks_producers,
         )
 
-    # --- what the leader says
+    # --- messages of the leader
 
     def _on_message(self, data: bytes) -> None:
         for section, records in decode_leader_message(data):
@@ -289,7 +289,7 @@ class ReplicaFetcher:
         if records and not partition.settings.fsync:  # no flush round follows
             self.acknowledge(partition)
 
-    # --- no faster than the throttle says
+    # --- throttle and disk space
 
     def _add_pauses(self, message: FollowerMessage) -> None:
         message.pauses.extend(self._handles[partition] for partition in self._pauses)
@@ -318,7 +318,7 @@ class ReplicaFetcher:
                 self._pause(partition, NO_ROOM_S)
 
     def _has_room_for(self, partition: Partition, size: int) -> bool:
-        """Internal topics are always taken: they are small, and groups cannot work without them."""
+        """Records of internal topics are always accepted: they are small, and groups cannot work without them."""
         return is_internal(partition.tp.topic) or self._take_room(size)
 
     def _pause(self, partition: Partition, wait_s: float) -> None:

@@ -1,9 +1,8 @@
-"""Makes appended records durable, one round at a time: whatever became dirty during a round is synced by the next one.
+"""Syncs appended records in rounds. Partitions that are written during a round are synced by the next one.
 
-A round syncs the files of all dirty partitions together, in one thread (parallel syncs only share the file system's journal:
-measured slower), then notifies each partition on the loop. A round serves all that wait. Checkpoints, which only spare the
-next start a part of its scan, are written every now and then: each was a tenth of what a round with one small batch cost.
-A sync that fails stops the node: nobody knows what the disk holds then.
+A round syncs the files of all dirty partitions together in one thread, because parallel syncs would only wait for the same file
+system journal. It then notifies each partition on the event loop. Checkpoints only shorten the next recovery, so they are written
+at intervals. If a sync fails, the node stops, because the contents of the disk are unknown.
 """
 
 import asyncio
@@ -38,7 +37,7 @@ class Flusher:
         self._clock = clock
         self._store_synced_at = clock.now()
         self._checkpointed_at = float("-inf")
-        self._unwritten: dict[Partition, Flush] = {}  # the last flush of each that is in no checkpoint
+        self._unwritten: dict[Partition, Flush] = {}  # each partition's last flush, if it has no checkpoint yet
         self._dirty: dict[Partition, None] = {}
         self._task: asyncio.Task[None] | None = None
         self._wakeup = Wakeup()
@@ -61,12 +60,12 @@ class Flusher:
         self._unwritten.pop(partition, None)
 
     async def round_over(self) -> None:
-        """Return when the round that runs now, if any, is over: nothing forgotten before is in anybody's hands then."""
+        """Wait for the end of the running round. After that, no thread uses a partition that was forgotten before."""
         if self._is_syncing:
             await self._round_over.wait()
 
     async def close(self) -> None:
-        """Finish what is dirty. Nothing may be marked any more; what has no checkpoint yet gets one when it is closed."""
+        """Sync the remaining partitions. `mark` must not be called any more. Closing a partition writes its last checkpoint."""
         self._is_closing = True
         self._wakeup.set()
         while self._task is not None:
@@ -128,5 +127,5 @@ class Flusher:
         if flushes:
             self.durations.add(ended - began)
         if ended - self._store_synced_at >= STORE_SYNC_INTERVAL_S:
-            self._store.sync()  # or a power cut takes the checkpoints, and the next start has to scan from far back
+            self._store.sync()  # otherwise a power failure loses the checkpoints, and recovery reads much more
             self._store_synced_at = self._clock.now()

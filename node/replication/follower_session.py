@@ -1,10 +1,11 @@
-"""One follower's replication stream, as the leader serves it: all partitions between the two nodes share its messages.
+"""The leader's side of the replication stream to one follower. All partitions between the two nodes share its messages.
 
-The follower says where each partition begins and what it has flushed. The leader sends what is appended at once, in messages of
-up to `replication_message_bytes`. A little data waits until the follower has acknowledged what was sent before, and then goes
-together, as in Nagle's algorithm (RFC 896): it would only have waited for the follower's sync instead, and a message costs more
-than the small batches in it. gRPC's flow control limits the rate, and the throttle limits it for followers that are catching up.
-When a stream ends, its followings end too: the follower connects again and begins from its present position.
+The follower sends its position in each partition, and its flushed offsets. The leader sends new batches at once, in messages of
+up to `replication_message_bytes`. Small batches wait until the follower has acknowledged the previous message, and are then sent
+together, as in Nagle's algorithm (RFC 896). They would otherwise wait for the follower's sync, and a message costs more than the
+small batches in it. gRPC's flow control limits the rate, and the throttle limits it for followers that are catching up.
+
+If the stream ends, the follower connects again and begins from its present position.
 """
 
 import asyncio
@@ -82,7 +83,7 @@ class Sessions:
 
 
 class FollowerSession:
-    """One follower's stream. It has two tasks: `run` receives, the sender sends what is due."""
+    """Runs on the leader, for one follower's stream. It has two tasks: `run` receives, and `_send_due` sends."""
 
     def __init__(
         self,
@@ -133,7 +134,7 @@ class FollowerSession:
             if not self._sessions.has_follower(partition, self.follower):  # it may have another stream already
                 partition.leader.on_lost(self.follower)
 
-    # --- what the follower says
+    # --- messages of the follower
 
     def _on_message(self, data: bytes) -> None:
         message = FollowerMessage.FromString(data)
@@ -252,7 +253,7 @@ class FollowerSession:
         self._refusals.append(section)
         self._wakeup.set()
 
-    # --- what the partitions say
+    # --- changes of the partitions
 
     def keep(self, partition: Partition, appended: Sequence[Appended]) -> None:
         """Keep these batches in memory until they are sent."""
@@ -308,7 +309,7 @@ class FollowerSession:
         return bool(self._refusals or self._due_records or self._due_watermarks)
 
     def _collecting_s(self) -> float:
-        """For how long the records that are due should wait for more, unless the follower acknowledges the last ones."""
+        """How long the due records should wait for more, unless the follower acknowledges the previous ones first."""
         if not self._unacknowledged or not self._due_records or self._refusals or not self._is_little_due():
             return 0.0
         is_catching_up = not all(following.fresh for following in self._due_records)

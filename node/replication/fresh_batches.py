@@ -1,4 +1,4 @@
-"""Batches that were appended just now, kept for a follower that has everything before them: sending them reads nothing back."""
+"""Keeps new batches in memory for a follower that is up to date, so that sending them needs no read from the log."""
 
 from collections import deque
 from dataclasses import dataclass, replace
@@ -28,7 +28,7 @@ class FreshBatches:
         return bool(self._batches)
 
     def add(self, batch: Appended, next_offset: Offset) -> None:
-        """Keep the batch, if it comes right behind what is kept, or `next_offset` where nothing is, and if there is room."""
+        """Keep the batch if there is room, and if it continues the kept batches, or begins at `next_offset` if there are none."""
         end = self._batches[-1].last_offset + 1 if self._batches else next_offset
         if batch.base_offset == end and batch.size <= self._room.left and not batch.duplicate:
             self._room.left -= batch.size
@@ -52,7 +52,7 @@ class FreshBatches:
 
 
 def unpinned(batch: Appended) -> Appended:
-    """The batch, copied where it would keep much more memory than its own: a small one of a large request."""
+    """The batch, copied if it would keep a much larger buffer alive, such as a small batch of a large request."""
     if max(map(_held, batch.buffers), default=0) <= PINNED_MAX * batch.size:
         return batch
     return replace(batch, buffers=[bytes(buffer) for buffer in batch.buffers])

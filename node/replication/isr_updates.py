@@ -1,7 +1,7 @@
-"""Requests from the controller the in-sync sets that this node's leaders want, all in one request at a time.
+"""Proposes changes of in-sync sets to the controller, for all partitions that this node leads, one request at a time.
 
-Checked on a timer; with thousands of partitions less often while nothing changes. While a change is in flight its partition
-counts the larger set; where no answer comes the partition itself decides when to propose again.
+A timer checks the partitions; thousands of them are checked less often while nothing changes. While a proposal is in progress,
+its partition counts the larger set. If there is no response, the partition decides when to propose again.
 """
 
 import asyncio

@@ -1,8 +1,7 @@
-"""Opens the partitions that come to this node: a few at once, thousands in parts.
+"""Opens the partitions that are assigned to this node: a few at once, thousands in parts.
 
-Thousands take a part of a second if they are new, and seconds after a crash. A node that did nothing else for so long would not
-answer the quorum and the controller. For the other nodes, a partition that is not open yet is like one whose metadata this node
-has not received yet.
+Opening thousands can take seconds after a crash, and the node must answer the quorum and the controller meanwhile. To other
+nodes, a partition that is not open yet looks like one whose metadata this node has not received.
 """
 
 import asyncio

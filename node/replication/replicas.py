@@ -1,4 +1,4 @@
-"""All partitions that this node holds: opened, led, followed and deleted as the cluster image says."""
+"""All partitions on this node. They are opened, deleted and given their roles according to the cluster image."""
 
 import asyncio
 import logging
@@ -228,7 +228,7 @@ class Replicas:
             self._deletion = self._tasks.spawn(self._delete_idle(), "delete partitions")
 
     async def _delete_idle(self) -> None:
-        """In parts: the files of thousands take seconds."""
+        """Delete in parts, because the files of thousands of partitions take seconds."""
         while self._idle:
             part, self._idle = self._idle[:DELETED_AT_ONCE_MAX], self._idle[DELETED_AT_ONCE_MAX:]
             delete_together(part)
@@ -251,7 +251,7 @@ class Replicas:
             self._configs[topic] = effective_topic_config(image, topic, self.broker_defaults, self.node_id)
         return self._configs[topic]
 
-    # --- care
+    # --- maintenance
 
     def set_strays_aside(self) -> None:
         """Move away what lies in the log directory and belongs to no partition of ours: topics that were deleted, or moved, while
@@ -293,7 +293,7 @@ class Replicas:
                 )
 
     def _report_forgotten(self, partition: Partition) -> None:
-        """An event that comes again may be taken twice now."""
+        """Warn that duplicates of the forgotten events will not be recognised."""
         if partition.dedup is not None and (forgotten := partition.dedup.forgotten_since_report()):
             logger.warning(
                 "%s: forgot %d event ids within their window, for want of room: see quorumlog.dedup.ids.max",
@@ -302,7 +302,7 @@ class Replicas:
             )
 
     async def close(self) -> None:
-        """A clean end: everything synced and checkpointed, so that the next start scans nothing."""
+        """Sync and checkpoint all partitions, so that the next start scans nothing."""
         await self._openings.close()
         await self.effects.close()
         await cancelled(self._deletion)

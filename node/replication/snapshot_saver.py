@@ -1,8 +1,7 @@
-"""Sees to it that a start after a crash has little to read: what is derived from a log (index, producers) is saved soon.
+"""Saves the derived data of a log (index, producers) a few seconds after a write, so that recovery has little to read.
 
-A partition saves it by itself after so many bytes. With many partitions and small batches that could mean minutes of reading:
-each of a thousand might have 16 MiB that nothing covers. So it is also saved a few seconds after a partition was written, which
-bounds what all of them together have to read by what a node takes in those seconds.
+A partition also saves it after a number of bytes. That alone is not sufficient: each of a thousand partitions could have 16 MiB
+after its last snapshot, and recovery would take minutes. With the timer, it reads only what the node wrote in its last seconds.
 """
 
 import asyncio

@@ -1,7 +1,7 @@
-"""Who waits for an offset: producers for their records to be stored, consumers for new ones to read.
+"""Requests that wait for a partition: producers for the commit of their records, consumers for new records.
 
-Waits come in rising order of offsets per partition, except after a change of leader, when all waits of the partition are over.
-Every wait has a timeout in its caller; the number of waits is bounded by the requests in work.
+The waits of a partition arrive in the order of their offsets; a change of the leader ends all of them. The caller sets the
+timeout of each wait. The number of waits is bounded by the number of requests in progress.
 """
 
 import asyncio
@@ -15,13 +15,13 @@ Waiter = tuple[int, asyncio.Future[None]]
 
 
 class OffsetWaits:
-    """Waits for one mark of each partition (the high watermark, or the flushed offset) to reach an offset."""
+    """Waits until a partition's high watermark, or its flushed offset, reaches an offset."""
 
     def __init__(self) -> None:
         self._waiters: defaultdict[TopicPartition, deque[Waiter]] = defaultdict(deque)
 
     def reached(self, tp: TopicPartition, offset: Offset) -> asyncio.Future[None]:
-        """A future that is done when the mark is at least `offset`, or fails with the ClusterError that ended the wait."""
+        """A future that is done when `offset` is reached, or fails with the ClusterError that ends the wait."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiters[tp].append((offset, future))
         return future
@@ -35,16 +35,17 @@ class OffsetWaits:
                 future.set_result(None)
 
     def fail(self, tp: TopicPartition, error: ClusterError) -> None:
-        """The wait makes no sense any more: the leadership went, or the in-sync set became too small."""
+        """End all waits of the partition with an error: the leader has changed, or the in-sync set is too small."""
         for _, future in self._waiters.pop(tp, ()):
             if not future.done():
                 future.set_exception(error)
-                future.exception()  # retrieved, because the waiting task may have gone: a closed connection, a marker's caller
+                future.exception()  # mark it as retrieved, because the waiting task may have ended
 
 
 class ReadWaits:
-    """Callbacks for when something about a partition has changed: fetches that found too little, fetch sessions, and deletions.
-    What is called may not add or remove anybody.
+    """Callbacks for changes of a partition: waiting fetches, fetch sessions, and deletions of records.
+
+    A callback must not add or remove callbacks.
     """
 
     def __init__(self) -> None:

@@ -1,11 +1,10 @@
-"""One compaction of a log: two passes over its segments, which write new ones beside them.
+"""One compaction of a log: reads its segments twice, and writes new ones beside them.
 
-The first pass notes where each key of the dirty part is last, in an `OffsetMap` of bounded size; where that is full, it ends
-early. The second copies all segments up to there, less what a later record made obsolete, several small ones into one. Nothing
-that a reader or a restart would find is touched: a finished file is handed over, and takes its place in `swap.py`.
+The first read stores the last offset of each key of the dirty part in an `OffsetMap`, and ends early if the map is full. The
+second read copies all segments up to that point without obsolete records, and merges small ones. The log itself is not changed:
+`swap.py` puts each finished file in place.
 
-It is a generator, so that its driver can pause it: in production a process of its own (`node/compaction/child.py`), which sleeps
-between the steps as the throttle demands.
+The work is a generator, so that its caller can throttle it. In production the caller is `node/compaction/child.py`.
 """
 
 from collections.abc import Iterator, Sequence

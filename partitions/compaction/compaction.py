@@ -1,7 +1,7 @@
-"""The part of a partition that compaction is: when its turn is, what to do then, and taking over what was done.
+"""A partition's part of compaction: decides when a pass is due, plans it, and applies its results.
 
-The work itself is done elsewhere (`cleaner.py`), while the log goes on. What it comes back with counts only if the segments it
-was made from are still there: retention, a truncation or a deletion may have come in between, and then it is thrown away.
+`cleaner.py` does the work elsewhere, while the log continues to change. A result is discarded if retention, a truncation or a
+deletion has removed one of its source segments meanwhile.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,8 +1,7 @@
-"""What is to be compacted: how dirty a log is, whether its turn has come, and what exactly is done then.
+"""Measures how dirty a log is, and decides whether and what to compact.
 
-A log has a clean part, in which each key is there once, and behind it a dirty one, up to the first segment that may not be
-touched yet: the active one, one with records that are not committed or of an open transaction, or one that is too young.
-Only whole segments are compacted.
+A log has a clean part, which contains each key once, and then a dirty part. The dirty part ends at the first segment that may
+not be compacted: one that is active or too young, or has uncommitted records or an open transaction. Only whole segments count.
 """
 
 from collections.abc import Iterator, Sequence

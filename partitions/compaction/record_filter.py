@@ -1,15 +1,16 @@
-"""What a compaction leaves of a batch.
+"""Decides which records of a batch a compaction keeps.
 
-The last record of each key stays; a deletion (a record without a value) stays for `delete.retention.ms` after the first pass that
-met it, which writes that time into the batch (the delete horizon of KIP-534). Offsets, base sequence and last offset of a batch
-never change, so that positions of readers and sequences of producers mean what they meant. A batch of which nothing is left goes,
-unless something must be learned from it later: then its header stays, without records. That is so of
-- the last batch of a producer that is known yet: its next sequence follows from it;
-- the first batch of each leader epoch: copies of the log, and rebuilt indexes, then know where epochs begin;
-- the last batch before a segment's end: the log goes on from there without a hole.
-A mark of a transaction stays whole then: who replays the log must understand it.
+The last record of each key stays. A deletion (a record without a value) stays for `delete.retention.ms` after the first pass that
+reads it; that pass writes the time into the batch (the delete horizon of KIP-534). Offsets, base sequence and last offset of a
+batch never change, so the positions of readers and the sequences of producers stay valid.
 
-A batch whose records cannot be read stays as it is, and is counted: it must not end the compaction of the whole log.
+A batch without remaining records is removed, except in these cases, in which its header stays:
+  - It is the last batch of a known producer, whose next sequence follows from it.
+  - It is the first batch of a leader epoch. Copies of the log and rebuilt indexes need it to know where the epoch begins.
+  - It is the last batch of a segment, so that the next segment follows without a gap.
+A transaction marker then stays whole, because a replay of the log must be able to read it.
+
+A batch whose records cannot be read is kept and counted. It must not stop the compaction of the whole log.
 """
 
 from collections.abc import Sequence

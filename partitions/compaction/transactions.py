@@ -1,8 +1,8 @@
-"""What a compaction knows of transactions, as it reads the log from its beginning: whose records to drop, which marks to keep.
+"""Tracks transactions while a compaction reads the log: which records to drop, and which markers to keep.
 
-Records of an aborted transaction go at once. The mark that ended it stays until they all went, and then for `delete.retention.ms`
-more: a reader between the two must still learn that they were aborted. An emptied batch of a transaction counts like one with
-records: without a mark behind it the transaction would seem to be open. Source: KIP-98, KIP-534.
+Records of an aborted transaction are removed at once. Its marker stays until all of them are gone, and then for
+`delete.retention.ms`, because a reader that has read them must still learn of the abort. An empty batch of a transaction counts
+like one with records: without a marker after it, the transaction would seem to be open. Source: KIP-98, KIP-534.
 """
 
 import struct

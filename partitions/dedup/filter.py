@@ -1,9 +1,9 @@
-"""What a leader does with a batch of a topic that drops events which come again: those records go, the others are stored.
+"""Removes duplicate records from a batch, on the leader of a topic with deduplication.
 
-- Of a batch of which something is left the offsets, sequences and times stay: readers see a hole where a record was.
-- Of one of which nothing is left an idempotent producer's header is stored, so that its sequence goes on; of others nothing is.
-  Its acknowledgment names the first record's original, and waits until all originals are committed: one that is not may yet be
-  cut off, and what was acknowledged would be lost with it.
+- If some records remain, they keep their offsets, sequences and timestamps. Readers see a gap where a duplicate was.
+- If none remains, an empty batch is stored for an idempotent producer, so that its sequence continues. For other producers
+  nothing is stored. The acknowledgment has the offset of the first record's original. It waits until all originals are
+  committed, because an uncommitted one can still be truncated.
 """
 
 from dataclasses import dataclass
@@ -23,20 +23,20 @@ from .event_ids import Pair, hashed
 
 @dataclass(frozen=True, slots=True)
 class Originals:
-    """Where the records of a batch are that were all there before."""
+    """The offsets of the originals, for a batch that consists only of duplicates."""
 
-    first: int  # that of its first record
+    first: int  # of the first record's original
     last: int  # the greatest
 
 
 @dataclass(frozen=True, slots=True)
 class Sifted:
-    """What is to be appended, if anything is."""
+    """The part of a batch that remains to be appended."""
 
     records: Buffer
     header: BatchHeader
-    learned: list[Pair]  # the ids in it, and where they will be
-    originals: Originals | None = None  # where nothing is left
+    learned: list[Pair]  # its event ids, with their future offsets
+    originals: Originals | None = None  # if no record remains
 
 
 def sift(
@@ -74,7 +74,7 @@ def sift(
 
 
 def originals_of_repeat(batch: Buffer, header: BatchHeader, dedup: Dedup, known: ProducerBatch, wall_ms: int) -> Originals:
-    """What a batch is answered that was appended as `known`: that place, unless nothing was left of it then."""
+    """The offsets for the response to a resent batch: those of `known`, or of the originals if it had only duplicates."""
     place = Originals(known.first_offset, known.last_offset)
     try:
         _, marked = _inspected(batch, header, dedup)
@@ -89,13 +89,13 @@ def originals_of_repeat(batch: Buffer, header: BatchHeader, dedup: Dedup, known:
 
 
 def _inspected(batch: Buffer, header: BatchHeader, dedup: Dedup) -> tuple[bytes, list[Marked]]:
-    """The records' bytes, and where each lies; none of these if surely no record has an id. Raises BatchError."""
+    """The payload and the position of each record; no positions if no record can have an event id. Raises BatchError."""
     data = payload_of(batch, header, dedup.decompressed_bytes_max)
     return data, marked_records(data, header) if EVENT_ID in data else []
 
 
 def _without(tp: TopicPartition, header: BatchHeader, data: bytes, kept: list[Marked], config: TopicConfig) -> bytes:
-    """Compressed as the topic wants it, so that this is done once."""
+    """The batch with only the `kept` records. It gets the topic's compression here, to avoid a second compression."""
     wanted = wanted_compression(config)
     left = rebuilt(
         header,

@@ -1,13 +1,13 @@
-"""What is derived from the batches of a log: index, leader epochs, producers, aborted transactions, event ids.
+"""The data that is derived from the batches of a log: index, leader epochs, producers, aborted transactions, event ids.
 
-    a batch is appended       on_append, on_run
-    a batch is read again     on_replayed (recovery), restore_producers
-    the log is truncated      forget_from
-    its first records go      drop_below
-    everything is durable     save, put_snapshot
+    a batch is appended           on_append, on_run
+    a batch is read again         on_replayed (recovery), restore_producers
+    the log is truncated          forget_from
+    the log start rises           drop_below
+    the log has been synced       save_full_blocks, put_all, put_snapshot
 
-The segments alone say what it is, so a node whose store is lost derives it again. Another derived thing joins here: it needs a
-way to learn from a batch, to forget from an offset on, and to be saved.
+All of it follows from the segments, so a node that has lost its store derives it again. A new kind of derived data must be able
+to learn from a batch, to forget from an offset on, and to be saved.
 """
 
 from collections.abc import Iterable, Sequence
@@ -59,7 +59,7 @@ class Derived:
     # --- learning
 
     def on_append(self, buffers: Sequence[Buffer], header: BatchHeader, segment: Segment, wall_ms: int) -> None:
-        """A leader is about to append this batch. It learns event ids by itself, since it had to read them before."""
+        """A leader is about to append this batch. The caller records the event ids, because it has already read them."""
         self._note_epoch(header)
         self._note_index(header, segment, segment.size)
         self._bytes_since_snapshot += header.size
@@ -166,18 +166,18 @@ class Derived:
 
     @property
     def is_worth_saving(self) -> bool:
-        """Whether reading what no snapshot covers yet would cost a start more than the next snapshot costs now."""
+        """Whether the next start would spend more on the batches after the last snapshot than a new snapshot costs."""
         return self._bytes_since_snapshot > len(self.producers) * SNAPSHOT_WORTH_BYTES
 
     def save_full_blocks(self, flushed_offset: Offset) -> None:
-        """Everything below is durable: move index entries to the store, if there are many."""
+        """The log is durable below this offset: move index entries to the store, if there are many."""
         if self.index.pending_count >= BLOCK_ENTRIES:
             batch = WriteBatch()
             self.index.drain(batch, below=flushed_offset)
             self._store.write(batch)
 
     def put_all(self, batch: WriteBatch, flushed_offset: Offset, *, end_offset: Offset, bases: Sequence[int]) -> None:
-        """Save all that a start would otherwise read the end of the log for."""
+        """Save all derived data, so that the next start need not read the end of the log."""
         self.index.drain(batch, below=flushed_offset, all_entries=True)
         self.put_snapshot(batch, end_offset, bases=bases)
 
@@ -194,9 +194,9 @@ class Derived:
                 batch.delete(keys.producers(old))
 
     def newest_snapshot(self, offset: Offset, *, first_base: Offset = 0) -> tuple[int, bytes] | None:
-        """(offset, value) of the newest snapshot of the producers that is not behind `offset`.
+        """The offset and value of the newest snapshot of the producers at or before `offset`.
 
-        A snapshot before `first_base`, the base of the first segment, is useless: the batches that follow it are lost.
+        A snapshot before `first_base`, the base of the first segment, is useless: the batches that follow it are deleted.
         """
         found = self._store.floor(self._keys.producers(offset), self._keys.producers(first_base))
         return (self._keys.number_of(found[0]), found[1]) if found is not None else None

@@ -1,7 +1,6 @@
-"""Which leader epoch begins at which offset: the history by which two replicas find where their logs part (KIP-101, KIP-595).
+"""The first offset of each leader epoch. Two replicas use this history to find where their logs diverge (KIP-101, KIP-595).
 
-Made from the batches alone: an epoch is in it from its first batch on, so it can be rebuilt from the segments. An epoch in which
-nothing was written leaves no trace, and needs none.
+An epoch is recorded with its first batch, so the history can be rebuilt from the segments. An epoch without batches is omitted.
 """
 
 import sys

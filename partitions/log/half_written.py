@@ -1,4 +1,4 @@
-"""Distinguishes a batch that was never written to its end from one that has rotted."""
+"""Distinguishes a batch that was never written completely from one that was damaged later."""
 
 import struct
 from collections.abc import Iterator

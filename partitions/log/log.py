@@ -1,12 +1,12 @@
-"""The log of one partition: its segments, how they are written, read, truncated and replaced.
+"""The log of one partition: writes, reads, truncates and replaces its segments.
 
-`derived.py` has what follows from the batches (index, leader epochs, producers, transactions), `open_files.py` the files.
+`derived.py` keeps the data that is derived from the batches, and `open_files.py` the open files.
 
-The disk and the store fail separately, so every change keeps an order:
-- data is synced before a checkpoint says so (`Partition.begin_flush`);
-- a truncation is durable in the store before the files are cut, and the cut is durable before anything is appended: bytes of
-  the log that was given up can never come back under the new ones;
-- a new log start is durable in the store before the files below it go.
+The disk and the store can fail separately, so changes have a fixed order:
+  - Data is synced before a checkpoint describes it (`Flushes.begin`).
+  - A truncation is durable in the store before the files are truncated, and in the files before anything is appended. Removed
+    bytes therefore cannot reappear among new ones.
+  - A new log start offset is durable in the store before the files below it are deleted.
 """
 
 from bisect import bisect_right
@@ -87,14 +87,14 @@ class Log:
         self._swap: PendingSwap | None = None
         self.has_files = True  # False from `start_without_files` until the first change
         self.directory_is_dirty = False
-        self.is_new = False  # neither its directory nor what the store has of it is durable: the first flush sees to that
+        self.is_new = False  # its directory and its keys are not durable until the first flush
         self._active: Segment  # set by `adopt`
         self._bases: list[int] = []
 
     # --- writing
 
     def append(self, buffers: Sequence[Buffer], header: BatchHeader, wall_ms: int) -> None:
-        """Add one batch, whose header has its offset and epoch in place already."""
+        """Append one batch. Its header already has the offset and the epoch."""
         assert header.base_offset == self.end_offset, (header.base_offset, self.end_offset)
         self._create_files()
         if self._must_roll(header):
@@ -106,7 +106,7 @@ class Log:
         self.end_offset = header.next_offset
 
     def append_run(self, data: memoryview, found: Sequence[Found], wall_ms: int) -> None:
-        """Add batches that lie one after the other in `data`, checked before, with one write a segment."""
+        """Append consecutive batches of `data` that are already checked, with one write for each segment."""
         self._create_files()
         start = 0
         while start < len(found):
@@ -145,9 +145,9 @@ class Log:
     # --- reading
 
     def read(self, offset: Offset, *, limit: int, max_bytes: int) -> Batches:
-        """Whole batches from the one that holds `offset`, below `limit`.
+        """Whole batches, from the one that contains `offset` up to `limit`.
 
-        At least one batch if there is any, then as many as fit. Raises DamagedBatch at a batch that is not sound.
+        Returns at least one batch if there is any, and more if they fit. Raises DamagedBatch at an invalid batch.
         """
         buffers: list[Buffer] = []
         size, next_offset = 0, offset
@@ -228,7 +228,7 @@ class Log:
         self.start_at(offset, wall_ms)
 
     def begin_at(self, base_offset: Offset, wall_ms: int) -> None:
-        """The log is empty, and the first batch it gets begins before its start (which lies inside the batch)."""
+        """Let an empty log accept a first batch that begins before the log start offset, which is inside that batch."""
         assert self._active.size == 0, self._active.path
         assert base_offset < self.start_offset == self.end_offset, (base_offset, self.start_offset, self.end_offset)
         self._drop_segments(self.segments)
@@ -238,7 +238,7 @@ class Log:
         self.save_derived(base_offset)  # only a snapshot at the base of a segment is kept for long
 
     def cut_files(self, segment: Segment, position: int, offset: Offset) -> None:
-        """Make `segment`, cut at `position`, the last one; durable on return."""
+        """Truncate `segment` at `position`, and delete all later segments. Durable on return."""
         self._delete_files_above(segment.base_offset)
         self.disk.sync_directory(self.directory)
         self.adopt([kept for kept in self.segments if kept.base_offset <= segment.base_offset])
@@ -251,7 +251,7 @@ class Log:
         self.files.on_truncated(segment)
 
     def restore_producers(self, wall_ms: int) -> None:
-        """Set the producers to what the log says up to its end: the newest snapshot, and the batches behind it."""
+        """Restore the state of the producers from the newest snapshot and the batches after it."""
         snapshot = self.derived.newest_snapshot(self.end_offset, first_base=self._bases[0])
         start = self._bases[0] if snapshot is None else snapshot[0]  # batches below the log start count, too
         behind = self.walk_from(start) if start < self.end_offset else ()
@@ -281,7 +281,7 @@ class Log:
 
     @property
     def has_gaps(self) -> bool:
-        """Whether batches may be missing between others: a compaction took them, here or at the leader whom we copied."""
+        """Whether offsets may be missing between batches, after a compaction here or on a leader."""
         return self.compaction.has_gaps
 
     def set_compaction(self, value: CompactionRecord, batch: WriteBatch) -> None:
@@ -291,7 +291,7 @@ class Log:
             segment.has_gaps = value.has_gaps
 
     def allow_gaps(self) -> None:
-        """The next batches leave some out. Durable on return: a start that did not know would take the log for damaged."""
+        """Note durably that offsets may be missing. Recovery would otherwise report a gap as damage."""
         if not self.has_gaps:
             batch = WriteBatch()
             self.set_compaction(replace(self.compaction, has_gaps=True), batch)
@@ -299,8 +299,9 @@ class Log:
             self.store.sync()
 
     def swap_in(self, old: Sequence[Segment], cleaned: CleanedGroup) -> PendingSwap:
-        """Let a compacted segment take the place of these. It does at once for readers; what is returned is to be finished, and
-        blocks for a while.
+        """Replace the `old` segments with a compacted one.
+
+        Readers see it at once. The caller must finish the returned swap, which blocks.
         """
         self.settle_swap()
         at = self.segments.index(old[0])
@@ -325,7 +326,7 @@ class Log:
         return self._swap
 
     def settle_swap(self) -> None:
-        """Let all names be what they are to be: the work on this log is over, or files are about to be cut or removed."""
+        """Finish a pending swap. Call this when a compaction has ended, and before files are truncated or deleted."""
         if self._swap is not None:
             self._swap.finish()
             file = self._swap.segment.release()  # readers open it again, by its name
@@ -337,7 +338,7 @@ class Log:
 
     @property
     def directories(self) -> list[str]:
-        """Those that may have names of this log which are not durable."""
+        """The directories that may contain unsynced file names of this log."""
         if not self.has_files:
             return []
         return [self.directory, LOGS_DIRECTORY] if self.is_new else [self.directory]
@@ -348,7 +349,7 @@ class Log:
             self.disk.sync_directory(directory)
 
     def after_flush(self, flushed_offset: Offset) -> None:
-        """Everything below is durable: let the store have what is known of it."""
+        """The log is durable below this offset: save the derived data that is due."""
         if self.derived.is_snapshot_due:
             self.save_derived(flushed_offset)
         else:
@@ -356,13 +357,13 @@ class Log:
         self.files.close_retired()
 
     def save_derived(self, flushed_offset: Offset) -> None:
-        """Save what a start would otherwise read the log's end for."""
+        """Save the derived data, so that the next start need not read the end of the log."""
         batch = WriteBatch()
         self.derived.put_all(batch, flushed_offset, end_offset=self.end_offset, bases=self._bases)
         self.store.write(batch)
 
     def put_final(self, batch: WriteBatch) -> None:
-        """All that the next start needs to scan nothing. Everything must be synced."""
+        """Add all that lets the next start skip the scan. The whole log must be synced."""
         put_segment(batch, self.keys, self._active.base_offset, _record(self._active))
         self.derived.put_all(batch, self.end_offset, end_offset=self.end_offset, bases=self._bases)
 
@@ -438,7 +439,7 @@ class Log:
         self.derived.begin_segment()
 
     def _lower_cleaned(self, batch: WriteBatch, offset: Offset) -> None:
-        """What comes at and behind the offset is new."""
+        """Mark the log as dirty from this offset on."""
         if self.compaction.cleaned_to > offset:
             self.set_compaction(replace(self.compaction, cleaned_to=offset), batch)
 
@@ -477,7 +478,7 @@ class Log:
             self._delete_file(segment.path, segment.base_offset)
 
     def _delete_files_above(self, base_offset: Offset) -> None:
-        """Also those that this log does not know, for they lie behind damage that its recovery met."""
+        """Also deletes files that are not in `segments`, because recovery stopped at damage before them."""
         for name in reversed(self.disk.list(self.directory)):
             base = base_offset_of(name)
             if base is not None and base > base_offset:

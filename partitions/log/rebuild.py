@@ -1,4 +1,4 @@
-"""Makes all that the store holds about partitions anew, from the segment files alone. For a node that is not running."""
+"""Creates the store's data about partitions again from the segment files. The node must be stopped."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,18 +1,15 @@
-"""Opens a log after whatever happened to it, and says what it found.
+"""Opens a log after a clean stop or a crash, and reports what it found.
 
-What the catalogue vouches for is believed; from the last checkpoint on every batch is read and its CRC checked. If that ends
-before the files do, there are three cases:
+Segments that match the catalogue are trusted. From the last checkpoint on, every batch is read and its CRC is checked. If the
+valid batches end before the files do, there are three cases:
 
-- The checkpoint had promised the rest: bytes below the recovery point were synced, so if they are not sound now, the disk has
-  damaged them. The log is left as it is, and the damage is reported: the replica leaves the in-sync set and fetches these bytes
-  again (`Follower.repair`).
-- A segment ends with the beginning of a batch: that write never ended, nobody was promised it, and it is truncated.
-- Anything else is in doubt. A power failure may leave such bytes of a write that was never synced. But they may also have been
-  synced since the last checkpoint, acknowledged, and have rotted. The log is left as it is, and the controller decides
-  (`metadata/doubts.py`).
+- Damage: the invalid bytes are below the recovery point, so they were synced. The log is left unchanged, and the damage is
+  reported. The replica leaves the in-sync set, and fetches these bytes again (`Follower.repair`).
+- Torn write: a segment ends with the beginning of a batch. That batch was never acknowledged, and is truncated.
+- Doubt: all other cases. A power failure may have left the bytes of an unsynced write, or they were acknowledged after the last
+  checkpoint and damaged since. The log is left unchanged, and the controller decides (`metadata/doubts.py`).
 
-A store without any checkpoint (it was lost) vouches for nothing: the whole log is read, and a bad batch with sound ones behind it
-counts as damage.
+If the store has no checkpoint, because it was lost, the whole log is read. An invalid batch before valid ones is then damage.
 """
 
 from dataclasses import dataclass
@@ -45,7 +42,7 @@ from .unsaved import Unsaved
 
 @dataclass(frozen=True, slots=True)
 class Damage:
-    """Bytes that were synced and are not sound any more. The log is good below `offset`."""
+    """Synced bytes that are not valid. The log is valid below `offset`."""
 
     offset: Offset
     reason: str
@@ -54,7 +51,7 @@ class Damage:
 
 @dataclass(frozen=True, slots=True)
 class RecoveryReport:
-    """What opening a log took and found. `clean` if nothing had to be read."""
+    """The work and the findings of a recovery. `clean` means that nothing had to be read."""
 
     clean: bool
     scanned_bytes: int
@@ -76,9 +73,9 @@ _BLANK = Recovered(RecoveryReport(True, 0, 0, 0, log_start_offset=0, log_end_off
 
 
 def recover(log: Log, wall_ms: int, unsaved: Unsaved | None = None) -> Recovered:
-    """Fill the log from its directory. On return all of it is durable, and the store knows nothing beyond its end.
+    """Fill the log from its directory. On return the log is durable, and the store has nothing beyond its end.
 
-    With `unsaved`, this holds only when the caller has saved that.
+    If the caller passes `unsaved`, this holds only after the caller has saved it.
     """
     recovery = _Recovery(log, wall_ms, unsaved or Unsaved(log.disk, log.store))
     found = recovery.run()
@@ -113,7 +110,7 @@ class _Recovery:
         log = self.log
         if self.checkpoint is None:
             self._forget_everything()
-            log.compaction = CompactionRecord(has_gaps=True)  # who knows
+            log.compaction = CompactionRecord(has_gaps=True)  # the log may have been compacted; the scan finds out
         is_new = self.checkpoint is None and not log.disk.exists(log.directory)
         if not is_new and (segments := self._list_segments()):
             self._open_segments(segments)
@@ -124,7 +121,7 @@ class _Recovery:
     # --- what is there
 
     def _forget_everything(self) -> None:
-        """Without a checkpoint nothing in the store can be dated."""
+        """Delete the partition's keys. Without a checkpoint it is unknown which state of the log they describe."""
         if self._is_unknown():
             return
         batch = WriteBatch()
@@ -134,7 +131,7 @@ class _Recovery:
         self.log.aborted.truncate(0, WriteBatch())
 
     def _is_unknown(self) -> bool:
-        """The store has nothing of this partition. To remove a range all the same would cost every later read of the store."""
+        """Whether the store has no key of this partition. Deleting an empty range would still slow down later reads."""
         return next(iter(self.log.store.scan(*self.log.keys.everything())), None) is None
 
     def _list_segments(self) -> list[Segment]:
@@ -147,7 +144,7 @@ class _Recovery:
             log.start_offset = bases[0]
         if self.recovery_point > log.start_offset:
             self.promised_end = self.recovery_point
-        # Retention notes the new start durably, then deletes: finish what it had begun.
+        # Retention stores the new log start, and then deletes files. Finish an interrupted deletion.
         if len(bases) > 1 and bases[1] <= log.start_offset:
             log.store.sync()
         while len(bases) > 1 and bases[1] <= log.start_offset:
@@ -193,7 +190,7 @@ class _Recovery:
         log.forget_from(self.batch, log.start_offset)
         self._save()
 
-    # --- what can be believed
+    # --- what can be trusted
 
     def _open_segments(self, segments: list[Segment]) -> None:
         log = self.log
@@ -220,7 +217,7 @@ class _Recovery:
 
     def _on_gap_at_start(self, segments: list[Segment]) -> None:
         log, start = self.log, self.log.start_offset
-        if self.promised_end < 0:  # the name of the first file was never synced, so nothing in it was
+        if self.promised_end < 0:  # the first file's name was never synced, so none of its records were acknowledged
             self.truncated_bytes = sum(segment.size for segment in segments)
             log.adopt(segments)
             log.reset(start, self.wall_ms)
@@ -231,7 +228,7 @@ class _Recovery:
         log.directory_is_dirty = True
 
     def _vouched(self, segments: list[Segment]) -> int:
-        """How many segments from the first on are as the catalogue says, and were synced."""
+        """The number of leading segments that match the catalogue and were synced."""
         for count, segment in enumerate(segments):
             record = self.catalogue.get(segment.base_offset)
             if record is None or record.size != segment.size or record.next_offset > self.recovery_point:
@@ -249,7 +246,7 @@ class _Recovery:
         snapshot = self.log.derived.newest_snapshot(self.recovery_point)
         return snapshot[0] if snapshot is not None else None
 
-    # --- reading what cannot
+    # --- reading the rest
 
     def _scan(self, segments: list[Segment], vouched: int) -> None:
         log = self.log
@@ -284,7 +281,7 @@ class _Recovery:
         return snapshot[0]
 
     def _entry(self, segment: Segment, offset: Offset) -> IndexEntry:
-        """Where in the segment to begin to read: an index entry, if a batch really begins there."""
+        """The position at which the scan begins: an index entry if a batch really begins there, or else the segment's start."""
         entry = self.log.index.floor(segment.base_offset, offset)
         if entry.position:
             try:
@@ -327,7 +324,7 @@ class _Recovery:
             raise DamagedBatch(segment, found.position, expected, reason)
 
     def _save_segment_end(self, offset: Offset, snapshot_offset: int) -> None:
-        """Hand over what was gathered, so that memory stays flat however much has to be read."""
+        """Write the collected data to the store, so that memory does not grow with the length of the scan."""
         if offset >= snapshot_offset:
             self.log.put_snapshot(self.batch, offset)
         self.log.index.drain(self.batch, below=offset, all_entries=True)
@@ -373,7 +370,7 @@ class _Recovery:
 
     @staticmethod
     def _goes_on(segments: list[Segment], at: int, bad: DamagedBatch) -> bool:
-        """True if batches that seem sound follow the bad one: a crash tears the end of a log, not its middle."""
+        """Whether valid batches seem to follow the invalid one. A crash tears the end of a log, not its middle."""
         if any(segment.size for segment in segments[at + 1 :]):
             return True
         try:
@@ -383,7 +380,7 @@ class _Recovery:
             return False
         return follower.base_offset == header.next_offset
 
-    # --- making it so
+    # --- saving the result
 
     def _save_scanned(self, scanned: list[Segment], end: Segment) -> None:
         """Sync what was read (a process that died may not have), then let the store know."""
@@ -415,7 +412,7 @@ class _Recovery:
         put_checkpoint(self.batch, self.log.keys, Checkpoint(self.log.end_offset, high_watermark, self.log.truncations))
 
     def _restart_at_log_start(self) -> None:
-        """The log was dropped to begin again at an offset beyond its end, and the crash came in between."""
+        """Finish a reset to an offset beyond the log's end, which the crash interrupted."""
         self._save()
         self.log.reset(self.log.start_offset, self.wall_ms)
 

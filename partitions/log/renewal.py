@@ -1,9 +1,9 @@
-"""Copies segments into new files after a failed sync, so that what is found in them can be made durable at all.
+"""Copies segments into new files after a failed sync, so that their contents can be made durable.
 
-A process dies of a failed sync, the machine goes on. The next process finds in memory what the medium never got, and another
-sync of the same file succeeds and saves nothing: the kernel has taken the pages for clean (fsyncgate, 2018). Writing the bytes
-again in place is not enough: ext4 then writes them to blocks that its extent tree still calls unwritten (measured on Linux 6.18).
-A new file has pages and blocks of its own, and the old one stays until the new one is durable.
+A failed sync stops the process, but not the machine. The next process reads bytes from the page cache that never reached the
+disk. Another sync of the file succeeds and saves nothing, because the kernel has marked the pages as clean. Rewriting them in
+place is not sufficient: on ext4 (Linux 6.18) their extents stay marked as unwritten. A new file has its own pages and blocks.
+The old file stays until the new one is durable.
 """
 
 from quorumlog.host.ports import Disk, KVStore, StorageError

@@ -1,4 +1,4 @@
-"""Which segments are too old or too many. Whole segments go, oldest first, and nothing that is not committed."""
+"""Finds the segments that exceed the limits of age or size. Only whole, committed segments are deleted, the oldest first."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Walks a segment batch by batch, and says where and why it stops being sound."""
+"""Reads a segment batch by batch, and reports where and why it is not valid."""
 
 import struct
 from collections.abc import Iterator

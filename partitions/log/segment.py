@@ -22,7 +22,7 @@ def file_name(base_offset: Offset) -> str:
 
 
 def cleaned_name(base_offset: Offset) -> str:
-    """What a compaction writes beside the segments, until it takes the place of some."""
+    """The name of a compaction's output, until it replaces the old segments."""
     return file_name(base_offset) + CLEANED_SUFFIX
 
 
@@ -35,7 +35,7 @@ def base_offset_of(name: str) -> int | None:
 
 
 class Opener(Protocol):
-    """A disk, or so much of one."""
+    """The part of `Disk` that a segment needs."""
 
     def open(self, path: str) -> DiskFile: ...
 
@@ -55,12 +55,12 @@ class Segment:
         self.path = f"{directory}/{file_name(base_offset)}"
         self.base_offset = base_offset
         self.next_offset = base_offset
-        self.size = 0  # bytes of sound batches; a damaged file may be longer
+        self.size = 0  # bytes of valid batches; a damaged file may be longer
         self.max_timestamp = NO_TIMESTAMP  # ms, the greatest of any batch
         self.created_ms = created_ms
-        self.written_ms = created_ms  # when it was last appended to; after a restart the least that is known to be later
-        self.is_pinned = False  # its file stays open, for the name is about to change
-        self.has_gaps = has_gaps  # a compaction, here or at the leader, may have taken batches between two others
+        self.written_ms = created_ms  # time of the last append; after a restart, the earliest time known to be later
+        self.is_pinned = False  # its file must stay open, because it is about to be renamed
+        self.has_gaps = has_gaps  # a compaction, here or on the leader, may have removed batches
 
     @property
     def file(self) -> DiskFile:
@@ -79,11 +79,11 @@ class Segment:
 
     @property
     def newest_ms(self) -> int:
-        """How young it is: by its newest timestamp, or by when it was last written if its records have none."""
+        """The time from which its age counts: the max timestamp, or the last write if its records have no timestamps."""
         return self.max_timestamp if self.max_timestamp >= 0 else self.written_ms
 
     def append(self, buffers: Sequence[Buffer], *, size: int, next_offset: Offset, max_timestamp: int) -> None:
-        """Add batches of `size` bytes in all. Raises StorageError, and from then on always: a part may have been written."""
+        """Append batches of `size` bytes in all. After a StorageError all appends fail, because a part may have been written."""
         if self._is_torn:
             raise StorageError(f"{self.path}: an append failed before")
         try:
@@ -97,7 +97,7 @@ class Segment:
             self.max_timestamp = max_timestamp
 
     def read(self, position: int, size: int) -> bytes:
-        """Up to `size` bytes of sound batches."""
+        """Up to `size` bytes, within the valid part of the file."""
         size = min(size, self.size - position)
         return self.file.read(position, size) if size > 0 else b""
 

@@ -1,14 +1,14 @@
-"""How a compacted segment takes the place of those that it was made from, so that a crash at any time leaves one or the other.
+"""Replaces segments with their compacted segment, so that a crash at any time leaves either the old or the new state.
 
-    <base>.log.cleaned       durable, its name too, and nobody's yet: a start removes it
-    one batch in the store   the catalogue and the index speak of the new segment, and SWAP says what must be done
-    synced                   the store; before, a power cut takes the batch, and the old segments are still there
-    rename, removals         <base>.log is the new file, the others of its range are gone; the directory synced
-    SWAP removed             the next compaction begins with a sync of the store: no older SWAP can come back beside its files
+    <base>.log.cleaned       is durable, but not part of the log; a start deletes it
+    one batch in the store   changes the catalogue and the index, and writes the key SWAP
+    sync of the store        before it, a power failure undoes the batch, and the old segments still exist
+    rename, deletions        <base>.log is the new file, the other files of its range are gone; the directory is synced
+    SWAP is removed          the next compaction first syncs the store, so that this SWAP cannot return beside its files
 
-A start that finds SWAP goes on behind it. The batch is written on the loop, with which the log becomes the new one for readers
-and writers at once; all that is slow is done by `PendingSwap.finish` in another thread. The new segment's file stays open
-meanwhile, for its name changes. A task that is about to truncate files on the loop finishes it first, or waits for its end.
+A start that finds SWAP finishes the swap. The batch is written on the event loop, so readers and writers see the new segment at
+once. `PendingSwap.finish` does the slow steps in another thread; the new file stays open meanwhile, because it is renamed. A task
+that is about to truncate files first finishes the swap, or waits for its end.
 """
 
 from collections.abc import Sequence

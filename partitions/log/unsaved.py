@@ -1,4 +1,4 @@
-"""What the recovery of some logs has found and not made durable yet. For many logs it takes one sync, not three for each."""
+"""Collects what the recovery of several logs must make durable, so that they share their syncs."""
 
 from quorumlog.host.ports import Disk, DiskFile, KVStore, WriteBatch
 

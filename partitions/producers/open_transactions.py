@@ -1,9 +1,9 @@
-"""Up to where a log is decided: the transactions that are open, and those that have ended but whose marker is not committed yet.
+"""The transactions that limit the last stable offset: open ones, and ended ones whose marker is not committed.
 
-    first data batch -> open -> marker appended -> decided -> marker below the high watermark -> gone
+    first data batch -> open -> marker appended -> decided -> marker below the high watermark -> removed
 
-While a marker may still be cut off, its transaction may yet end the other way, so it holds the last stable offset back as an
-open one does (Kafka calls these unreplicated). Owned by the producers of a log.
+An uncommitted marker can still be truncated, and its transaction can then end differently. Kafka calls such transactions
+unreplicated. Owned by the producers of a log.
 """
 
 from collections import deque
