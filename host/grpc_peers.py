@@ -20,7 +20,7 @@ from .ports import CallHandler, PeerGone, PeerStream, StreamHandler
 from .rpc.calls import Calls
 from .rpc.http2 import Fields
 from .rpc.link import Link
-from .rpc.messages import RpcError, Status, metadata_in, request_headers, response_headers
+from .rpc.messages import RpcError, Status, http_refusal, metadata_in, request_headers, response_headers
 from .rpc.port import Port, connect_to_any, is_port_refused
 from .rpc.resolver import Resolver
 from .rpc.stream import OpenedStream, ServedCall, ServedStream, Stream, refuse
@@ -172,6 +172,9 @@ class GrpcPeers:
     # Answer others
 
     def _on_request(self, link: Link, stream_id: int, fields: Fields) -> None:
+        if (refusal := http_refusal(fields)) is not None:
+            link.finish(stream_id, refusal)
+            return
         try:
             self._begin(link, stream_id, fields.get(":path", ""), self._admit(link, fields))
         except RpcError as error:

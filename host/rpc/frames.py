@@ -15,12 +15,18 @@ END_STREAM, ACK, END_HEADERS, PADDED, HAS_PRIORITY = 0x1, 0x1, 0x4, 0x8, 0x20
 
 HEAD = struct.Struct(">IBI")  # length and type share the first number
 UINT31_MAX = 0x7FFF_FFFF
-KEPT_BYTES_MAX = 16 << 10  # of a frame that is kept until it is complete
+FRAME_BYTES_OWN = 4 << 20  # the largest frame that this side announces and takes
 PRIORITY_BYTES = 5
+NO_ERROR, PROTOCOL_ERROR, FLOW_CONTROL_ERROR, FRAME_SIZE_ERROR, REFUSED_STREAM, COMPRESSION_ERROR = 0, 1, 3, 6, 7, 9
+ENHANCE_YOUR_CALM = 11
 
 
 class ProtocolError(Exception):
     """The other side violated the protocol or a limit. The connection must end."""
+
+    def __init__(self, reason: str, code: int = PROTOCOL_ERROR) -> None:
+        super().__init__(reason)
+        self.code = code
 
 
 class Frame(NamedTuple):
@@ -54,31 +60,35 @@ class FrameReader:
     def __init__(self, preface: bytes = b"") -> None:
         """`preface` must arrive before the first frame."""
         self._preface = preface
-        self._kept = b""  # the beginning of a frame
+        self._kept: bytearray | None = None  # the beginning of a frame
         self._rest: tuple[int, int, int] | None = None  # flags, stream id and missing bytes of a DATA frame
 
     def receive(self, data: memoryview) -> list[Frame]:
         """The payloads are views of `data`. Raises ProtocolError."""
         if self._preface:
             data = self._after_preface(data)
-        if self._kept:
-            data = memoryview(self._kept + data)
+        if self._kept is not None:
+            self._kept += data
+            data = memoryview(self._kept)
         frames: list[Frame] = []
         if self._rest is not None:
             data = self._take_data(frames, data, *self._rest)
         while len(data) >= HEAD.size:
             size_and_kind, flags, stream_id = HEAD.unpack_from(data)
             size, kind, stream_id = size_and_kind >> 8, size_and_kind & 0xFF, stream_id & UINT31_MAX
+            if size > FRAME_BYTES_OWN:
+                raise ProtocolError(f"a frame of type {kind} has {size} bytes; allowed are {FRAME_BYTES_OWN}", FRAME_SIZE_ERROR)
             if kind == DATA and not flags & PADDED:
                 data = self._take_data(frames, data[HEAD.size :], flags, stream_id, size)
                 continue
-            if size > KEPT_BYTES_MAX:
-                raise ProtocolError(f"a frame of type {kind} has {size} bytes; allowed are {KEPT_BYTES_MAX}")
             if len(data) < HEAD.size + size:
                 break
             frames.append(Frame(kind, flags, stream_id, data[HEAD.size : HEAD.size + size]))
             data = data[HEAD.size + size :]
-        self._kept = bytes(data)
+        if not data:
+            self._kept = None
+        elif frames or self._kept is None:  # otherwise the same frame is still incomplete, and is not copied again
+            self._kept = bytearray(data)
         return frames
 
     def _take_data(self, frames: list[Frame], data: memoryview, flags: int, stream_id: int, size: int) -> memoryview:

@@ -16,7 +16,19 @@ import hpack
 from quorumlog.host.ports import Buffer
 
 from . import frames
-from .frames import ACK, DATA, END_HEADERS, END_STREAM, UINT31_MAX, Frame, FrameReader, ProtocolError, frame_head
+from .frames import (
+    ACK,
+    DATA,
+    END_HEADERS,
+    END_STREAM,
+    NO_ERROR,
+    REFUSED_STREAM,
+    UINT31_MAX,
+    Frame,
+    FrameReader,
+    ProtocolError,
+    frame_head,
+)
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 WINDOW_BYTES = 4 << 20  # that the other side may send on a stream before this side has used them
@@ -25,8 +37,9 @@ HEADERS_BYTES_MAX = 16 << 10
 
 TABLE_SIZE, ENABLE_PUSH, MAX_STREAMS, INITIAL_WINDOW, MAX_FRAME = range(1, 6)  # settings
 DEFAULT_TABLE_BYTES, DEFAULT_WINDOW_BYTES, DEFAULT_FRAME_BYTES, FRAME_BYTES_MAX = 4096, 65_535, 1 << 14, (1 << 24) - 1
-OWN_SETTINGS = {ENABLE_PUSH: 0, MAX_STREAMS: STREAMS_MAX, INITIAL_WINDOW: WINDOW_BYTES, MAX_FRAME: WINDOW_BYTES}
-NO_ERROR, REFUSED_STREAM = 0, 7
+OWN_SETTINGS = {ENABLE_PUSH: 0, MAX_STREAMS: STREAMS_MAX, INITIAL_WINDOW: WINDOW_BYTES, MAX_FRAME: frames.FRAME_BYTES_OWN}
+OF_CONNECTION = (frames.SETTINGS, frames.PING, frames.GOAWAY)  # frames with the stream id 0
+OF_STREAMS = (frames.HEADERS, frames.PRIORITY, frames.RST_STREAM)  # and DATA
 SETTING, NUMBER, PING_PAYLOAD, GOAWAY_HEAD = struct.Struct(">HI"), struct.Struct(">I"), struct.Struct("8s"), struct.Struct(">II")
 
 Fields = Mapping[str, str]
@@ -147,6 +160,11 @@ class Http2:
     def ping(self) -> None:
         self._write(frames.PING, 0, 0, bytes(PING_PAYLOAD.size))
 
+    def go_away(self, error: ProtocolError) -> None:
+        """Tell the other side why the connection ends (section 5.4.1)."""
+        last_served = 0 if self._is_client else max(self._last_stream_id, 0)
+        self._write(frames.GOAWAY, 0, 0, GOAWAY_HEAD.pack(last_served, error.code) + str(error).encode())
+
     def _drain(self, stream_id: int, stream: _Stream) -> bool:
         """Write as much as the windows allow. True if nothing is left."""
         while stream.unsent:
@@ -186,7 +204,8 @@ class Http2:
             try:
                 self._on_frame(frame)
             except (struct.error, hpack.HPACKError) as error:
-                raise ProtocolError(f"a frame of type {frame.kind} is not valid: {error}") from error
+                code = frames.FRAME_SIZE_ERROR if isinstance(error, struct.error) else frames.COMPRESSION_ERROR
+                raise ProtocolError(f"a frame of type {frame.kind} is not valid: {error}", code) from error
         events, self._events = self._events, []
         return events
 
@@ -197,12 +216,19 @@ class Http2:
         match frame.kind:
             case frames.DATA:
                 self._on_data(frame)
+            case kind if kind in (OF_CONNECTION if frame.stream_id else OF_STREAMS):
+                raise ProtocolError(f"a frame of type {kind} is not allowed on stream {frame.stream_id}")
             case frames.HEADERS:
                 self._on_headers(frame._replace(payload=memoryview(bytes(frame.content()))))
             case frames.WINDOW_UPDATE:
                 self._on_window(frame.stream_id, *NUMBER.unpack(frame.payload))
-            case frames.RST_STREAM if self._streams.pop(frame.stream_id, None) is not None:
-                self._events.append(Reset(frame.stream_id))
+            case frames.RST_STREAM:
+                NUMBER.unpack(frame.payload)
+                self._check_has_begun(frame.stream_id)
+                if self._streams.pop(frame.stream_id, None) is not None:
+                    self._events.append(Reset(frame.stream_id))
+            case frames.SETTINGS if frame.flags & ACK and frame.payload:
+                raise ProtocolError("an acknowledgment of settings has a payload", frames.FRAME_SIZE_ERROR)
             case frames.SETTINGS if not frame.flags & ACK:
                 self._on_settings(dict(SETTING.iter_unpack(frame.payload)))
             case frames.PING if not frame.flags & ACK:
@@ -220,29 +246,40 @@ class Http2:
             self._ungranted = 0
         stream = self._streams.get(frame.stream_id)
         if stream is None or not stream.is_receiving:
+            self._check_has_begun(frame.stream_id)
             return
         stream.ungranted += size
         if stream.ungranted > WINDOW_BYTES:
-            raise ProtocolError(f"stream {frame.stream_id} has sent {stream.ungranted} bytes; its window is {WINDOW_BYTES}")
+            reason = f"stream {frame.stream_id} has sent {stream.ungranted} bytes; its window is {WINDOW_BYTES}"
+            raise ProtocolError(reason, frames.FLOW_CONTROL_ERROR)
         self._events.append(Data(frame.stream_id, frame.content() if frame.flags else frame.payload))
         if frame.flags & END_STREAM:
             self._on_end(frame.stream_id)
+
+    def _check_has_begun(self, stream_id: int) -> None:
+        if stream_id > self._last_stream_id or stream_id % 2 == 0:
+            raise ProtocolError(f"stream {stream_id} has not begun")
 
     def _on_continuation(self, headers: Frame, frame: Frame) -> None:
         if (frame.kind, frame.stream_id) != (frames.CONTINUATION, headers.stream_id):
             raise ProtocolError(f"a frame of type {frame.kind} interrupts the headers of stream {headers.stream_id}")
         block = b"".join([headers.payload, frame.payload])
-        if len(block) > HEADERS_BYTES_MAX:
-            raise ProtocolError(f"headers of {len(block)} bytes; allowed are {HEADERS_BYTES_MAX}")
         self._on_headers(headers._replace(flags=headers.flags | frame.flags & END_HEADERS, payload=memoryview(block)))
 
     def _on_headers(self, frame: Frame) -> None:
+        if (size := len(frame.payload)) > HEADERS_BYTES_MAX:
+            raise ProtocolError(f"headers of {size} bytes; allowed are {HEADERS_BYTES_MAX}", frames.ENHANCE_YOUR_CALM)
         self._headers = None if frame.flags & END_HEADERS else frame
         if self._headers is not None:
             return
         # Also for a stream that has ended: all headers change the table of the decoder.
         fields = {str(name): str(value) for name, value in self._decoder.decode(bytes(frame.payload))}
         stream_id = frame.stream_id
+        are_trailers = frame.flags & END_STREAM and ":path" not in fields and stream_id <= self._last_stream_id
+        if are_trailers and not self._is_client:  # of a request: HTTP allows them, and gRPC has no use for them
+            if stream_id in self._streams and self._streams[stream_id].is_receiving:
+                self._on_end(stream_id)
+            return
         is_wanted = stream_id in self._streams if self._is_client else self._accept(stream_id)
         if is_wanted:
             self._events.append(Headers(stream_id, fields))
@@ -266,10 +303,15 @@ class Http2:
             del self._streams[stream_id]
 
     def _on_window(self, stream_id: int, increment: int) -> None:
+        increment &= UINT31_MAX
+        if increment == 0:
+            raise ProtocolError(f"the window of stream {stream_id} grows by 0 bytes")
         if stream_id == 0:
-            self._send_window += increment & UINT31_MAX
-        elif stream_id in self._streams:
-            self._streams[stream_id].send_window += increment & UINT31_MAX
+            self._send_window = _checked_window(self._send_window + increment)
+        elif (stream := self._streams.get(stream_id)) is not None:
+            stream.send_window = _checked_window(stream.send_window + increment)
+        else:
+            self._check_has_begun(stream_id)
         self._drain_all()
 
     def _on_settings(self, settings: Mapping[int, int]) -> None:
@@ -278,7 +320,9 @@ class Http2:
             raise ProtocolError(f"frames of {self._frame_bytes} bytes; allowed are {DEFAULT_FRAME_BYTES} to {FRAME_BYTES_MAX}")
         if settings.get(TABLE_SIZE, DEFAULT_TABLE_BYTES) < self._encoder.header_table_size:
             self._encoder.header_table_size = settings[TABLE_SIZE]
-        change = settings.get(INITIAL_WINDOW, self._initial_send_window) - self._initial_send_window
+        if settings.get(ENABLE_PUSH, 0) > 1:
+            raise ProtocolError(f"the setting for server push is {settings[ENABLE_PUSH]}")
+        change = _checked_window(settings.get(INITIAL_WINDOW, self._initial_send_window)) - self._initial_send_window
         self._initial_send_window += change
         for stream in self._streams.values():  # section 6.9.2
             stream.send_window += change
@@ -289,6 +333,12 @@ class Http2:
         for stream_id, stream in list(self._streams.items()):
             if stream.unsent and self._drain(stream_id, stream):
                 self._events.append(Sent(stream_id))
+
+
+def _checked_window(size: int) -> int:
+    if size > UINT31_MAX:
+        raise ProtocolError(f"a window of {size} bytes; allowed are {UINT31_MAX}", frames.FLOW_CONTROL_ERROR)
+    return size
 
 
 def _take(buffers: deque[Buffer], size_max: int) -> tuple[list[Buffer], int]:

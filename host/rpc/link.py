@@ -16,6 +16,7 @@ from .http2 import Data, Event, Fields, Finished, Headers, Http2, Reset, Sent
 # Ticks are counted, not seconds: if this node itself stands still, it reads what has arrived before it gives anybody up.
 TICK_S, PING_TICKS, SILENT_TICKS_MAX = 0.5, 3, 6
 IDLE_TICKS_MAX = 120  # without requests: grpcio reads such a connection only now and then
+GOAWAY_TIMEOUT_S = 0.2
 STRANGER_BYTES_MAX = 8 << 10  # that a client may send before one of its requests is admitted
 UNREAD_BYTES_MAX = 256 << 20  # a side that opens its windows and then does not read
 JOINED_BYTES_MAX = 16 << 10  # one record of TLS: copying so little costs less than writing its pieces
@@ -126,9 +127,19 @@ class Link(asyncio.BufferedProtocol):
         try:
             (self._receive if self.is_trusted else self._receive_from_stranger)(self._buffer[:size])
         except ProtocolError as error:
-            self.abort(str(error))
+            self._go_away(error)
 
     # --- inside
+
+    def _go_away(self, error: ProtocolError) -> None:
+        """The streams end now. The socket stays for a moment, because an abort would discard the frame that gives the cause."""
+        self._http2.go_away(error)
+        self._flush()
+        transport, self._transport = self._transport, None
+        if transport is not None:
+            transport.close()
+            asyncio.get_running_loop().call_later(GOAWAY_TIMEOUT_S, transport.abort)
+        self.abort(str(error))
 
     def _receive_from_stranger(self, data: memoryview) -> None:
         allowed, rest = data[: self._stranger_bytes_left], data[self._stranger_bytes_left :]

@@ -101,12 +101,29 @@ def trailers(status: Status, reason: str) -> dict[str, str]:
 
 
 def failure_in(fields: Mapping[str, str]) -> str | None:
-    """The status and its reason, if the trailers have another status than OK."""
-    status = fields.get("grpc-status", "0")
+    """Why the headers or trailers of a response mean a failure, if they do. A proxy may have sent them."""
+    status = fields.get("grpc-status")
+    if status in (None, "0") and ":status" in fields:
+        if fields[":status"] == "200" and _is_grpc(fields):
+            return None
+        return f"the response is not gRPC: HTTP status {fields[':status']!r:.20}, content type {fields.get('content-type')!r:.50}"
+    if status is None:
+        return "the response ends without a status"
     if status == "0":
         return None
     name = next((known.name for known in Status if str(known.value) == status), f"status {status}")
     return f"{name}: {unquote(fields.get('grpc-message', ''))}"
+
+
+def http_refusal(fields: Mapping[str, str]) -> dict[str, str] | None:
+    """The response to a request that is not gRPC. Other clients of HTTP would take gRPC's status 200 for a success."""
+    if not _is_grpc(fields):
+        return {":status": "415"}
+    return None if fields.get(":method") == "POST" else {":status": "405", "allow": "POST"}
+
+
+def _is_grpc(fields: Mapping[str, str]) -> bool:
+    return fields.get("content-type", "").lower().partition(";")[0].partition("+")[0].strip() == CONTENT_TYPE["content-type"]
 
 
 def metadata_in(fields: Mapping[str, str]) -> Metadata:

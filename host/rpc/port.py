@@ -8,6 +8,8 @@ import ssl
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 
+from quorumlog.host.tls_alerts import on_alert
+
 from .link import Link
 
 logger = logging.getLogger(__name__)
@@ -78,6 +80,7 @@ class Port:
             strangers[0].cancel()
 
     async def _serve(self, link: Link, connection: socket.socket, host: str) -> None:
+        on_alert.set(lambda error: self.log_refusal(host, str(error)))
         try:
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):

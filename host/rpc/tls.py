@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from quorumlog.host.peer_identity import PeerCredentials, Refused
+from quorumlog.host.tls_alerts import AlertingContext
 
 
 class PeerTls:
@@ -14,7 +15,7 @@ class PeerTls:
     def __init__(self, credentials: PeerCredentials) -> None:
         self.credentials = credentials
         try:
-            self.of_server = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), credentials)
+            self.of_server = _prepared(AlertingContext(ssl.PROTOCOL_TLS_SERVER), credentials)
             self.of_client = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), credentials)
         except OSError as error:
             raise Refused(f"the certificate, its key or the authority cannot be used: {error}") from error

@@ -131,9 +131,9 @@ def test_padding_priority_continuation_and_unknown_frames() -> None:
 
 OPEN = frame(frames.HEADERS, END_HEADERS, payload=BLOCK)
 VIOLATIONS = {
-    "its window is": OPEN + frame(frames.DATA, payload=bytes(WINDOW_BYTES + 1)),
+    "its window is": OPEN + frame(frames.DATA, payload=bytes(WINDOW_BYTES // 2 + 1)) * 2,
     "cannot begin after stream 1": OPEN + OPEN,
-    "has 100000 bytes": frame_head(frames.SETTINGS, 0, 0, 100_000),
+    "has 5000000 bytes": frame_head(frames.SETTINGS, 0, 0, 5_000_000),
     "headers of 18000 bytes": frame(frames.HEADERS) + frame(frames.CONTINUATION, payload=bytes(9000)) * 2,
     "interrupts the headers": frame(frames.HEADERS) + frame(frames.DATA),
     "too short for its padding": frame(frames.HEADERS, PADDED, payload=b"\x09"),
@@ -193,3 +193,42 @@ def test_a_status_arrives_with_its_reason() -> None:
     assert failure_in(trailers(Status.PERMISSION_DENIED, "100 % zürich\n")) == "PERMISSION_DENIED: 100 % zürich\n"
     assert failure_in({"grpc-status": "3"}) == "status 3: "
     assert failure_in(trailers(Status.OK, "")) is None
+
+
+def test_a_response_of_a_proxy_and_trailers_without_a_status_are_failures() -> None:
+    assert failure_in({":status": "200", "content-type": "application/grpc+proto"}) is None
+    assert "HTTP status '502'" in str(failure_in({":status": "502", "content-type": "application/grpc"}))
+    assert "text/html" in str(failure_in({":status": "200", "content-type": "text/html"}))
+    assert failure_in({"other": "trailer"}) == "the response ends without a status"
+
+
+def test_frames_of_the_announced_size_are_taken_in_pieces() -> None:
+    """Padded data, an unknown frame, and trailers of the request."""
+    content = random.Random(1).randbytes(WINDOW_BYTES - 3)
+    sent = PREFACE + frame(frames.HEADERS, END_HEADERS, 1, BLOCK) + frame(0x42, payload=bytes(20_000))
+    sent += frame(frames.DATA, PADDED, 1, b"\x02" + content + bytes(2)) + frame(frames.HEADERS, END_HEADERS | END_STREAM)
+    server = Http2(is_client=False)
+    events = [event for at in range(0, len(sent), 1000) for event in server.receive(memoryview(sent)[at : at + 1000])]
+    assert events == [Headers(1, FIELDS), Data(1, memoryview(content)), Finished(1)]
+
+
+@pytest.mark.parametrize(
+    ("sent", "code"),
+    [
+        (frame(frames.DATA, 0, 0, b"x"), frames.PROTOCOL_ERROR),
+        (frame(frames.DATA, 0, 3, b"x"), frames.PROTOCOL_ERROR),
+        (frame(frames.PING, 0, 1, bytes(8)), frames.PROTOCOL_ERROR),
+        (frame(frames.PING, 0, 0, bytes(7)), frames.FRAME_SIZE_ERROR),
+        (frame(frames.RST_STREAM, 0, 1, bytes(3)), frames.FRAME_SIZE_ERROR),
+        (frame(frames.SETTINGS, frames.ACK, 0, bytes(6)), frames.FRAME_SIZE_ERROR),
+        (frame(frames.SETTINGS, 0, 0, SETTING.pack(http2.INITIAL_WINDOW, 1 << 31)), frames.FLOW_CONTROL_ERROR),
+        (frame(frames.WINDOW_UPDATE, 0, 0, NUMBER.pack(0)), frames.PROTOCOL_ERROR),
+        (frame(frames.WINDOW_UPDATE, 0, 1, NUMBER.pack(frames.UINT31_MAX)), frames.FLOW_CONTROL_ERROR),
+        (frame(frames.HEADERS, END_HEADERS, 3, b"\x80"), frames.COMPRESSION_ERROR),
+        (frame_head(frames.DATA, 0, 1, frames.FRAME_BYTES_OWN + 1), frames.FRAME_SIZE_ERROR),
+    ],
+)
+def test_a_violation_has_its_error_code(sent: bytes, code: int) -> None:
+    with pytest.raises(ProtocolError) as caught:
+        served(frame(frames.HEADERS, END_HEADERS, 1, BLOCK), sent)
+    assert caught.value.code == code

@@ -5,12 +5,13 @@ import time
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 
+import hpack
 import pytest
 
 from quorumlog.host.loop import run
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.rpc import frames, link, port
-from quorumlog.host.rpc.http2 import PREFACE
+from quorumlog.host.rpc.http2 import GOAWAY_HEAD, PREFACE, Http2
 from tests.host.certificates import make_authority
 from tests.host.test_grpc_peers import CLUSTER, check_healthy, pair
 
@@ -80,3 +81,22 @@ def test_the_authority_may_be_an_intermediate_one_and_its_parent_is_not_trusted(
                 await first.connect(2, "echo", 30)
 
     run(main())
+
+
+def test_other_requests_than_grpc_get_a_status_of_http_and_a_violation_gets_goaway() -> None:
+    async def main() -> list[frames.Frame]:
+        async with pair() as (first, _second):
+            reader, writer = await asyncio.open_connection(*first._addresses[2])
+            with closing(writer):
+                client = Http2(is_client=True)
+                client.open({":method": "POST", ":path": "/", "content-type": "text/plain"})
+                client.open({":method": "GET", ":path": "/", "content-type": "application/grpc"})
+                writer.write(b"".join(client.take_output()))
+                received = await reader.readuntil(frames.frame_head(frames.RST_STREAM, 0, 3, 4))
+                writer.write(frames.frame_head(frames.CONTINUATION, 0, 1, 0))
+                return frames.FrameReader().receive(memoryview(received + await reader.read()))
+
+    *others, last = run(main())
+    decoder = hpack.Decoder()
+    assert [dict(decoder.decode(bytes(one.payload)))[":status"] for one in others if one.kind == frames.HEADERS] == ["415", "405"]
+    assert (last.kind, GOAWAY_HEAD.unpack_from(last.payload)) == (frames.GOAWAY, (3, frames.PROTOCOL_ERROR))
