@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from ipaddress import ip_address
@@ -24,6 +24,7 @@ logger = logging.getLogger(__name__)
 
 CHECK_S = 5.0
 WARNING_S = 14 * 86_400
+TRUSTED, INTERMEDIATE = "(trusted authority)", "(intermediate authority)"  # the ends of the uses of authorities
 
 
 class Certificates:
@@ -59,7 +60,7 @@ class Certificates:
     def _missing_hosts(self) -> Iterator[str]:
         """Listeners whose clients will refuse the certificate, because they connect to a name that it does not have."""
         with suppress(OSError, ValueError):
-            certificate = _read(self._files["clients"]) if self._hosts else None
+            certificate = _read(self._files["clients"])[0] if self._hosts else None
             for listener, host in self._hosts.items():
                 if certificate is not None and not is_for_host(certificate, host):
                     yield f"clients of the listener {listener} connect to {host}, which the certificate for clients does not name"
@@ -83,29 +84,54 @@ class Certificates:
 
 
 def certificate_files(config: NodeConfig) -> dict[str, str]:
-    """The paths of the node's certificates by their use."""
+    """The paths of the node's certificates, and of the authorities that it trusts, by their use."""
     files = {}
     if config.http_tls or any(one.protocol.uses_tls for one in config.listeners):
         files["clients"] = config.tls_certificate_file
+        if config.tls_ca_file:
+            files[f"clients {TRUSTED}"] = config.tls_ca_file
     if config.certs_dir:
         files["other nodes"] = f"{config.certs_dir}/{node_name(config.node_id)}.pem"
+        files[f"other nodes {TRUSTED}"] = f"{config.certs_dir}/ca.pem"
     return files
 
 
 def read_expiries(files: Mapping[str, str]) -> dict[str, float]:
-    """By use, the Unix time at which the certificate in the file expires. A file that cannot be read has none."""
+    """By use, the Unix time of the first expiry. A file that cannot be read has none."""
     found = {}
     for use, file in files.items():
         with suppress(OSError, ValueError):
-            found[use] = _read(file).not_valid_after_utc.timestamp()
+            authorities = _read(file)
+            if not use.endswith(TRUSTED):
+                found[use] = authorities.pop(0).not_valid_after_utc.timestamp()
+            if authorities:
+                found[use if use.endswith(TRUSTED) else f"{use} {INTERMEDIATE}"] = _first_expiry(authorities)
     return found
 
 
-def _read(file: str) -> "x509.Certificate":
-    """Raises OSError or ValueError."""
+def _first_expiry(authorities: Sequence["x509.Certificate"]) -> float:
+    """An authority that was renewed with the same name and key is valid as long as its latest certificate."""
+    latest = {}
+    for one in sorted(authorities, key=lambda one: one.not_valid_after_utc):
+        latest[one.subject, _key_of(one)] = one.not_valid_after_utc
+    return min(latest.values()).timestamp()
+
+
+def _key_of(certificate: "x509.Certificate") -> bytes:
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
+    try:
+        return certificate.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    except (UnsupportedAlgorithm, ValueError):
+        return certificate.signature
+
+
+def _read(file: str) -> list["x509.Certificate"]:
+    """At least one. Raises OSError or ValueError."""
     from cryptography import x509  # only for a node with certificates, which reads them at its start
 
-    return x509.load_pem_x509_certificate(Path(file).read_bytes())
+    return x509.load_pem_x509_certificates(Path(file).read_bytes())
 
 
 def is_for_host(certificate: "x509.Certificate", host: str) -> bool:

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from quorumlog.host.renewal import Renewed
+from quorumlog.host.tls_alerts import AlertingContext
 from quorumlog.security.distinguished_names import subject_name
 from quorumlog.security.principal import ANONYMOUS, Principal
 from quorumlog.security.principal_mapping import Rule, name_of
@@ -38,7 +39,7 @@ def renewed_context(config: NodeConfig, name: str, client_auth: ssl.VerifyMode =
 
 def server_context(config: NodeConfig, client_auth: ssl.VerifyMode) -> ssl.SSLContext:
     """From the present files. Raises ConfigError."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context = AlertingContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.options |= ssl.OP_NO_RENEGOTIATION
     certificate, key = config.tls_certificate_file, config.tls_key_file
@@ -50,6 +51,7 @@ def server_context(config: NodeConfig, client_auth: ssl.VerifyMode) -> ssl.SSLCo
         with _explained(f"tls_ca_file {config.tls_ca_file}"):
             context.load_verify_locations(config.tls_ca_file)
     context.verify_mode = client_auth
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: an authority in tls_ca_file need not be a root
     return context
 
 

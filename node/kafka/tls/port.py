@@ -12,6 +12,7 @@ from ssl import SSLContext, SSLError
 from typing import cast
 
 from quorumlog.host.renewal import Renewed
+from quorumlog.host.tls_alerts import on_alert
 from quorumlog.security.client import Client, host_of
 from quorumlog.security.principal import ANONYMOUS
 from quorumlog.security.principal_mapping import Rule
@@ -26,6 +27,7 @@ logger = logging.getLogger(__name__)
 MECHANISM = "TLS"  # in metrics and in the audit log, beside those of SASL
 HANDSHAKE_TIMEOUT_S = 10.0
 SHUTDOWN_TIMEOUT_S = 5.0
+ALERT_TIMEOUT_S = 1.0  # for a refused client to read the alert and close the connection
 HANDSHAKES_MAX = 500
 HANDSHAKE_INTERVAL_S = 0.001  # the first response of a handshake takes 0.4 ms
 RECEIVED_BYTES = 272 << 10  # uvloop decrypts up to 256 KiB at once, and what was left of a TLS record before
@@ -107,6 +109,7 @@ class Handshake(asyncio.Protocol):
         self._port = port
         self._accepted: socket.socket | None = accepted  # until the handshake begins
         self._held: tuple[float, object] | None = None  # refused after so many seconds, and why
+        self._has_failed = False
 
     async def run(self) -> None:
         """Ends when the handshake has succeeded or failed."""
@@ -139,6 +142,7 @@ class Handshake(asyncio.Protocol):
         except TimeoutError:
             raise ConnectionAbortedError from None
         accepted, self._accepted = self._accepted, None
+        on_alert.set(self._on_alert)
         await loop.connect_accepted_socket(
             lambda: self,
             accepted,
@@ -146,6 +150,10 @@ class Handshake(asyncio.Protocol):
             ssl_handshake_timeout=max(HANDSHAKE_INTERVAL_S, ends_at - loop.time()),
             ssl_shutdown_timeout=SHUTDOWN_TIMEOUT_S,
         )
+
+    def _on_alert(self, error: SSLError) -> None:
+        self._fail(failure_of(error), is_proof=True)
+        asyncio.get_running_loop().call_later(ALERT_TIMEOUT_S, self.close)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """The handshake has succeeded."""
@@ -167,6 +175,9 @@ class Handshake(asyncio.Protocol):
 
     def _fail(self, reason: str, *, is_proof: bool) -> None:
         """`is_proof`: the client has tried to prove who it is. Others only check whether the port is open."""
+        if self._has_failed:
+            return
+        self._has_failed = True
         self._port.clients.log_refusal(self.client.host, reason)
         if is_proof:
             self._port.report(self.client, MECHANISM, "", reason)

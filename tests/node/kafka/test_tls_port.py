@@ -270,3 +270,28 @@ def test_new_files_take_effect_and_broken_ones_do_not(tmp_path: Path) -> None:
         writer.transport.abort()
 
     stage.play(scene)
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+def test_a_refused_client_receives_an_alert(tmp_path: Path, version: ssl.TLSVersion) -> None:
+    """Also if it sends a request first. A client that stays after the alert is disconnected."""
+    stage = Stage(tmp_path, tls_client_auth="required")
+    stranger = Authority(tmp_path / "strangers").pair("alice")
+
+    def request(connection: ssl.SSLSocket) -> None:
+        connection.do_handshake()
+        connection.sendall(FRAME)
+        connection.recv(1)
+
+    async def scene(stage: Stage) -> None:
+        for files in (None, stranger):
+            context = stage.client_context(files)
+            context.maximum_version = version
+            plain = socket.create_connection(("127.0.0.1", stage.port), TIMEOUT_S)
+            with context.wrap_socket(plain, server_hostname="localhost", do_handshake_on_connect=False) as connection:
+                with pytest.raises(ssl.SSLError, match="ALERT"):
+                    await asyncio.to_thread(request, connection)
+                await stage.quiet()
+
+    stage.play(scene)
+    assert stage.results == [("TLS", "", False)] * 2

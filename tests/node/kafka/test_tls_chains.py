@@ -1,0 +1,55 @@
+"""Intermediate authorities: they can be trusted alone, and their expiry is announced."""
+
+import datetime
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+from quorumlog.node.kafka.tls.certificates import Certificates
+from tests.node.certificates import Files
+from tests.node.kafka.test_tls_port import Stage
+
+NOW = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
+KEYS = {name: ec.generate_private_key(ec.SECP256R1()) for name in ("root", "issuing", "leaf")}
+KEY_PEM = KEYS["leaf"].private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+
+
+def after(days):
+    return NOW + datetime.timedelta(days=days)
+
+
+def pem(name, issuer, days):
+    names = [x509.Name.from_rfc4514_string(f"CN={one}") for one in (issuer, name)]
+    made = x509.CertificateBuilder(*names, KEYS[name].public_key(), x509.random_serial_number(), after(-1), after(days))
+    made = made.add_extension(x509.BasicConstraints(name != "leaf", None), critical=True)
+    return made.sign(KEYS[issuer], hashes.SHA256()).public_bytes(Encoding.PEM)
+
+
+def test_an_intermediate_authority_alone_admits_its_clients_and_no_others(tmp_path):
+    (tmp_path / "trusted.pem").write_bytes(pem("issuing", "root", 100))
+    stage = Stage(tmp_path, tls_client_auth="required", tls_ca_file=str(tmp_path / "trusted.pem"))
+    file = tmp_path / "client.pem"
+
+    async def scene(stage):
+        for issuer, principal in (("issuing", b"User:CN=leaf"), ("root", b"")):
+            file.write_bytes(pem("leaf", issuer, 100) + KEY_PEM)
+            assert await stage.ask(stage.client_context(Files(file, file))) == principal
+
+    stage.play(scene)
+
+
+def test_each_certificate_of_the_chain_is_watched(tmp_path):
+    """The old certificate of an authority that was renewed does not count."""
+    own, trusted = tmp_path / "own.pem", tmp_path / "trusted.pem"
+    own.write_bytes(pem("leaf", "issuing", 700) + pem("issuing", "root", 2) + KEY_PEM)
+    trusted.write_bytes(pem("root", "root", 900) + pem("root", "root", 1))
+    stage = Stage(tmp_path, tls_certificate_file=str(own), tls_key_file=str(own), tls_ca_file=str(trusted))
+    certificates = Certificates(stage.config)
+    assert certificates.expiries() == {
+        "clients": after(700).timestamp(),
+        "clients (intermediate authority)": after(2).timestamp(),
+        "clients (trusted authority)": after(900).timestamp(),
+    }
+    assert certificates.warning() == f"the certificate for clients (intermediate authority) expires on {after(2):%Y-%m-%d}"
