@@ -2,16 +2,19 @@
 
     RULE:^CN=(.*?),OU=Services.*$/$1/L,DEFAULT
 
-The first rule whose pattern matches the whole subject applies. `$1` in the replacement is a group of the pattern; `L` and `U`
-change the result to lower or upper case. DEFAULT keeps the subject as it is.
+The first rule whose pattern matches the whole subject applies. Patterns are Java's. `$1` or `${name}` in the replacement is a
+group of the pattern; `L` and `U` change the result to lower or upper case. DEFAULT keeps the subject as it is.
 """
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
+from .java_patterns import compile_java
+
 RULE = re.compile(r"\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,|$)")
-REFERENCE = re.compile(r"\\(.)|\$(\d)")
+REFERENCE = re.compile(r"\\(.)|\$([0-9]{1,9})|\$\{(\w+)\}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,8 +36,13 @@ class Rule:
         def expand(reference: re.Match[str]) -> str:
             if reference[1] is not None:
                 return reference[1]
-            number = int(reference[2])
-            return (found[number] or "") if number <= found.re.groups else reference[0]  # as in Kafka: literal
+            if reference[3] in found.re.groupindex:
+                return found[reference[3]] or ""
+            digits = reference[2] or ""
+            for length in range(len(digits), 0, -1):  # as many digits as name a group
+                if int(digits[:length]) <= found.re.groups:
+                    return (found[int(digits[:length])] or "") + digits[length:]
+            return reference[0]  # as in Kafka: literal
 
         return REFERENCE.sub(expand, self.replacement)
 
@@ -54,8 +62,10 @@ def parse_rules(text: str) -> tuple[Rule, ...]:
 
 def _rule(pattern: str, replacement: str, case: str) -> Rule:
     try:
-        return Rule(re.compile(pattern), replacement, case)
-    except re.error as error:
+        return Rule(compile_java(pattern), replacement, case)
+    except ValueError as error:
+        with suppress(re.error):  # Python's own spellings, such as (?P<name>..), are accepted, too
+            return Rule(re.compile(pattern), replacement, case)
         raise ValueError(f"the pattern {pattern!r} is not valid: {error}") from error
 
 

@@ -10,6 +10,8 @@ from urllib.parse import quote, urlencode
 TIMEOUT_S = 10.0
 RENEWAL_S = 30.0  # before its end a token is not used any more
 LIFETIME_S = 300.0  # if the provider does not say
+ANSWER_BYTES_MAX = 1 << 20
+HEADERS = {"User-Agent": "quorumlog", "Accept": "application/json"}  # web firewalls refuse the default agent of urllib
 
 
 class TokenError(Exception):
@@ -24,10 +26,12 @@ class Token(NamedTuple):
 class TokenSource:
     """Keeps a token until shortly before its end. Several threads may use it."""
 
-    def __init__(self, url: str, client_id: str, client_secret: str, scope: str) -> None:
+    def __init__(self, url: str, client_id: str, client_secret: str, scope: str, audience: str = "") -> None:
         self._url = url
         self._credentials = f"{quote(client_id, safe='')}:{quote(client_secret, safe='')}"
-        self._form = {"grant_type": "client_credentials"} | ({"scope": scope} if scope else {})
+        wishes = {"scope": scope, "audience": audience}
+        self._form = {"grant_type": "client_credentials"} | {name: value for name, value in wishes.items() if value}
+        self._secrets = (client_secret, quote(client_secret, safe=""), base64.b64encode(self._credentials.encode()).decode())
         self._lock = threading.Lock()
         self._held: Token | None = None
 
@@ -39,13 +43,40 @@ class TokenSource:
             return self._held
 
     def _request(self) -> Token:
+        from http.client import HTTPException
+
+        try:
+            status, body = self._post()
+        except (OSError, HTTPException, ValueError) as error:
+            raise TokenError(f"no token from {self._url}: {getattr(error, 'reason', error)}") from error
+        try:
+            answer = json.loads(body)
+            if status == 200 and isinstance(answer["access_token"], str):
+                return Token(answer["access_token"], time.time() + float(answer.get("expires_in") or LIFETIME_S))
+        except (ValueError, KeyError, TypeError):
+            pass
+        raise TokenError(f"no token from {self._url}: status {status}, {self._reason_in(body)}")
+
+    def _post(self) -> tuple[int, bytes]:
+        import urllib.error
         import urllib.request  # most clients need no token, and it costs a tenth of the start of a command
 
-        request = urllib.request.Request(self._url, urlencode(self._form).encode(), {"Accept": "application/json"})
-        request.add_header("Authorization", f"Basic {base64.b64encode(self._credentials.encode()).decode()}")
+        request = urllib.request.Request(self._url, urlencode(self._form).encode(), HEADERS)
+        request.add_unredirected_header("Authorization", f"Basic {base64.b64encode(self._credentials.encode()).decode()}")
         try:
-            with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
-                answer = json.load(response)
-            return Token(str(answer["access_token"]), time.time() + float(answer.get("expires_in", LIFETIME_S)))
-        except (OSError, ValueError, KeyError, TypeError) as error:  # OSError: also an HTTP error
-            raise TokenError(f"no token from {self._url}: {error!r}") from error
+            response = urllib.request.urlopen(request, timeout=TIMEOUT_S)
+        except urllib.error.HTTPError as refusal:
+            response = refusal
+        with response:
+            return response.status, response.read(ANSWER_BYTES_MAX)
+
+    def _reason_in(self, body: bytes) -> str:
+        """The error of RFC 6749, section 5.2. Nothing else of a response is shown, because it might contain a token."""
+        try:
+            answer = json.loads(body)
+            reason = ": ".join(str(answer[name]) for name in ("error", "error_description") if answer.get(name))
+        except (ValueError, AttributeError):
+            return "and the response is not a JSON object"
+        for secret in filter(None, self._secrets):
+            reason = reason.replace(secret, "***")
+        return repr(reason[:500]) if reason else "and the response has no valid access_token"

@@ -34,7 +34,7 @@ NAMES = (
     *("ssl.ca.location", "ssl.certificate.location", "ssl.key.location", "ssl.key.password"),
     *("sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.client.id", "sasl.oauthbearer.client.secret"),
     *("sasl.oauthbearer.scope", "ssl.endpoint.identification.algorithm", *OTHER_NAMES, *STORE_TYPES, *WITHOUT_EFFECT),
-    *(REGISTRY, REGISTRY_LOGIN),
+    *("sasl.oauthbearer.audience", REGISTRY, REGISTRY_LOGIN),
 )
 LOGIN_NAMES = {
     "username": "sasl.username",
@@ -42,6 +42,7 @@ LOGIN_NAMES = {
     "clientId": "sasl.oauthbearer.client.id",
     "clientSecret": "sasl.oauthbearer.client.secret",
     "scope": "sasl.oauthbearer.scope",
+    "audience": "sasl.oauthbearer.audience",
 }
 SECRETS = frozenset({"sasl.password", "ssl.key.password", "sasl.oauthbearer.client.secret", REGISTRY_LOGIN})
 
@@ -68,6 +69,7 @@ class Security:
     password: str = field(default="", repr=False)
     token_url: str = ""  # with OAUTHBEARER; user and password are those of the client at the identity provider
     token_scope: str = ""
+    token_audience: str = ""
 
     @property
     def uses_tls(self) -> bool:
@@ -80,6 +82,7 @@ class Security:
     def tls_context(self) -> ssl.SSLContext:
         """Raises OSError (also ssl.SSLError) for files that cannot be used."""
         context = ssl.create_default_context(cafile=self.ca_file)
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: the authority need not be a root
         context.check_hostname = self.verifies_host
         if self.certificate_file:
             # A password of None would let OpenSSL request one from the terminal.
@@ -136,6 +139,7 @@ def read_security(properties: Mapping[str, str]) -> Security:
         password=properties.get(password, ""),
         token_url=properties.get("sasl.oauthbearer.token.endpoint.url", ""),
         token_scope=properties.get("sasl.oauthbearer.scope", ""),
+        token_audience=properties.get("sasl.oauthbearer.audience", ""),
     )
     _check(security)
     return security
@@ -182,7 +186,7 @@ def _check_provider(security: Security) -> None:
 @lru_cache(maxsize=8)
 def token_source(security: Security) -> TokenSource:
     """One for all clients of a command, so that they share a token."""
-    return TokenSource(security.token_url, security.user, security.password, security.token_scope)
+    return TokenSource(security.token_url, security.user, security.password, security.token_scope, security.token_audience)
 
 
 def librdkafka_settings(security: Security) -> dict[str, Any]:

@@ -26,6 +26,7 @@ REFRESH_S = 600.0
 PAUSE_S = 5.0  # at least, between two attempts, whatever clients send
 TIMEOUT_S = 10.0
 DOCUMENT_BYTES_MAX = 1 << 20
+HEADERS = {"User-Agent": "quorumlog", "Accept": "application/json, */*"}  # web firewalls refuse the default agent of urllib
 
 
 class ProviderKeys:
@@ -75,7 +76,7 @@ def read_source(source: str) -> bytes:
     if "://" not in source:
         return Path(source).read_bytes()
     opener = urllib.request.build_opener(_NoRedirect)
-    with opener.open(source, timeout=TIMEOUT_S) as response:
+    with opener.open(urllib.request.Request(source, headers=HEADERS), timeout=TIMEOUT_S) as response:
         document: bytes = response.read(DOCUMENT_BYTES_MAX + 1)
     if len(document) > DOCUMENT_BYTES_MAX:
         raise ValueError(f"the document has more than {DOCUMENT_BYTES_MAX} bytes")
@@ -85,5 +86,7 @@ def read_source(source: str) -> bytes:
 class _NoRedirect(urllib.request.HTTPRedirectHandler):
     """A redirect could lead to a place without TLS."""
 
-    def redirect_request(self, *_: Any) -> None:
-        return None
+    def redirect_request(self, *arguments: Any) -> None:
+        _request, response, *_, target = arguments
+        response.close()
+        raise ValueError(f"it redirects to {target!r:.200}; set oauth_keys to the final URL")

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from joserfc import jwt
-from joserfc.errors import ExpiredTokenError, InvalidKeyIdError, JoseError
+from joserfc.errors import BadSignatureError, ExpiredTokenError, InvalidKeyIdError, JoseError, UnsupportedAlgorithmError
 from joserfc.jwk import JWKRegistry, KeySet
 from joserfc.jws import JWSRegistry
 
@@ -47,21 +47,13 @@ def verified(token: str, keys: KeySet, rules: TokenRules, *, now_ms: int) -> Aut
     """Whom the token names. Raises AuthenticationFailed."""
     if len(token) > TOKEN_LENGTH_MAX:
         raise AuthenticationFailed(f"a token of {len(token)} characters; allowed are {TOKEN_LENGTH_MAX}")
-    try:
-        claims = jwt.decode(token, keys, registry=_registry()).claims
-        _expected(rules, now_ms // 1000).validate(claims)
-    except InvalidKeyIdError as error:
-        raise UnknownKey("the token is signed with a key that the node does not know") from error
-    except ExpiredTokenError as error:
-        raise AuthenticationFailed("the token has expired") from error
-    except (JoseError, ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
-        # The others than JoseError are what the library makes of headers and keys that do not fit.
-        raise AuthenticationFailed(f"the token is not valid ({getattr(error, 'error', 'malformed')})") from error
+    claims = _signed_claims(token, keys)
+    _check_claims(claims, rules, now_ms // 1000)
     _check_scopes(claims.get(rules.scope_claim), rules.scopes)
     name = claims.get(rules.principal_claim)
     if not isinstance(name, str) or not name:
         raise AuthenticationFailed(f"the token has no claim {rules.principal_claim!r} with a name")
-    ends_s = min(int(claims["exp"]) + rules.clock_skew_s, now_ms // 1000 + LIFETIME_S_MAX)
+    ends_s = int(min(now_ms // 1000 + LIFETIME_S_MAX, claims["exp"] + rules.clock_skew_s))
     return Authenticated(Principal(name), expires_ms=ends_s * 1000)
 
 
@@ -72,12 +64,44 @@ def _registry() -> JWSRegistry:
     return registry
 
 
-def _expected(rules: TokenRules, now_s: int) -> jwt.JWTClaimsRegistry:
+def _signed_claims(token: str, keys: KeySet) -> dict[str, Any]:
+    if token.count(".") != 2:
+        raise AuthenticationFailed("the token is not a signed JWT; some providers issue one only if the client names an audience")
+    if not keys:
+        raise UnknownKey("the node has no keys of the identity provider; its log says why")
+    try:
+        claims = jwt.decode(token, keys, registry=_registry()).claims
+    except InvalidKeyIdError as error:
+        raise UnknownKey("the token is signed with a key that the node does not know") from error
+    except BadSignatureError as error:
+        raise AuthenticationFailed("the signature of the token does not match the key of the identity provider") from error
+    except UnsupportedAlgorithmError as error:
+        raise AuthenticationFailed(f"the token is not signed with one of {', '.join(ALGORITHMS)}") from error
+    except (JoseError, ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
+        # The library raises the others for headers and keys that do not fit.
+        raise AuthenticationFailed(f"the token is not valid ({getattr(error, 'error', 'malformed')})") from error
+    if not isinstance(claims, dict):
+        raise AuthenticationFailed("the token has no claims")
+    return claims
+
+
+def _check_claims(claims: dict[str, Any], rules: TokenRules, now_s: int) -> None:
+    """The signature is verified, so the reasons may quote the claims."""
     registry = jwt.JWTClaimsRegistry(now=now_s, leeway=rules.clock_skew_s, exp={"essential": True})
-    for claim, value in (("iss", rules.issuer), ("aud", rules.audience)):
-        if value:
-            registry.options[claim] = {"essential": True, "value": value}
-    return registry
+    expected = {claim: value for claim, value in (("iss", rules.issuer), ("aud", rules.audience)) if value}
+    for claim, value in expected.items():
+        registry.options[claim] = {"essential": True, "value": value}
+    for claim in registry.options:
+        if claims.get(claim) is None:
+            raise AuthenticationFailed(f"the token has no claim {claim!r}")
+    try:
+        registry.validate(claims)
+    except ExpiredTokenError as error:
+        raise AuthenticationFailed(f"the token has expired: 'exp' is {claims['exp']}, and the node's time is {now_s}") from error
+    except (JoseError, ValueError, TypeError) as error:
+        claim = getattr(error, "claim", "")
+        wanted = repr(expected[claim]) if claim in expected else f"a Unix time that fits the node's time, {now_s}"
+        raise AuthenticationFailed(f"the token's claim {claim!r} is {claims.get(claim)!r:.200}; expected {wanted}") from error
 
 
 def _check_scopes(claim: object, wanted: Sequence[str]) -> None:

@@ -28,13 +28,14 @@ class Provider:
     def __init__(self) -> None:
         self.requests: list[tuple[str, str]] = []  # credentials and form
         self.answer: Answer = lambda: {"access_token": f"token {len(self.requests)}", "expires_in": LIFETIME_S}
+        self.status = 200
         provider = self
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
                 credentials = base64.b64decode(self.headers["Authorization"].removeprefix("Basic ")).decode()
                 provider.requests.append((credentials, self.rfile.read(int(self.headers["Content-Length"])).decode()))
-                self.send_response(200)
+                self.send_response(provider.status)
                 self.end_headers()
                 self.wfile.write(json.dumps(provider.answer()).encode())
 
@@ -70,6 +71,14 @@ def test_a_refusal_has_no_secret(provider: Provider) -> None:
     with pytest.raises(TokenError, match="no token from") as caught:
         TokenSource(provider.url, "me", "secret", "").token()
     assert "secret" not in str(caught.value)
+
+
+def test_the_audience_is_sent_and_the_reason_of_the_provider_is_shown(provider: Provider) -> None:
+    provider.status, provider.answer = 403, lambda: {"error": "access_denied", "error_description": "hunter2 is wrong\x1b"}
+    with pytest.raises(TokenError) as caught:
+        TokenSource(provider.url, "me", "hunter2", "", "logs").token()
+    assert str(caught.value).endswith("status 403, 'access_denied: *** is wrong\\x1b'")
+    assert provider.requests[0][1] == "grant_type=client_credentials&audience=logs"
 
 
 def test_the_secret_needs_encryption() -> None:

@@ -121,3 +121,27 @@ def test_hostile_tokens_only_fail(pieces: list[bytes]) -> None:
     token = ".".join(map(encoded, pieces))
     with pytest.raises(AuthenticationFailed):
         check(token)
+
+
+@pytest.mark.parametrize(
+    ("claims", "reason"),
+    [
+        ({"aud": "account"}, "claim 'aud' is 'account'; expected 'logs'"),
+        ({"iss": "https://id.example/"}, "claim 'iss' is 'https://id.example/'; expected 'https://id.example'"),
+        ({"aud": None}, "no claim 'aud'"),
+        ({"nbf": NOW_S + 99}, f"claim 'nbf' is {NOW_S + 99}; expected a Unix time that fits the node's time, {NOW_S}"),
+        ({"iat": NOW_S + 99}, "claim 'iat' is"),
+        ({"exp": NOW_S - 99}, f"has expired: 'exp' is {NOW_S - 99}"),
+    ],
+)
+def test_a_refusal_names_the_claim(claims: dict[str, Any], reason: str) -> None:
+    with pytest.raises(AuthenticationFailed, match=reason):
+        check(signed(**claims))
+
+
+def test_a_refusal_names_what_is_wrong_with_the_signature() -> None:
+    for token, reason in (("opaque", "not a signed JWT"), (signed(STRANGER, header={"kid": RSA.kid}), "signature of the token")):
+        with pytest.raises(AuthenticationFailed, match=reason):
+            check(token)
+    with pytest.raises(UnknownKey, match="no keys of the identity provider"):
+        verified(signed(), KeySet([]), RULES, now_ms=0)

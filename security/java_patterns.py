@@ -1,0 +1,185 @@
+r"""Translates the regular expressions of Java 17 (`java.util.regex.Pattern`) for Python's `re`.
+
+The differences: \w, \d, \s and case folding are ASCII unless the flags U or u are set; flags may stand anywhere; named groups,
+\p{..}, \Q..\E and some escapes have another spelling; classes may be nested and intersected.
+"""
+
+import re
+import sys
+from functools import cache
+
+POSIX = {
+    "Lower": "a-z", "Upper": "A-Z", "ASCII": r"\x00-\x7f", "Alpha": "a-zA-Z", "Digit": "0-9", "Alnum": "a-zA-Z0-9",
+    "Punct": r"!-/:-@\[-`{-~", "Graph": "!-~", "Print": " -~", "Blank": r" \t", "Cntrl": r"\x00-\x1f\x7f", "XDigit": "0-9a-fA-F",
+    "Space": r" \t-\r",
+}  # fmt: skip
+PROPERTIES = {  # as the general categories of Unicode that they consist of; combining marks are left out
+    "alphabetic": "L Nl", "alpha": "L Nl", "alnum": "L Nl Nd", "letter": "L", "digit": "Nd", "lowercase": "Ll", "lower": "Ll",
+    "uppercase": "Lu", "upper": "Lu", "titlecase": "Lt", "punctuation": "P", "punct": "P", "control": "Cc", "cntrl": "Cc",
+    "javaletter": "L", "javadigit": "Nd", "javaletterordigit": "L Nd", "javalowercase": "Ll", "javauppercase": "Lu",
+    "lc": "Lu Ll Lt",
+}  # fmt: skip
+CLASSES = {"h": r" \t\xa0\u1680\u180e\u2000-\u200a\u202f\u205f\u3000", "v": r"\n-\r\x85\u2028\u2029"}
+CHARACTERS = {"t": "\t", "n": "\n", "r": "\r", "f": "\f", "a": "\a", "e": "\x1b"}
+LINE_ENDS = r"\n\r\x85\u2028\u2029"
+ANY = r"[\s\S]"
+OUTSIDE_CLASSES = {
+    "A": r"\A", "z": r"\Z", "Z": rf"(?=(?:\r\n|[{LINE_ENDS}])?\Z)", "b": r"(?u:\b)", "B": r"(?u:\B)",
+    "R": rf"(?:\r\n|[{CLASSES['v']}])",
+}  # fmt: skip
+
+QUOTED = re.compile(r"\\Q(.*?)(?:\\E|\Z)|\\.", re.DOTALL)
+CODE = re.compile(r"\\(?:x\{([0-9a-fA-F]{1,6})\}|x([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|0([0-3]?[0-7]{1,2})|c(.))")
+PROPERTY = re.compile(r"\\([pP])(?:\{([^}]*)\}|(\w))")
+FLAGS = re.compile(r"\(\?([idmsuxU]*)(?:-([idmsuxU]*))?([:)])")
+GROUP = re.compile(r"\((?:\?(?:<([A-Za-z][A-Za-z0-9]*)>|<?[=!]|>))?")
+REFERENCE = re.compile(r"\\(?:k<(\w+)>|([1-9][0-9]?))")
+REPETITION = re.compile(r"(?:[*+?]|\{\d+(?:,\d*)?\})[?+]?|\|")
+COMMENT = re.compile(r"(?:\s|#.*)+", re.ASCII)
+
+
+def compile_java(pattern: str) -> re.Pattern[str]:
+    """Raises ValueError if the pattern is not valid, or if it uses something that has no translation."""
+    try:
+        return re.compile(_Translation(QUOTED.sub(_unquoted, pattern)).whole(), re.ASCII)
+    except (re.error, OverflowError, RecursionError) as error:
+        raise ValueError(getattr(error, "msg", str(error))) from error
+
+
+def _unquoted(found: re.Match[str]) -> str:
+    return found[0] if found[1] is None else "".join(rf"\x{{{ord(character):x}}}" for character in found[1])
+
+
+class _Translation:
+    """Reads one pattern from left to right. Each character and class is written with the flags that apply to it."""
+
+    def __init__(self, pattern: str) -> None:
+        self._text, self._at = pattern, 0
+        self._flags = frozenset[str]()
+
+    def whole(self) -> str:
+        parts, outer = [], []  # `outer`: the flags outside each open group
+        while self._has_more():
+            if found := self._take(FLAGS):
+                if found[3] == ":":
+                    outer.append(self._flags)
+                    parts.append("(?:")
+                self._flags = self._flags.union(found[1]).difference(found[2] or "")
+            elif found := self._take(GROUP):
+                outer.append(self._flags)
+                parts.append(f"(?P<{found[1]}>" if found[1] else found[0])
+            elif outer and self._skip(")"):
+                self._flags = outer.pop()
+                parts.append(")")
+            elif found := self._take(REPETITION):
+                parts.append(found[0])
+            else:
+                parts.append(self._with_flags(self._atom()))
+        return "".join(parts)
+
+    def _with_flags(self, atom: str) -> str:
+        is_unicode = "U" in self._flags or {"i", "u"} <= self._flags
+        letters = "".join(sorted(self._flags & {"i", "m"})) + "u" * is_unicode
+        return f"(?{letters}:{atom})"
+
+    def _atom(self) -> str:
+        first, second = self._text[self._at], self._text[self._at + 1 : self._at + 2]
+        if found := self._take(REFERENCE):
+            return f"(?P={found[1]})" if found[1] else found[0]
+        if first == "\\" and second in OUTSIDE_CLASSES:
+            self._at += 2
+            return OUTSIDE_CLASSES[second]
+        if self._skip("."):
+            return ANY if "s" in self._flags else r"[^\n]" if "d" in self._flags else f"[^{LINE_ENDS}]"
+        if self._skip("^") or self._skip("$"):
+            return first
+        if first in "){":
+            raise ValueError(f"unexpected {first!r}")
+        return self._set() or re.escape(self._character())
+
+    def _set(self) -> str | None:
+        """A class in brackets or with a name, if one follows."""
+        if self._skip("["):
+            return self._brackets()
+        if found := self._take(PROPERTY):
+            return f"[{'^' * (found[1] == 'P')}{_members(found[2] or found[3] or '', is_unicode='U' in self._flags)}]"
+        for letter in "dDsSwWhHvV":
+            if self._skip("\\" + letter):
+                if letter.lower() in CLASSES:
+                    return f"[{'^' * letter.isupper()}{CLASSES[letter.lower()]}]"
+                return rf"(?{'u' if 'U' in self._flags else 'a'}:\{letter})"
+        return None
+
+    def _brackets(self) -> str:
+        """An intersection of unions. Each becomes a lookahead, and one character is consumed after them."""
+        is_negated = self._skip("^")
+        unions: list[list[str]] = [[]]
+        while self._has_more():
+            if unions != [[]] and self._skip("]"):
+                conditions = "".join(f"(?={'|'.join(union)})" for union in unions if union)
+                return f"(?:(?!{conditions}){ANY})" if is_negated else f"(?:{conditions}{ANY})"
+            if self._skip("&&"):
+                unions.append([])
+            else:
+                unions[-1].append(self._set() or self._range())
+        raise ValueError("a class of characters is not closed")
+
+    def _range(self) -> str:
+        first = re.escape(self._character())
+        if not self._text.startswith(("-]", "-["), self._at) and self._skip("-"):
+            return f"[{first}-{re.escape(self._character())}]"
+        return first
+
+    def _character(self) -> str:
+        if found := self._take(CODE):
+            digits = found[1] or found[2] or found[3]
+            return chr(int(digits, 16) if digits else int(found[4], 8) if found[4] else ord(found[5]) ^ 64)
+        is_escaped = self._skip("\\")
+        character = self._text[self._at : self._at + 1]
+        self._at += 1
+        if not character:
+            raise ValueError("it ends too early")
+        if is_escaped and character.isascii() and character.isalnum():
+            if character not in CHARACTERS:
+                raise ValueError(f"\\{character} is not supported here")
+            return CHARACTERS[character]
+        return character
+
+    def _has_more(self) -> bool:
+        if "x" in self._flags:
+            self._take(COMMENT)
+        return self._at < len(self._text)
+
+    def _take(self, token: re.Pattern[str]) -> re.Match[str] | None:
+        found = token.match(self._text, self._at)
+        self._at = found.end() if found else self._at
+        return found
+
+    def _skip(self, text: str) -> bool:
+        follows = self._text.startswith(text, self._at)
+        self._at += len(text) * follows
+        return follows
+
+
+def _members(name: str, *, is_unicode: bool) -> str:
+    """The characters of a property, as the inside of a class."""
+    bare = re.sub(r"^(Is|(sc|script|gc|general_category)=)", "", name)
+    if name in POSIX and not (is_unicode and name.lower() in PROPERTIES):
+        return POSIX[name]
+    return "".join(map(_ranges, PROPERTIES.get(bare.lower(), bare).split() or [""]))
+
+
+@cache
+def _ranges(name: str) -> str:
+    """Of a general category or a script. RE2 has the tables."""
+    import re2
+
+    options = re2.Options()
+    options.log_errors = False
+    try:
+        runs = re2.compile(rf"\p{{{name.title()}}}+".encode(), options)
+    except re2.error:
+        raise ValueError(f"the property {name!r} is not supported; known are POSIX classes, categories and scripts") from None
+    characters = "".join(map(chr, range(0xD800))) + "\0" + "".join(map(chr, range(0xE000, sys.maxunicode + 1)))
+    found = (run.group().decode() for run in runs.finditer(characters.encode()))
+    return "".join(f"{re.escape(run[0])}-{re.escape(run[-1])}" for run in found)

@@ -1,0 +1,38 @@
+"""Mapping rules use the regular expressions of Java. The expected names are those of Java 17."""
+
+import pytest
+
+from quorumlog.security.principal_mapping import name_of, parse_rules
+
+
+@pytest.mark.parametrize(
+    ("rule", "subject", "name"),
+    [
+        (r"^CN=(?<n>\p{Alnum}+),.*$/${n}/", "CN=ann,O=x", "ann"),
+        (r"^CN=(\w+).*$/$1/", "CN=Jürgen", "J"),
+        (r"(?U)^CN=(\w+).*$/$1/", "CN=Jürgen", "Jürgen"),
+        (r"^CN=(\p{L}+)\z/$1/", "CN=Jürgen", "Jürgen"),
+        (r"^CN=(\p{IsCyrillic}+)$/$1/", "CN=Jürgen", None),
+        (r"^CN=(?i)(ann)$/$1/", "CN=ANN", "ANN"),
+        (r"^CN=(?i)(ann)$/$1/", "cn=ANN", None),
+        (r"(?i)cn=(ü)/$1/", "CN=Ü", None),
+        (r"(?iu)cn=(ü)/$1/", "CN=Ü", "Ü"),
+        (r"CN=([a-z&&[^aeiou]]+).*/$1/", "CN=chris", "chr"),
+        (r"CN=([\w-.[@]]+)/$1/", "CN=a-b.c@d", "a-b.c@d"),
+        (r"CN=(.*)\Q.a+b\E/$1/", "CN=x.a+b", "x"),
+        (r"CN=(?<a>.)\k<a>\h\x{41}/$10/", "CN=xx A", "x0"),
+        (r"(.)(.)(.)(.)(.)(.)(.)(.)(.)(.)/$10/", "CN=abcdefg", "g"),
+    ],
+)
+def test_a_rule_gives_the_name_that_java_gives(rule, subject, name):
+    assert name_of(subject, parse_rules(f"RULE:{rule}")) == name
+
+
+def test_spellings_of_python_are_accepted():
+    assert name_of("CN=ann", parse_rules(r"RULE:CN=(?P<n>.*)/$1/")) == "ann"
+
+
+@pytest.mark.parametrize(("pattern", "reason"), [(r"\p{InGreek}", "'InGreek' is not supported"), ("[a", "not closed")])
+def test_a_pattern_without_a_translation_is_refused(pattern, reason):
+    with pytest.raises(ValueError, match=reason):
+        parse_rules(f"RULE:{pattern}/x/")
