@@ -16,6 +16,7 @@ from .setting import (
     DOUBLE_MAX,
     INT_MAX,
     LONG_MAX,
+    SHORT_MAX,
     ConfigDescription,
     Setting,
     SettingSource,
@@ -60,7 +61,7 @@ def _node_list(name: str, documentation: str) -> Setting:
 
 def _without_effect(name: str, kind: SettingType, default: str, least: int, why: str) -> Setting:
     """Of Kafka's that tools and operators set while brokers run; what they say is kept."""
-    most = INT_MAX if kind is SettingType.INT else LONG_MAX
+    most = {SettingType.SHORT: SHORT_MAX, SettingType.INT: INT_MAX}.get(kind, LONG_MAX)
     documentation = f"Has no effect: {why}."
     return Setting(name, kind, default, documentation, name, least=least, most=most, pattern=".*", form="any text")
 
@@ -90,6 +91,34 @@ BOOLEAN, STRING, INT, LONG, LIST, DOUBLE = (
     SettingType.LONG,
     SettingType.LIST,
     SettingType.DOUBLE,
+)
+
+NO_KERBEROS, NO_LOGIN, NO_JAVA = "there is no Kerberos", "nodes do not use SASL with each other", "TLS is that of OpenSSL"
+
+# None of them is a secret. Kafka can alter some while a broker runs. Here that is refused: a stored value that has no effect
+# would make a node look safer than it is.
+SECURITY_SETTINGS = (
+    _fixed("connection.failed.authentication.delay.ms", INT, "100", "Delay of the response that an authentication failed."),
+    _fixed("connections.max.reauth.ms", LONG, "0", "Time after which a client must authenticate again. 0: never."),
+    _fixed("delegation.token.expiry.time.ms", LONG, "86400000", "Time after which a token ends if it is not renewed.", least=1),
+    _fixed("delegation.token.max.lifetime.ms", LONG, "604800000", "Time after which a token ends in any case.", least=1),
+    _fixed("listener.security.protocol.map", STRING, "", "Protocol of each listener."),
+    _fixed("sasl.enabled.mechanisms", LIST, "", "SASL mechanisms that clients can use."),
+    _fixed("sasl.oauthbearer.clock.skew.seconds", INT, "30", "Tolerated difference to the clock of the identity provider."),
+    _fixed("sasl.oauthbearer.expected.audience", LIST, "", "Audience that a token must have.", bare=True),
+    _fixed("sasl.oauthbearer.expected.issuer", STRING, "", "Issuer that a token must have.", bare=True),
+    _fixed(
+        "sasl.oauthbearer.jwks.endpoint.url",
+        STRING,
+        "",
+        "Source of the identity provider's keys. Credentials and the query of a URL are not shown.",
+        bare=True,
+    ),
+    _fixed("sasl.oauthbearer.scope.claim.name", STRING, "scope", "Claim of a token that contains its scopes."),
+    _fixed("sasl.oauthbearer.sub.claim.name", STRING, "sub", "Claim of a token that contains the name of the user."),
+    _fixed("ssl.client.auth", STRING, "none", "Whether clients of SSL listeners have certificates."),
+    _fixed("ssl.enabled.protocols", LIST, "TLSv1.2,TLSv1.3", "Versions of TLS that clients can use."),
+    _fixed("ssl.principal.mapping.rules", STRING, "DEFAULT", "Rules that make a principal of a certificate's subject."),
 )
 
 BROKER_SETTINGS = table_of(
@@ -196,10 +225,27 @@ BROKER_SETTINGS = table_of(
                 ("remote.log.manager.fetch.max.bytes.per.second", LONG, str(LONG_MAX), 1, "there is no tiered storage"),
                 ("remote.log.manager.follower.thread.pool.size", INT, "2", 1, "there is no tiered storage"),
                 ("remote.log.reader.threads", INT, "10", 1, "there is no tiered storage"),
+                ("sasl.kerberos.kinit.cmd", STRING, "/usr/bin/kinit", 0, NO_KERBEROS),
+                ("sasl.kerberos.min.time.before.relogin", LONG, "60000", 0, NO_KERBEROS),
+                ("sasl.kerberos.principal.to.local.rules", LIST, "DEFAULT", 0, NO_KERBEROS),
+                ("sasl.kerberos.service.name", STRING, "", 0, NO_KERBEROS),
+                ("sasl.kerberos.ticket.renew.jitter", DOUBLE, "0.05", 0, NO_KERBEROS),
+                ("sasl.kerberos.ticket.renew.window.factor", DOUBLE, "0.8", 0, NO_KERBEROS),
+                ("sasl.login.refresh.buffer.seconds", SettingType.SHORT, "300", 0, NO_LOGIN),
+                ("sasl.login.refresh.min.period.seconds", SettingType.SHORT, "60", 0, NO_LOGIN),
+                ("sasl.login.refresh.window.factor", DOUBLE, "0.8", 0, NO_LOGIN),
+                ("sasl.login.refresh.window.jitter", DOUBLE, "0.05", 0, NO_LOGIN),
+                ("sasl.mechanism.inter.broker.protocol", STRING, "GSSAPI", 0, NO_LOGIN),
                 ("share.coordinator.cached.buffer.max.bytes", INT, "1048588", 524_288, "there are no share groups"),
+                ("ssl.endpoint.identification.algorithm", STRING, "https", 0, "nodes always verify each other's names"),
+                ("ssl.keymanager.algorithm", STRING, "SunX509", 0, NO_JAVA),
+                ("ssl.provider", STRING, "", 0, NO_JAVA),
+                ("ssl.secure.random.implementation", STRING, "", 0, NO_JAVA),
+                ("ssl.trustmanager.algorithm", STRING, "PKIX", 0, NO_JAVA),
                 ("transaction.partition.verification.enable", BOOLEAN, "true", 0, "leaders always verify transactions"),
             )
         ),
+        *SECURITY_SETTINGS,
         _fixed("log.cleaner.enable", BOOLEAN, "true", "Has no effect: topics with cleanup.policy=compact are always compacted."),
         _fixed("advertised.listeners", LIST, "", "Address that clients use for this node.", bare=True),
         _fixed(

@@ -9,6 +9,7 @@ from quorumlog.metadata.configs.broker import BROKER_SETTINGS
 
 from .access import AccessSettings
 from .address import Address, parse_address, parse_voters
+from .described import security_values
 from .fields import of_coordinators, setting
 
 LEADER_SELECTOR = "org.apache.kafka.common.replica.LeaderSelector"
@@ -329,6 +330,7 @@ def _broker_defaults(config: NodeConfig) -> Mapping[str, str]:
         "offsets.topic.replication.factor": str(config.offsets_replication_factor),
         "transaction.state.log.replication.factor": str(config.transactions_replication_factor),
         "authorizer.class.name": AUTHORIZER if config.access_policy.is_enforced else "",
+        **security_values(config),
         "auto.leader.rebalance.enable": _text(config.leader_rebalance_interval_s > 0),
         **{spec.metadata["kafka"]: _text(getattr(config, spec.name)) for spec in fields(NodeConfig) if spec.metadata["kafka"]},
     }
