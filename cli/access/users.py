@@ -55,7 +55,7 @@ def list_users(bootstrap_servers: Servers, output: str) -> None:
 @click.argument("name")
 @click.option("--mechanism", "mechanisms", multiple=True, type=click.Choice(list(MECHANISMS)), help="Repeatable. Default: all.")
 @click.option("--password-file", type=click.File(), help="File with the password in its first line.")
-@click.option("--replace", is_flag=True, help="Give a user that exists another password.")
+@click.option("--replace", is_flag=True, help="Give a user that exists another password. The old one ends for all mechanisms.")
 @bootstrap_option
 def create(name: str, mechanisms: Sequence[str], password_file: TextIO | None, replace: bool, bootstrap_servers: Servers) -> None:
     """Create a user. The password is read from the terminal, or from the standard input if that is no terminal.
@@ -67,11 +67,15 @@ def create(name: str, mechanisms: Sequence[str], password_file: TextIO | None, r
     password = _password(password_file)
     with cluster_at(bootstrap_servers):
         client = admin_client(bootstrap_servers)
-        if (name in described(client)) is not replace:
+        held = described(client).get(name, ())
+        if bool(held) is not replace:
             state = "does not exist; create it without --replace" if replace else "exists already; --replace changes its password"
             raise click.ClickException(f"the user {name!r} {state}")
-        infos = [ScramCredentialInfo(MECHANISMS[mechanism], ITERATIONS) for mechanism in mechanisms or MECHANISMS]
-        _alter(client, [UserScramCredentialUpsertion(name, one, password, secrets.token_bytes(SALT_BYTES)) for one in infos])
+        wanted = [MECHANISMS[mechanism] for mechanism in dict.fromkeys(mechanisms or MECHANISMS)]
+        infos = [ScramCredentialInfo(mechanism, ITERATIONS) for mechanism in wanted]
+        new = [UserScramCredentialUpsertion(name, one, password, secrets.token_bytes(SALT_BYTES)) for one in infos]
+        old = [UserScramCredentialDeletion(name, one.mechanism) for one in held if one.mechanism not in wanted]
+        _alter(client, [*old, *new])  # in one request: the node makes all changes of a user, or none
     click.echo(f"user {printable(name)}: {'changed' if replace else 'created'}")
 
 

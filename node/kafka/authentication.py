@@ -17,7 +17,7 @@ from quorumlog.metadata.image import Image
 from quorumlog.security.client import Client
 from quorumlog.security.sasl.accounts import NO_CREDENTIAL, Accounts, example_of
 from quorumlog.security.sasl.exchange import Authenticated, AuthenticationFailed, Exchange, Step, UnknownKey
-from quorumlog.security.sasl.mechanisms import OAUTHBEARER, PLAIN, password_exchange
+from quorumlog.security.sasl.mechanisms import OAUTHBEARER, PLAIN, SCRAM, password_exchange
 from quorumlog.security.sasl.session import SaslSession
 from quorumlog.security.sasl.tokens import account_of_token
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -53,6 +53,7 @@ class Authenticator:
         self.mechanisms = config.sasl_mechanism_names
         self.clock = clock
         self.results: Counter[tuple[str, bool]] = Counter()  # by mechanism and whether it succeeded
+        self._scram = frozenset(SCRAM[name] for name in self.mechanisms if name in SCRAM)
         self._worker = worker
         self._image = image
         self._on_result = on_result
@@ -80,7 +81,7 @@ class Authenticator:
         if access.credentials is not self._example[0]:
             self._example = access.credentials, example_of(access.credentials)
         account_of = partial(account_of_token, access.tokens, self._token_secret, self.clock.wall_ms())
-        accounts = Accounts(access.credentials, self._secret(image), account_of, self._verified, self._example[1])
+        accounts = Accounts(access.credentials, self._secret(image), account_of, self._verified, self._example[1], self._scram)
         return password_exchange(mechanism, accounts, nonce=secrets.token_urlsafe(SECRET_BYTES))
 
     def _secret(self, image: Image) -> bytes:
@@ -112,6 +113,12 @@ class Authenticator:
         client.sasl = SaslSession()
         client.sasl.begin(PLAIN, self._exchange(PLAIN), is_bare=False)
         await self.authenticate(client, f"\0{user}\0{password}".encode())
+
+    async def authenticate_token(self, client: Client, token: str) -> None:
+        """As with OAUTHBEARER, which the node must offer, for a client of the HTTP port. Raises AuthenticationFailed."""
+        client.sasl = SaslSession()
+        self.begin(client.sasl, OAUTHBEARER, is_bare=False)
+        await self.authenticate(client, f"n,,\x01auth=Bearer {token}\x01\x01".encode())
 
     def is_in_force(self, authenticated: Authenticated) -> bool:
         """Whether the credential still exists. A user can be deleted, and a delegation token can end before it expires."""

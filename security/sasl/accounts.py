@@ -48,6 +48,7 @@ class Accounts:
     token_credential: TokenCredential = lambda _token_id, _mechanism: None
     verified: dict[bytes, ScramCredential] = field(default_factory=dict)  # by a hash of the user and the password that was right
     example: ScramCredential = NO_CREDENTIAL
+    offered: frozenset[ScramMechanism] = frozenset()  # the SCRAM mechanisms that the node offers
 
     def of_user(self, name: str, mechanism: ScramMechanism) -> Account:
         """If there is no such user, the name may be a token's id: many clients cannot say so, as KIP-48 has it."""
@@ -61,7 +62,7 @@ class Accounts:
 
     def with_password(self, name: str, password: str) -> Account | None:
         """The account of this user that has this password. Takes milliseconds if the password was not right before."""
-        accounts = [(mechanism, self.of_user(name, mechanism)) for mechanism in ScramMechanism]
+        accounts = [(mechanism, self._for_password(name, mechanism)) for mechanism in ScramMechanism]
         key = hmac.digest(self.secret, f"{name}\0{password}".encode(), "sha512")
         for _, account in accounts:
             if account.credential == self.verified.get(key):
@@ -74,6 +75,12 @@ class Accounts:
                 self.verified.clear()
             self.verified[key] = found.credential
         return found
+
+    def _for_password(self, name: str, mechanism: ScramMechanism) -> Account:
+        """A credential of a mechanism that is not offered counts only if the user has no other: it may be of an old password."""
+        if mechanism not in self.offered and any((name, one) in self.credentials for one in self.offered):
+            return self._nobody(name, mechanism)
+        return self.of_user(name, mechanism)
 
     def _nobody(self, name: str, mechanism: ScramMechanism) -> Account:
         """The client must not see that there is no such user: the salt is always the same, and as long as those of others."""

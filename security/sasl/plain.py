@@ -12,7 +12,7 @@ from .exchange import AuthenticationFailed, Step, check_authorization_id, text_o
 
 @dataclass(slots=True)
 class PlainExchange:
-    """Accepts the password of any SCRAM mechanism: a user may have one credential or both."""
+    """A user may have one SCRAM credential or both: `Accounts.with_password` says which of them count."""
 
     accounts: Accounts
     user: str = ""

@@ -33,6 +33,9 @@ def test_a_user_from_its_creation_to_its_end(run: Run, tmp_path: Path) -> None:
         assert (log_in("first"), log_in("second")) == (1, 0)
         listed = json.loads(run("users", "list", "--output", "json", *at).output)
         assert listed == [{"user": "alice", "mechanisms": ["SCRAM-SHA-256", "SCRAM-SHA-512"]}]
+        replaced = run("users", "create", "alice", "--replace", "--mechanism", "SCRAM-SHA-512", *at, text="third\n")
+        assert (replaced.exit_code, log_in("third")) == (0, 0)
+        assert json.loads(run("users", "list", "--output", "json", *at).output)[0]["mechanisms"] == ["SCRAM-SHA-512"]
         assert run("users", "delete", "alice", *at).exit_code == 0
-        assert log_in("second") == 1
+        assert log_in("third") == 1
         assert "alice" not in run("users", "list", *at).output

@@ -186,3 +186,15 @@ def test_no_message_without_the_password_does_more_than_fail(messages: list[byte
             assert exchange.step(message).authenticated is None
     except AuthenticationFailed:
         pass
+
+
+def test_a_password_of_a_mechanism_that_is_not_offered_counts_only_if_the_user_has_no_other() -> None:
+    """Kafka's tools replace the credential of one mechanism, and leave the other one."""
+    held = {
+        ("ann", SHA_256): credential(SHA_256, "old"),
+        ("ann", SHA_512): credential(SHA_512, "new"),
+        ("bob", SHA_256): credential(SHA_256, "only"),
+    }
+    users = Accounts(held, b"secret", offered=frozenset({SHA_512}))
+    logins = (("ann", "old"), ("ann", "new"), ("bob", "only"))
+    assert [users.with_password(*login) is not None for login in logins] == [False, True, True]
