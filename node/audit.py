@@ -27,6 +27,7 @@ logger = logging.getLogger(__name__)
 
 WRITE_S = 0.5
 CLOSE_TIMEOUT_S = 5.0
+FIRST_USE = "create_topic_on_first_use"
 KNOWN_SETTINGS = frozenset({*TOPIC_SETTINGS, *BROKER_SETTINGS, *GROUP_SETTINGS, *CLIENT_METRICS_SETTINGS})
 
 
@@ -88,22 +89,33 @@ class Audit:
         about = {"mechanism": mechanism, "user": user[:TEXT_MAX], "result": "ok" if error is None else error[:TEXT_MAX]}
         self._add("authentication", client, about, is_repeatable=True)
 
-    def changed(self, client: Client, client_id: str | None, action: str, request: Any, response: Any) -> None:
-        """An administrative request. `response` is None if its client did not wait for it: then the result is unknown."""
+    def changed(
+        self, client: Client, client_id: str | None, action: str, request: Any, response: Any, *, is_frequent: bool = False
+    ) -> None:
+        """An administrative request. `response` is None if its client did not wait for it: then the result is unknown.
+
+        `is_frequent`: ordinary clients send such requests, too. They have their own limit, so that they displace no others.
+        """
         if self.is_on:
             result = "unknown" if response is None else errors_in(response) or "ok"
             about = {"client_id": client_id, "action": action, "request": shown(request, KNOWN_SETTINGS), "result": result}
-            self._add("change", client, about)
+            self._add("change", client, about, kind=action if is_frequent else "")
+
+    def first_use(self, client: Client, client_id: str | None, topic: str) -> None:
+        """The client has named a topic that does not exist, and the node requests its creation from the controller."""
+        about = {"client_id": client_id, "action": FIRST_USE, "request": topic, "result": "requested"}
+        self._add("change", client, about, kind=FIRST_USE)
 
     def changed_schemas(self, client: Client, request: str, error: str | None) -> None:
         """A request to the schema registry that changes something, such as `DELETE /subjects/orders-value`."""
         result = "ok" if error is None else error[:TEXT_MAX]
-        self._add("change", client, {"action": "schemas", "request": request[:TEXT_MAX], "result": result})
+        self._add("change", client, {"action": "schemas", "request": request[: 4 * TEXT_MAX], "result": result})
 
-    def _add(self, event: str, client: Client, about: dict[str, Any], *, is_repeatable: bool = False) -> None:
+    def _add(self, event: str, client: Client, about: dict[str, Any], *, is_repeatable: bool = False, kind: str = "") -> None:
         if self.is_on:
             fields = {"principal": str(client.principal), "host": client.host, "listener": client.listener} | about
-            self._trail.add(event, fields, now=self._clock.now(), wall_ms=self._clock.wall_ms(), is_repeatable=is_repeatable)
+            now, wall_ms = self._clock.now(), self._clock.wall_ms()
+            self._trail.add(event, fields, now=now, wall_ms=wall_ms, is_repeatable=is_repeatable, kind=kind)
 
     # --- writing
 

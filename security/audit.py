@@ -37,17 +37,20 @@ class AuditTrail:
     _lines: list[bytes] = field(default_factory=list)
     _held_bytes: int = 0
     _round_ends: float = 0.0
-    _bytes: Counter[str] = field(default_factory=Counter)  # of this round, by event
+    _bytes: Counter[str] = field(default_factory=Counter)  # of this round, by kind
     _left_out: Counter[str] = field(default_factory=Counter)
     _repeated: dict[tuple[Any, ...], int] = field(default_factory=dict)
 
-    def add(self, event: str, fields: Fields, *, now: float, wall_ms: int, is_repeatable: bool = False) -> None:
-        """`is_repeatable`: an equal event of the same round is only counted. The values of its fields must be hashable."""
+    def add(self, event: str, fields: Fields, *, now: float, wall_ms: int, is_repeatable: bool = False, kind: str = "") -> None:
+        """`is_repeatable`: an equal event of the same round is only counted. The values of its fields must be hashable.
+
+        `kind` names the limit that applies, if it is not that of the event.
+        """
         self._end_round(now, wall_ms)
         key = (event, *fields.items()) if is_repeatable else None
         if key is not None and key in self._repeated:
             self._repeated[key] += 1
-        elif self._write(event, fields, wall_ms) and key is not None:
+        elif self._write(event, fields, wall_ms, kind) and key is not None:
             self._repeated[key] = 0
 
     def take(self, now: float, wall_ms: int) -> bytes:
@@ -56,13 +59,14 @@ class AuditTrail:
         lines, self._lines, self._held_bytes = self._lines, [], 0
         return b"".join(lines)
 
-    def _write(self, event: str, fields: Fields, wall_ms: int) -> bool:
-        if self._bytes[event] >= ROUND_BYTES_MAX or self._held_bytes >= HELD_BYTES_MAX:
-            self._left_out[event] += 1
+    def _write(self, event: str, fields: Fields, wall_ms: int, kind: str = "") -> bool:
+        kind = kind or event
+        if self._bytes[kind] >= ROUND_BYTES_MAX or self._held_bytes >= HELD_BYTES_MAX:
+            self._left_out[kind] += 1
             return False
         time = datetime.fromtimestamp(wall_ms / 1000, UTC).isoformat(timespec="milliseconds")
         line = json.dumps({"time": time, "node": self.node_id, "event": event, **fields}).encode() + b"\n"
-        self._bytes[event] += len(line)
+        self._bytes[kind] += len(line)
         self._held_bytes += len(line)
         self._lines.append(line)
         return True

@@ -6,13 +6,12 @@ from functools import partial
 
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import Reply, Result, Waiter
-from quorumlog.wire.acls import ResourceType
+from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.errors import ErrorCode
 
 from ..kafka.dispatch import Api, Body, Call
 from ..kafka.request_parts import parts
 from ..kafka.services import Services
-from .shared.authorized_operations import may_describe
 from .shared.groups import all_answered, check_group_id, refused_group, with_operations
 
 
@@ -31,7 +30,7 @@ def _without_secrets(services: Services, call: Call, group: Body) -> Body:
         for assignment in (member["assignment"], member["target_assignment"])
         for topic in assignment["topic_partitions"]
     }
-    if all(may_describe(services, call, ResourceType.TOPIC, name) for name in names):
+    if not any(services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name) for name in sorted(names)):
         return group
     message = f"{call.client.principal} may not describe all topics of this group"
     return {"group_id": group["group_id"], "error_code": ErrorCode.topic_authorization_failed, "error_message": message}

@@ -91,6 +91,8 @@ def _check_permission(services: Services, call: Call, topic_id: UUID) -> None:
         return
     name = _visible_name(services, call, topic_id)
     if name is None:
+        if (hidden := services.image.topic_names.get(topic_id)) is not None:
+            authorizer.on_denied(call.client, Operation.DELETE, ResourceType.TOPIC, hidden)
         raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {topic_id}")
     if authorizer.allows(call.client, Operation.DELETE, ResourceType.CLUSTER):
         return

@@ -8,7 +8,7 @@ from typing import Any
 from quorumlog.metadata.image import Image, PartitionState, Topic
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.topics import check_name
-from quorumlog.wire.acls import ResourceType
+from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
 
@@ -35,6 +35,8 @@ async def handle_describe_topic_partitions(services: Services, call: Call) -> Bo
     for count, name in enumerate(names, start=1):
         if may_describe(services, call, ResourceType.TOPIC, name):
             visible[name] = True
+        elif named:
+            services.authorizer.on_denied(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name)
         if count % PART_NAMES == 0:
             await services.wide.next_turn()
     room = max(1, min(PAGE_PARTITIONS_MAX, message.response_partition_limit))

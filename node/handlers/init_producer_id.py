@@ -34,8 +34,8 @@ async def handle_init_producer_id(services: Services, call: Call) -> Body:
 def _may_write(services: Services, call: Call) -> bool:
     """A producer that may write to any topic needs no other permission (KIP-679)."""
     allowed = services.authorizer
-    return allowed.allows(call.client, Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER) or allowed.allows_any(
-        call.client, Operation.WRITE, ResourceType.TOPIC
+    return allowed.allows_any(call.client, Operation.WRITE, ResourceType.TOPIC) or not allowed.refuses(
+        call.client, Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER
     )
 
 

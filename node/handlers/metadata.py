@@ -94,6 +94,8 @@ def _answer(services: Services, call: Call) -> Body:
         # though the request creates it.
         created = [name for name in missing if name not in forbidden and _is_within_quota(services, call)]
         services.first_uses.create(_new_topic(services, name) for name in created)
+        for name in created:
+            services.audit.first_use(call.client, call.client_id, name)
     found = [_find(services, call, topic, forbidden) for topic in wanted]
     return _response(services, call, [_with_operations(services, call, topic) for topic in found])
 
@@ -111,8 +113,8 @@ def _may_create(services: Services, call: Call) -> bool:
 
 def _is_permitted(services: Services, call: Call, name: str) -> bool:
     """Whether the client may create this topic."""
-    allows = services.authorizer.allows
-    return allows(call.client, Operation.CREATE, ResourceType.CLUSTER) or allows(
+    authorizer = services.authorizer
+    return authorizer.allows(call.client, Operation.CREATE, ResourceType.CLUSTER) or not authorizer.refuses(
         call.client, Operation.CREATE, ResourceType.TOPIC, name
     )
 

@@ -11,7 +11,7 @@ from uuid import UUID
 
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import Result, Waiter
-from quorumlog.wire.acls import ResourceType
+from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
 
@@ -69,15 +69,20 @@ class _Permitted:
         self.requested = group
         self._refused: list[bool] = []
         if services.authorizer.is_enforced and group.topics is not None:
-            self._refused = [
-                not self._may_describe(topic.name, getattr(topic, "topic_id", NO_TOPIC_ID)) for topic in group.topics
-            ]
+            self._refused = [self._refuses(topic) for topic in group.topics]
             kept = tuple(topic for topic, is_refused in zip(group.topics, self._refused, strict=True) if not is_refused)
             self.requested = replace(group, topics=kept)
 
+    def _name(self, name: str | None, topic_id: UUID) -> str | None:
+        """None for an id that is not known, which has an error of its own."""
+        return self._services.image.topic_names.get(topic_id) if topic_id != NO_TOPIC_ID else name
+
+    def _refuses(self, topic: Any) -> bool:
+        name, refuses = self._name(topic.name, getattr(topic, "topic_id", NO_TOPIC_ID)), self._services.authorizer.refuses
+        return name is not None and refuses(self._call.client, Operation.DESCRIBE, ResourceType.TOPIC, name)
+
     def _may_describe(self, name: str | None, topic_id: UUID) -> bool:
-        """An id that is not known has an error of its own."""
-        name = self._services.image.topic_names.get(topic_id) if topic_id != NO_TOPIC_ID else name
+        name = self._name(name, topic_id)
         return name is None or may_describe(self._services, self._call, ResourceType.TOPIC, name)
 
     def whole(self, body: Body) -> Body:

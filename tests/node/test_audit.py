@@ -7,8 +7,9 @@ from typing import Any
 
 from quorumlog.host.rotated_file import RotatedFile
 from quorumlog.node.audit import WRITE_S, Audit
-from quorumlog.node.kafka.audited import audited
+from quorumlog.node.kafka.audited import CHANGES, CHANGES_IF, audited
 from quorumlog.node.kafka.dispatch import Api, Call
+from quorumlog.node.kafka.permissions import PERMISSIONS
 from quorumlog.security.client import Client
 from quorumlog.security.principal import Principal
 from quorumlog.security.sasl.accounts import salted
@@ -17,9 +18,10 @@ from quorumlog.wire.codec import decode_request, encode_request
 from quorumlog.wire.errors import ErrorCode
 from tests.fakes.virtual_time import InlineWorker, LoopClock, run
 from tests.node.handlers.stage import Stage
+from tests.node.handlers.test_permissions import acl_for, permit
 from tests.node.kafka.test_authentication import ALTER_CREDENTIALS, RIGHT, SETTINGS, SHA_256, WRONG, Dialogue
 
-CREATE_TOPICS, DELETE_TOPICS = 19, 20
+METADATA, OFFSET_COMMIT, LEAVE_GROUP, CREATE_TOPICS, DELETE_TOPICS, INIT_PRODUCER_ID = 3, 8, 13, 19, 20, 22
 ALICE = Client("10.0.0.1", "EXTERNAL", Principal("alice"))
 
 
@@ -118,3 +120,42 @@ def test_a_node_writes_what_its_clients_do(tmp_path: Path) -> None:
     ]
     assert [line.get("user") for line in lines[:2]] == ["alice", "alice"]
     assert lines[2]["resource"] == "TOPIC:orders"
+
+
+def test_each_api_that_needs_the_permission_to_change_is_audited() -> None:
+    changing = {Operation.CREATE, Operation.DELETE, Operation.ALTER, Operation.ALTER_CONFIGS, Operation.CREATE_TOKENS}
+    assert {name for name, needs in PERMISSIONS.items() if any(one.operation in changing for one in needs)} <= CHANGES
+    assert CHANGES | CHANGES_IF.keys() <= PERMISSIONS.keys()
+
+
+def test_changes_and_denials_by_the_apis_of_ordinary_clients(tmp_path: Path) -> None:
+    """Commits and departures of members are no administrative changes."""
+    path, admin = tmp_path / "audit.log", Client("10.0.0.9", principal=Principal("admin"))
+
+    async def main() -> None:
+        stage = Stage(authorization="acl", super_users="User:admin", audit_log_file=str(path))
+        await stage.start()
+        permit(stage, [acl_for(Operation.DESCRIBE, ResourceType.TOPIC)])
+        for client in (ALICE, admin):
+            await stage.ask_as(client, METADATA, 9, {"topics": [{"name": "new"}], "allow_auto_topic_creation": True})
+        await stage.ask_as(ALICE, INIT_PRODUCER_ID, 2, {"transactional_id": None, "transaction_timeout_ms": 1})
+        topics = [{"name": "new", "partitions": [{"partition_index": 0, "committed_offset": 5}]}]
+        for generation, member in ((-1, ""), (3, "m")):
+            commit = {"group_id": "g", "generation_id_or_member_epoch": generation, "member_id": member, "topics": topics}
+            await stage.ask_as(admin, OFFSET_COMMIT, 8, commit)
+            await stage.ask_as(
+                admin, LEAVE_GROUP, 4, {"group_id": "g", "members": [{"member_id": member, "group_instance_id": "i"}]}
+            )
+        await stage.ask_as(admin, LEAVE_GROUP, 1, {"group_id": "g", "member_id": "m"})
+        await stage.node.stop()
+
+    run(main())
+    lines = [json.loads(line) for line in path.read_text().splitlines()]
+    assert [(line["event"], line.get("action") or f"{line['operation']} {line['resource']}") for line in lines] == [
+        ("denied", "CREATE TOPIC:new"),
+        ("change", "create_topic_on_first_use"),
+        ("denied", "IDEMPOTENT_WRITE CLUSTER:kafka-cluster"),
+        ("change", "offset_commit"),
+        ("change", "leave_group"),
+    ]
+    assert lines[3]["request"]["topics"][0]["partitions"][0]["committed_offset"] == 5

@@ -132,18 +132,28 @@ def test_without_permissions_there_is_no_data() -> None:
 
 
 def test_the_listed_permissions_are_enough_and_all_are_needed() -> None:
-    """A client that lacks one is refused with the error for that resource; one that has exactly these is served."""
+    """A client that lacks one is refused with the error for that resource, and the audit log learns of it.
+
+    A client that has exactly these is served.
+    """
     problems: list[str] = []
+    denied: list[object] = []
 
     async def main() -> None:
         stage = guarded_stage()
+        stage.node.services.authorizer.on_denied = lambda *denial: denied.append(denial)
         ask = partial(stage.ask_as, ALICE)
         async for key, version, facts in each_request(stage):
             needs = [one for one in PERMISSIONS[api_name(key)] if version in one.versions]
             title = f"{api_name(key)} v{version}"
             for missing in needs:
                 permit(stage, [acl for one in needs if one is not missing for acl in acls_of(one)])
+                denied.clear()
                 body = await ask(key, version, filled(REQUESTS[key][0], facts))
+                # CreateTopics reports in an error code of its own that the settings of the new topic are left out.
+                is_refused = codes_in(body) & AUTHORIZATION_CODES and missing is not PERMISSIONS["create_topics"][1]
+                if is_refused and not denied:
+                    problems.append(f"{title} is refused without {missing}, and the audit log lacks it")
                 if not lacks(api_name(key), missing, body):
                     problems.append(f"{title} works without {missing}: {body}")
             permit(stage, [acl for one in needs for acl in acls_of(one)])
