@@ -14,6 +14,7 @@ ARCHITECTURE = [ROOT / "ARCHITECTURE.md", *sorted((ROOT / "docs" / "architecture
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
 SHIPPED = [folder for folder in FOLDERS if folder != "tests"]
+RELEASED_COMMITS = ("93c1ce2", "6a475b0")
 INHERITANCE_DEPTH_MAX = 5
 
 CLASS = re.compile(r"^class (\w+)([^\n]*)\n(.*?)(?=^\S|\Z)", re.MULTILINE | re.DOTALL)
@@ -116,6 +117,25 @@ def unknown_methods(text: str) -> list[str]:
     known = members_in_code()
     named = re.findall(r"(?<![\w/.<])([A-Z]\w+)\.(_?[a-z]\w+)\b(?!/|\.\w)", text)
     return [f"{owner}.{member}" for owner, member in named if owner in known and member not in known[owner]]
+
+
+@every_page
+def test_pages_keep_no_diary(page: Path) -> None:
+    """Past runs belong in commit messages."""
+    assert dates_and_commits(page.read_text(encoding="utf-8")) == []
+
+
+def test_a_diary_is_noticed() -> None:
+    text = "## [0.2.0] - 2026-12-20\nRun on 2026-11-23 at 85b65ea, after 93c1ce2: 1048588 bytes.\n```\n2026-01-31 ab12cd3\n```\n"
+    assert dates_and_commits(text) == ["2026-11-23", "85b65ea"]
+
+
+def dates_and_commits(text: str) -> list[str]:
+    """Except for those of releases, and for examples in code blocks."""
+    prose = re.sub(r"^ *```.*?^ *```|^(?:    |## \[)[^\n]*", "", text, flags=re.MULTILINE | re.DOTALL)
+    dates = re.findall(r"\b20\d\d-\d\d-\d\d\b", re.sub(r"`[^`\n]*`", "", prose))
+    commits = re.findall(r"(?<![\w/-])(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,40}\b", prose)
+    return dates + [commit for commit in commits if not commit.startswith(RELEASED_COMMITS)]
 
 
 @every_page
