@@ -40,16 +40,16 @@ class Batches(NamedTuple):
 
 @dataclass(slots=True)
 class Appended:
-    """Where a batch went. It is safe when the record at `last_offset` is."""
+    """The result of an append. The batch is committed when the record at `last_offset` is."""
 
     base_offset: Offset
     last_offset: Offset
     log_append_time_ms: int  # -1 where the producer sets the time
     log_start_offset: Offset
-    duplicate: bool  # it was there already; these are the offsets it got the first time
+    duplicate: bool  # the batch was resent; these are the offsets of its first copy
     buffers: list[Buffer]  # the batch as stored, for the followers; none of a duplicate
     size: int  # bytes of the buffers
-    original_offset: int = -1  # where its first record was before, if nothing but the header was left of it
+    original_offset: int = -1  # the offset of its first record's original, if all its records were duplicates
 
     @property
     def answered_offset(self) -> Offset:
@@ -59,7 +59,7 @@ class Appended:
 
 @dataclass(frozen=True, slots=True)
 class Diverging:
-    """Two logs part: the leader's records of `epoch`, or of older ones, end at `end_offset`."""
+    """Two logs diverge: the leader's records of `epoch`, or of older ones, end at `end_offset`."""
 
     epoch: int
     end_offset: Offset
@@ -67,7 +67,7 @@ class Diverging:
 
 @dataclass(frozen=True, slots=True)
 class OutOfRange:
-    """A follower requests what the leader does not have (any more): it drops its log and begins at the leader's start."""
+    """The leader does not have the offset that a follower requests. The follower drops its log, and begins at the leader's."""
 
     log_start_offset: Offset
 
@@ -81,7 +81,7 @@ class EarlierProducers:
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """Where a follower stands, in the epoch it knows of."""
+    """The state of a follower's log, which it sends when it begins a partition."""
 
     leader_epoch: LeaderEpoch
     fetch_offset: Offset  # the end of its log
@@ -97,9 +97,9 @@ class ReadResult:
 
     buffers: list[Buffer]
     size: int  # bytes of all buffers
-    next_offset: Offset  # where to read on
+    next_offset: Offset  # the offset of the next read
     high_watermark: Offset
     last_stable_offset: Offset
     log_start_offset: Offset
     diverging: Diverging | None = None
-    aborted: tuple[AbortedTransaction, ...] = ()  # of which records may be among these, where only committed ones were requested
+    aborted: tuple[AbortedTransaction, ...] = ()  # for `read_committed`: those that may have records here

@@ -1,6 +1,6 @@
-"""What a topic's settings demand of the records in a batch: keys, timestamps in bounds, one compression.
+"""The rules of a topic for the records in a batch: keys, limits of timestamps, one compression.
 
-Whether a batch has records that break a rule is seen when it is inspected (`inspection.py`); here they are named.
+`inspection.py` detects that a batch breaks a rule. This module finds the records that do, for the error.
 """
 
 from collections.abc import Iterator
@@ -29,7 +29,7 @@ COMPRESSIONS = {
 
 
 class RecordsRefused(ClusterError):
-    """Some records of a batch cannot be taken, and so none is."""
+    """Some records of a batch break a rule, so the whole batch is refused."""
 
     def __init__(self, code: ErrorCode, message: str, record_errors: tuple[RecordError, ...]) -> None:
         super().__init__(code, message)

@@ -1,15 +1,15 @@
-"""What a log remembers of event ids, in memory and in the store, where its topic has a window (`quorumlog.dedup.window.ms`).
+"""The event ids that a log remembers, in memory and in the store, if its topic has `quorumlog.dedup.window.ms`.
 
-Made from the batches alone, on leaders and followers alike, so a new leader knows what the old one knew. With each snapshot of
-the producers what was learned since the last one goes into the store as a *chunk*, in the same write: whatever a crash leaves,
-chunks have the ids below a snapshot, and the batches behind it are read again. A truncation takes the ids at and above the cut,
-in memory and in the store, in the same write that notes it: an id without its record would swallow that record for ever.
+Leaders and followers derive them from the batches, so a new leader knows what the old one knew. Each snapshot of the producers
+also stores a *chunk* with the ids learned since the previous one, in the same write. After a crash, the chunks have the ids below
+the snapshot, and the batches after it are read again. A truncation removes its ids in the write that notes it. An id without its
+record would make the leader drop every retry of that event.
 
-    key    d + offset int64: behind all that is in the chunk
+    key    d + offset int64: above all offsets in the chunk
     value  version uint8, mark count uint32, id count uint32, for each mark (see event_ids.py) first offset int64, begun ms int64,
            last ms int64; then the hashes of the ids, 16 bytes each; then the offsets of their records, int64 each
 
-Records of transactions are left out: an aborted one must not swallow the one that replaces it.
+Records of transactions are not remembered, because an aborted record must not prevent its retry.
 """
 
 import struct
@@ -41,7 +41,7 @@ class Dedup:
         self._keys = keys
         self.ids = EventIds(window_ms=window_ms, ids_max=ids_max)
         self.decompressed_bytes_max = decompressed_bytes_max
-        self.dropped = 0  # records that came again, on this leader
+        self.dropped = 0  # duplicates that this leader has dropped
         self._chunks = deque(keys.number_of(key) for key, _ in store.scan(*_range(keys)))  # by offset
         self._saved_to = 0  # what was learned below is in the chunks
         self._forgotten_reported = 0
@@ -92,7 +92,7 @@ class Dedup:
 
 
 def begin(tp: TopicPartition, store: KVStore, keys: Keys, config: TopicConfig, *, decompressed_bytes_max: int) -> Dedup | None:
-    """For a log that is opened: what remembers its ids, if its topic wants that; else what was saved is removed."""
+    """The Dedup for a log that is being opened. If its topic does not deduplicate, saved ids are removed."""
     if is_wanted(tp, config):
         return Dedup(
             store,
@@ -108,7 +108,7 @@ def begin(tp: TopicPartition, store: KVStore, keys: Keys, config: TopicConfig, *
 def adapted(
     held: Dedup | None, tp: TopicPartition, store: KVStore, keys: Keys, config: TopicConfig, *, decompressed_bytes_max: int
 ) -> Dedup | None:
-    """The same with new settings. One that was not wanted until now learns from here on."""
+    """Apply new settings. If they turn deduplication on, only later records are remembered."""
     if held is None:
         return begin(tp, store, keys, config, decompressed_bytes_max=decompressed_bytes_max) if is_wanted(tp, config) else None
     if not is_wanted(tp, config):
@@ -123,7 +123,7 @@ def is_wanted(tp: TopicPartition, config: TopicConfig) -> bool:
 
 
 def forget_saved(store: KVStore, keys: Keys) -> None:
-    """To remove a range where nothing is would cost every later read of the store."""
+    """Deleting an empty range would still slow down later reads of the store."""
     if next(iter(store.scan(*_range(keys))), None) is not None:
         batch = WriteBatch()
         batch.delete_range(*_range(keys))

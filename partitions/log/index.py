@@ -1,16 +1,15 @@
-"""The sparse index of a log: which batch starts where, and how late it got before.
+"""The sparse index of a log: the positions and timestamps of some of its batches.
 
-An entry is made for a batch when `index_interval_bytes` have been written since the last one. It says the batch's base offset,
-its position in the segment file, and the greatest timestamp of the segment before it, which rises from entry to entry, so that
-the same entries find an offset and a timestamp. The start of a segment needs no entry.
+A batch gets an entry when `index_interval_bytes` have been written since the last one. The entry has the batch's base offset, its
+position in the segment file, and the greatest timestamp of the segment before it. That timestamp never falls, so the same entries
+serve searches by offset and by time. The start of a segment needs no entry.
 
-Entries gather in memory and go to the store in blocks, so memory stays flat however long the log is:
+Entries are collected in memory and written to the store in blocks, so memory does not grow with the log:
 
     key    i + base offset of the first entry
     value  segment base int64, then for n entries: n x offset delta uint32, n x position uint32, n x max timestamp before int64
 
-where the delta counts from the segment's base offset. The newest entries stay in memory after that too: readers at the tail,
-which are nearly all, do not read the store.
+The delta counts from the segment's base offset. The newest entries also stay in memory, because most readers are at the end.
 """
 
 import struct
@@ -173,7 +172,7 @@ class OffsetIndex:
         batch.delete_range(self._keys.index(0), self._keys.index(segment_base))
 
     def replace(self, base_offset: Offset, end_offset: Offset, blocks: Sequence[tuple[int, bytes]], batch: WriteBatch) -> None:
-        """Other entries for what lies between; all before them is durable, and forgotten here, because the store has it."""
+        """Replace the entries of a range of offsets. All earlier entries are durable, and are dropped from memory."""
         self.drain(batch, below=base_offset, all_entries=True)
         count = bisect_left(self._offsets, end_offset)
         self._delete_front(count)

@@ -1,4 +1,4 @@
-"""When a segment is closed and the next one begun: by its size, by what its index would take, by its age."""
+"""Decides when a segment is rolled: by its size, by the size that Kafka's index would have, or by its age."""
 
 from zlib import crc32
 
@@ -17,9 +17,9 @@ def segment_bytes_max(config: TopicConfig) -> int:
 
 
 def roll_after_ms(segment: Segment, config: TopicConfig, directory: str) -> int:
-    """The age at which a segment is closed, up to `segment.jitter.ms` early: by chance, but the same at each check.
+    """The age at which a segment is rolled. It is up to `segment.jitter.ms` earlier, by a random but constant amount.
 
-    Where records may wait for compaction only so long, it is closed in time for that.
+    With `max.compaction.lag.ms`, the segment is rolled in time for its compaction.
     """
     segment_ms = min(config.segment_ms, config.max_compaction_lag_ms) if config.is_compacted else config.segment_ms
     jitter_max = min(config.segment_jitter_ms, segment_ms)

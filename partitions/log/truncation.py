@@ -19,7 +19,7 @@ class SegmentEnd(NamedTuple):
 def end_before(segment: Segment, index: OffsetIndex, offset: Offset, *, at_damage: bool) -> SegmentEnd:
     """The end of the last batch below `offset`. A damaged batch before it raises DamagedBatch; with `at_damage` it is the end."""
     entry = index.floor(segment.base_offset, offset)
-    if segment.has_gaps:  # where the batch before the cut ends, no entry says
+    if segment.has_gaps:  # no index entry says where the previous batch ends
         entry = IndexEntry(segment.base_offset, 0, NO_TIMESTAMP)
     max_timestamp, end = entry.max_timestamp, entry.offset
     try:

@@ -288,7 +288,7 @@ def test_the_same_when_its_session_is_over() -> None:
 
 
 def test_the_rebalance_of_a_downgrade_survives_a_fail_over() -> None:
-    """Otherwise nobody reads what the last member of the new protocol had. Seed 70078 of the workload `groups` found it."""
+    """Otherwise nobody reads what the last member of the new protocol had."""
     stage = mixed_stage()
     stage.beat("k", -1)
     stage.fail_over()

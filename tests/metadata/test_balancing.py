@@ -184,7 +184,7 @@ def test_reports_of_another_registration_are_refused(controller_of: ControllerOf
 
 
 def test_a_partition_moves_one_replica_at_a_time(controller_of: ControllerOf) -> None:
-    """Two of its nodes are overloaded (seed 8 of tests/sim/test_balance.py)."""
+    """Two of its nodes are overloaded."""
     held = [state((1, 2), partition=number) for number in range(2)]
     controller = controller_of(image_of([1, 2, 3, 4], held, broker_configs={RUN: "true"}), session_timeout_s=1e9)
     report(controller)

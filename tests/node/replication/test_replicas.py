@@ -79,7 +79,7 @@ def test_a_restarted_node_does_not_lead_by_what_was_true_of_the_process_before_i
 
 
 def test_a_damaged_replica_is_not_cut_while_it_may_still_be_elected() -> None:
-    """An eligible replica counts as complete (simulator, seed 121): cut, then elected, it would lose what is committed."""
+    """An eligible replica counts as complete: cut, then elected, it would lose what is committed."""
 
     async def run() -> None:
         replicas = make_replicas()
@@ -171,7 +171,7 @@ async def append_and_sync(replicas: Replicas) -> None:
 
 def test_what_is_deleted_during_its_sync_is_not_synced_again() -> None:
     """Records came during the sync, then the topic was deleted: another round for them would be in the middle of its work when
-    the files go (simulator, seed 56: the node stopped itself)."""
+    the files go."""
 
     async def run() -> None:
         worker, fatal = HeldWorker(), list[BaseException]()
@@ -192,7 +192,7 @@ def test_what_is_deleted_during_its_sync_is_not_synced_again() -> None:
 
 def test_what_is_being_deleted_is_not_set_aside() -> None:
     """A node starts, and learns that a topic was deleted while a sync of its log is running. The sync still needs the files where
-    they are (simulator, seed 53: the node stopped itself)."""
+    they are."""
 
     async def run() -> None:
         worker, fatal = HeldWorker(), list[BaseException]()

@@ -393,7 +393,7 @@ def test_a_rotten_batch_is_found_and_nothing_is_taken_over() -> None:
 
 
 def test_a_log_that_is_cut_at_damage_behind_a_hole_ends_before_the_hole() -> None:
-    """What lies in the hole was removed, not lost; but the log is known to its last sound batch only (compaction seed 136)."""
+    """What lies in the hole was removed, not lost; but the log is known to its last sound batch only."""
     host = Host(config=COMPACT)
     partition = host.leader()
     for key in (b"a", b"b", b"b", b"c"):

@@ -172,7 +172,7 @@ def test_what_was_saved_is_not_read_again_after_a_crash(producers: int) -> None:
 
 
 def test_name_of_a_segment_that_a_dead_process_made_is_synced() -> None:
-    """Found by seed 22475: it rolled and died, the next one appended and synced, and the power went."""
+    """One process rolls a segment and dies. The next one appends and syncs, and then the power fails."""
     run(
         Host(22475),
         [("append", 3, 400), ("flush", False), ("roll",), ("crash", False), ("append", 2, 10), ("flush", True), ("crash", True)],
@@ -330,7 +330,7 @@ def check(partition: Partition, twin: Twin) -> None:
 
 
 def test_nothing_is_appended_behind_an_append_that_failed() -> None:
-    """A part of it may be there: what came behind would not be found where it is looked for (simulator, seed 409)."""
+    """A part of it may be there: what came behind would not be found where it is looked for."""
     disk = SimDisk(random.Random(1))
     disk.make_directory("d")
     segment = Segment(disk, "d", 0, created_ms=0)

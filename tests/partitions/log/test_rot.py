@@ -92,7 +92,7 @@ def test_an_epoch_that_rots_while_the_store_is_lost_is_cut() -> None:
 
 
 def test_nothing_is_left_of_a_log_whose_first_batch_rots() -> None:
-    """The log starts in that batch, so all goes, also segments that recovery did not come to (seed 777 of the next test)."""
+    """The log starts in that batch, so all goes, also segments that recovery did not come to."""
     host = Host()
     partition = host.leader()
     for number in range(30):

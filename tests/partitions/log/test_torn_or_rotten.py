@@ -39,7 +39,7 @@ def test_the_beginning_of_a_batch_is_truncated(power: bool) -> None:
 
 @pytest.mark.parametrize("is_last", [False, True])
 def test_rotten_bytes_behind_the_last_checkpoint_are_never_cut_silently(is_last: bool) -> None:
-    """Each byte of a batch that was synced, its length included, which no CRC covers (simulator, seed 880000344)."""
+    """Each byte of a batch that was synced, its length included, which no CRC covers."""
     for byte in range(HEADER_SIZE + 4):
         if byte in EPOCH_BYTES:
             continue

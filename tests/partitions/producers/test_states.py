@@ -147,7 +147,7 @@ def test_states_survive_crash_and_truncation() -> None:
 
 
 def test_a_new_producer_begins_in_order_unless_some_were_forgotten() -> None:
-    """Two requests are under way when the leader dies; the second comes to the new leader first (simulator, seed 8)."""
+    """Two requests are under way when the leader dies; the second comes to the new leader first."""
     producers = states(producers_max=1)
     assert refusal(producers, header(20)) is ErrorCode.not_leader_or_follower
     assert producers.check(header(0), 0) is None
