@@ -92,7 +92,7 @@ def describe(group: str, bootstrap_servers: Servers, output: str) -> None:
 @click.option("--all-topics", is_flag=True, help="All partitions with a committed offset.")
 @click.option("--to", "wanted", type=goal, required=True, metavar="earliest|latest|OFFSET|+N|-N|AGE|TIME")
 @click.option("--execute", is_flag=True, help="Change the offsets. Without this option, the command only shows the new offsets.")
-@click.option("--create", is_flag=True, help="Allow a GROUP that does not exist, and create it.")
+@click.option("--create", is_flag=True, help="GROUP may be new: do not look for a group with a similar name.")
 @bootstrap_option
 @output_option
 def reset(
@@ -105,7 +105,7 @@ def reset(
     bootstrap_servers: Servers,
     output: str,
 ) -> None:
-    """Reset the committed offsets of GROUP. The group must not have members.
+    """Reset the committed offsets of GROUP. The group must not have members. One that does not exist is created.
 
     \b
     earliest, latest   the first record; the end
@@ -122,7 +122,9 @@ def reset(
         raise click.UsageError("give either --topic TOPIC[:PARTITION,...] or --all-topics")
     with cluster_at(bootstrap_servers):
         client = admin_client(bootstrap_servers)
-        refuse_active(client, group, may_be_new=create)
+        exists = refuse_active(client, group)
+        if not exists and not create:
+            click.echo(no_group(client, group).message, err=True)  # it names a similar one, in case of a typing error
         committed = committed_offsets(bootstrap_servers, group)
         places = sorted(committed) if all_topics else _places(client, targets)
         starts, ends = _bounds(client, places)
@@ -143,7 +145,9 @@ def reset(
     ]
     print_rows(rows, output, columns=("topic", "partition", "committed", "new"))
     if not execute:
-        click.echo("nothing was changed; add --execute to change the offsets", err=True)
+        click.echo(f"nothing was changed; add --execute to {'change the offsets' if exists else 'create the group'}", err=True)
+    elif new and not exists:
+        click.echo(f"created group {group!r}", err=True)
 
 
 def _bounds(client: AdminClient, places: list[Place]) -> tuple[Offsets, Offsets]:

@@ -49,13 +49,12 @@ def list_all(client: AdminClient) -> Sequence[Any]:
     return patiently(request)
 
 
-def refuse_active(client: AdminClient, group: str, *, may_be_new: bool) -> None:
-    """Raises ClickException for a group that has members, or does not exist: a commit would create one for a typing error."""
+def refuse_active(client: AdminClient, group: str) -> bool:
+    """Whether the group exists. Raises ClickException if it has members."""
     try:
         members = find_group(client, group).members
-    except UnknownGroup as error:
-        if may_be_new:
-            return
-        raise click.ClickException(f"{error.message} (--create sets up a new group)") from None
+    except UnknownGroup:
+        return False
     if members:
         raise click.ClickException(f"group {group!r} is in use ({len(members)} members); stop them first")
+    return True

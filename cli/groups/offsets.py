@@ -27,6 +27,12 @@ def committed_offsets(bootstrap_servers: Servers, group: str) -> dict[tuple[str,
 
 def committed_by_each(bootstrap_servers: Servers, groups: Sequence[str]) -> dict[str, dict[tuple[str, int], int]]:
     """The same of many groups, with one request to each coordinator. Empty for a group that this client may not see."""
+    found = commits_of_each(bootstrap_servers, groups)
+    return {group: {place: offset for place, (offset, _) in commits.items()} for group, commits in found.items()}
+
+
+def commits_of_each(bootstrap_servers: Servers, groups: Sequence[str]) -> dict[str, dict[tuple[str, int], tuple[int, str]]]:
+    """As `committed_by_each`, with the metadata of each offset."""
     from kafka.errors import KafkaError
 
     def read_one(client: Any, group: str) -> Any:
@@ -48,17 +54,26 @@ def committed_by_each(bootstrap_servers: Servers, groups: Sequence[str]) -> dict
 
     found = with_retries(bootstrap_servers, read) if groups else {}
     return {
-        group: {(place.topic, place.partition): one.offset for place, one in found.get(group, {}).items() if one.offset >= 0}
+        group: {
+            (place.topic, place.partition): (one.offset, one.metadata or "")
+            for place, one in found.get(group, {}).items()
+            if one.offset >= 0
+        }
         for group in groups
     }
 
 
-def commit_offsets(bootstrap_servers: Servers, group: str, offsets: Offsets) -> None:
+def commit_offsets(
+    bootstrap_servers: Servers, group: str, offsets: Offsets, metadata: Mapping[tuple[str, int], str] | None = None
+) -> None:
     """Raises ClickException, naming the partitions that were refused."""
     from kafka import TopicPartition
     from kafka.structs import OffsetAndMetadata
 
-    wanted = {TopicPartition(*place): OffsetAndMetadata(offset, "", -1) for place, offset in offsets.items()}
+    wanted = {
+        TopicPartition(*place): OffsetAndMetadata(offset, (metadata or {}).get(place, ""), -1)
+        for place, offset in offsets.items()
+    }
 
     def commit(client: Any) -> None:
         errors = {place: error for place, error in client.alter_group_offsets(group, wanted).items() if error.errno}
