@@ -73,9 +73,9 @@ def failure(error: Any, bootstrap_servers: Servers) -> click.ClickException:
     return click.ClickException(complaint or (f"{description.rstrip('.')} ({error.message})" if description else str(error)))
 
 
-def send(client: Any, request: Any) -> Any:
-    """The response of any broker to a message for which the admin client has no call. Its errors are the caller's to check."""
-    return client._manager.run(client._manager.send, request)
+def send(client: Any, request: Any, node_id: int | None = None) -> Any:
+    """The response of one broker, or any, to a message for which the admin client has no call. The caller checks errors."""
+    return client._manager.run(client._manager.send, request, node_id)
 
 
 def check(result: Any) -> None:

@@ -193,7 +193,7 @@ def test_a_backup_continues_and_is_restored(run: Run, cluster: LocalCluster) -> 
         origin = read(servers, "kept")
         middle = origin[0][30].offset()
         assert middle is not None and middle > 30, "offsets have gaps"
-        succeed(run, "groups", "reset", "keeper", "--topic", "kept:0", "--to", middle, "--create", "--execute", *at)
+        succeed(run, "groups", "reset", "keeper", "--topic", "kept:0", "--to", middle, "--execute", *at)
         (added,) = json.loads(succeed(run, "backup", "create", directory, *topic, "--output", "json", *at))
         assert (added["new_records"], added["records"]) == (40, 80)
         assert "valid: 1 topics, 80 records" in succeed(run, "backup", "verify", directory)

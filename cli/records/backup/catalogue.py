@@ -1,11 +1,12 @@
 """What a back-up contains: its documents, and the state of each topic and partition in it.
 
 DIRECTORY/backup.json                       the cluster, groups, rules; the names of the topics
+DIRECTORY/settings.json                     settings of brokers and groups, metadata of offsets; version 0.2 has no such file
 DIRECTORY/topics/TOPIC/topic.json           settings, and the files of each partition with their sizes and offsets
 DIRECTORY/topics/TOPIC/0-000001.records     records of partition 0 (blocks.py)
 
 Each document contains its own checksum, and is replaced in one step. What a document does not mention does not count: bytes and
-files that an interrupted run has left are removed by the next one.
+files that an interrupted run has left are removed by the next one. Only the owner can read the files.
 """
 
 import contextlib
@@ -23,7 +24,14 @@ from crc32c import crc32c
 from quorumlog.cli.records.backup.blocks import DamagedFile
 
 FORMAT = 1
-BACKUP, TOPIC, TOPICS = "backup.json", "topic.json", "topics"
+BACKUP, SETTINGS, TOPIC, TOPICS = "backup.json", "settings.json", "topic.json", "topics"
+NO_SETTINGS = (
+    f"the back-up has no {SETTINGS} (version 0.2 writes none): it lacks the settings of brokers and groups, "
+    "and the metadata of offsets"
+)
+FILE_MODE, FOLDER_MODE = 0o600, 0o700
+
+Values = dict[str, str | None]  # settings by name; None if the cluster hides the value
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +94,15 @@ class Backup:
     users: dict[str, list[str]] = field(default_factory=dict)  # mechanisms; Kafka's protocol does not return passwords
 
 
+@dataclass(slots=True)
+class Settings:
+    """A document of its own, because version 0.2 cannot read the others if they have more fields."""
+
+    resources: dict[str, dict[str, Values]] = field(default_factory=dict)  # kind -> name -> values; broker "" is all brokers
+    inherited: dict[str, dict[str, str]] = field(default_factory=dict)  # topic -> the defaults that decide its retention
+    offsets: list[tuple[str, str, int, int, str]] = field(default_factory=list)  # group, topic, partition, offset, metadata
+
+
 class DiskError(click.ClickException):
     """The directory cannot be written."""
 
@@ -114,6 +131,24 @@ class Catalogue:
 
     def save(self, backup: Backup) -> None:
         write_document(self.root / BACKUP, {"format": FORMAT, **asdict(backup)})
+
+    def load_settings(self) -> Settings | None:
+        """None for a back-up of version 0.2. Raises DamagedFile."""
+        path = self.root / SETTINGS
+        if not path.exists():
+            return None
+        content = read_document(path)
+        return Settings(content["resources"], content["inherited"], content["offsets"])
+
+    def save_settings(self, settings: Settings) -> None:
+        write_document(self.root / SETTINGS, asdict(settings))
+
+    def protect(self) -> None:
+        """Close the folders and files that version 0.2 has left readable by others. Raises DiskError."""
+        for path in [*self.root.glob(TOPICS), *self.root.glob(f"{TOPICS}/**/*")]:
+            with writing(path):
+                if path.stat().st_mode & 0o077 and path.stat().st_uid == os.geteuid():
+                    path.chmod(FOLDER_MODE if path.is_dir() else FILE_MODE)
 
     def load_topic(self, name: str) -> TopicCopy:
         """Raises DamagedFile."""
@@ -165,11 +200,25 @@ def write_document(path: Path, content: Mapping[str, Any]) -> None:
     plain = json.loads(json.dumps(content))  # as it is read: the keys of mappings are texts
     new = path.with_suffix(".new")
     with writing(new):
-        path.parent.mkdir(parents=True, exist_ok=True)
-        new.write_text(json.dumps({"crc32c": _checksum(plain), "content": plain}, indent=1), encoding="utf-8")
+        make_folder(path.parent)
+        new.unlink(missing_ok=True)  # of an interrupted run: it would keep its mode
+        with open(new, "w", encoding="utf-8", opener=private) as file:
+            json.dump({"crc32c": _checksum(plain), "content": plain}, file, indent=1)
         sync(new)
         new.replace(path)
         sync(path.parent)
+
+
+def private(path: str, flags: int) -> int:
+    """For `open(..., opener=private)`: only the owner can read a new file."""
+    return os.open(path, flags, FILE_MODE)
+
+
+def make_folder(path: Path) -> None:
+    """With its parents. Only the owner can open a new one."""
+    if not path.is_dir():
+        make_folder(path.parent)
+        path.mkdir(FOLDER_MODE, exist_ok=True)
 
 
 def sync(path: Path) -> None:

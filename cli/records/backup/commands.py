@@ -51,7 +51,7 @@ def create(directory: Path, patterns: tuple[str, ...], dry_run: bool, bootstrap_
     \b
     quorumlog backup create /backups/prod --topic 'orders-*'
     """
-    from quorumlog.cli.records.backup.catalogue import Catalogue, locked, writing
+    from quorumlog.cli.records.backup.catalogue import Catalogue, locked, make_folder, writing
     from quorumlog.cli.records.backup.create import Creation
 
     with cluster_at(bootstrap_servers):
@@ -63,7 +63,7 @@ def create(directory: Path, patterns: tuple[str, ...], dry_run: bool, bootstrap_
             print_rows(planned, output, columns=("topic", "offsets", "replaces"))
         else:
             with writing(directory):
-                directory.mkdir(parents=True, exist_ok=True)
+                make_folder(directory)
             with locked(directory):
                 creation = Creation(bootstrap_servers, Catalogue(directory), patterns)
                 rows = creation.run()
@@ -85,7 +85,7 @@ def verify(directory: Path, output: str) -> None:
     \b
     quorumlog backup verify /backups/prod
     """
-    from quorumlog.cli.records.backup.catalogue import Catalogue
+    from quorumlog.cli.records.backup.catalogue import NO_SETTINGS, Catalogue
     from quorumlog.cli.records.backup.verify import check
 
     found = check(Catalogue(directory))
@@ -93,6 +93,8 @@ def verify(directory: Path, output: str) -> None:
         print_data(output, {"topics": found.topics, "records": found.records, "bytes": found.size, "problems": found.problems})
     elif not found.problems:
         click.echo(f"valid: {found.topics} topics, {found.records} records, {size_text(found.size)}")
+    if not found.has_settings:
+        click.echo(NO_SETTINGS, err=True)
     if found.problems:
         raise click.ClickException("\n".join(found.problems))
 
@@ -123,14 +125,13 @@ def point_in_time(text: str) -> PointInTime:
 @click.option("--prefix", default="", metavar="TEXT", help="Begin the names of the topics that --rename does not name with this.")
 @click.option("--until", type=point_in_time, metavar="AGE|TIME", help="Only the records before this time.")
 @click.option("--set", "settings", multiple=True, type=assignment, metavar="KEY=VALUE", help="For each new topic. Repeatable.")
-@click.option("--no-groups", is_flag=True, help="Do not restore the offsets of consumer groups.")
-@click.option("--rules", is_flag=True, help="Restore ACLs and quotas, too.")
+@click.option("--no-groups", is_flag=True, help="Do not restore the offsets and settings of consumer groups.")
+@click.option("--rules", is_flag=True, help="Restore ACLs, quotas and the settings of the cluster and its brokers, too.")
+@click.option("--allow-deletion", is_flag=True, help="Keep a topic's retention even if it deletes restored records.")
 @dry_run
 @bootstrap_option
 @output_option
-def restore(
-    directory: Path, no_groups: bool, rules: bool, dry_run: bool, bootstrap_servers: Servers, output: str, **choice: Any
-) -> None:
+def restore(directory: Path, no_groups: bool, dry_run: bool, bootstrap_servers: Servers, output: str, **choice: Any) -> None:
     """Create the topics of the back-up in DIRECTORY in a running cluster, and write their records.
 
     Records keep their partition, order, time, key and headers. Their offsets begin at 0 and have no gaps. Groups continue at the
@@ -140,6 +141,9 @@ def restore(
     With --until, each partition ends before its first record that is not older than an age (2h, 1d) or a time
     (2025-01-31T12:00Z).
 
+    Whatever is left out or changed is printed before anything is written. If a topic's retention would delete restored records,
+    the topic gets no limit instead.
+
     The exit status is 1 if something could not be restored, such as the offsets of a group that has members.
 
     \b
@@ -147,18 +151,15 @@ def restore(
     """
     from quorumlog.cli.records.backup.catalogue import Catalogue, locked
     from quorumlog.cli.records.backup.restore import Choice, Restoration
-    from quorumlog.cli.records.backup.rules import restore_rules, summary
 
-    choice |= {"renamed": dict(choice["renamed"]), "settings": dict(choice["settings"])}
+    choice |= {"renamed": dict(choice["renamed"]), "settings": dict(choice["settings"]), "groups": not no_groups}
     with locked(directory), cluster_at(bootstrap_servers):
         restoration = Restoration(bootstrap_servers, Catalogue(directory), Choice(**choice))
         planned = restoration.plan()
+        for line in [f"{one.topic.name}: {note}" for one in planned for note in one.topic.notes] + restoration.notes:
+            click.echo(line, err=True)
         if not dry_run:
-            restoration.run(planned, with_groups=not no_groups)
-            if rules:
-                restore_rules(restoration.backup, bootstrap_servers)
+            restoration.run(planned)
     print_rows([one.row() for one in planned], output, columns=("topic", "as", "partitions", "records", "size"))
-    for line in [f"{one.topic.name}: {note}" for one in planned for note in one.topic.notes] + summary(restoration.backup, rules):
-        click.echo(line, err=True)
     if restoration.problems:
         raise click.ClickException("; ".join(restoration.problems))

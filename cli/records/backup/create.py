@@ -1,7 +1,7 @@
 """`quorumlog backup create`: add what is new in a cluster to a back-up."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -13,13 +13,15 @@ from quorumlog.cli import clients
 from quorumlog.cli.configs.described import topic_settings
 from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.lookup import list_all
-from quorumlog.cli.groups.offsets import committed_by_each
+from quorumlog.cli.groups.offsets import commits_of_each
 from quorumlog.cli.records.backup import targets
-from quorumlog.cli.records.backup.catalogue import Backup, Catalogue, DiskError, PartitionCopy, TopicCopy, chosen
+from quorumlog.cli.records.backup.catalogue import Backup, Catalogue, DiskError, PartitionCopy, Settings, TopicCopy, chosen
 from quorumlog.cli.records.backup.files import TopicWriter
 from quorumlog.cli.records.backup.progress import notify, progress
 from quorumlog.cli.records.backup.reading import Span, TopicReading, spans
+from quorumlog.cli.records.backup.retention import CLUSTER_NAMES
 from quorumlog.cli.records.backup.rules import add_rules
+from quorumlog.cli.records.backup.settings import read_settings
 
 INTERNAL = ("__consumer_offsets", "__transaction_state", "__share_group_state")
 SAVE_S = 15.0  # at most this much is read again after an interruption
@@ -58,6 +60,10 @@ class Creation:
         self._replicas = {
             name: max(len(one.replicas) for one in cluster.topics[name].partitions.values()) for name in self._numbers
         }
+        self._brokers = set(cluster.brokers)
+        holders = {node for topic in cluster.topics.values() for one in topic.partitions.values() for node in one.replicas}
+        self._down = sorted(holders - self._brokers)
+        self._settings = catalogue.load_settings() or Settings()
         self.names = chosen(list(self._numbers), patterns)
         self.problems: list[str] = []
 
@@ -77,7 +83,8 @@ class Creation:
     def run(self) -> list[dict[str, Any]]:
         """A row for each topic: how much was added, and how much there is."""
         # Before the ends: what a group has committed is then also in the back-up.
-        groups = self._groups()
+        commits = commits_of_each(self._servers, sorted(one.group_id for one in list_all(self._client)))
+        self._catalogue.protect()
         rows = []
         planned = self.planned()
         # A topic is in the list before its first record is in the directory.
@@ -85,6 +92,8 @@ class Creation:
         for work in planned:
             if not work.replaces:
                 self._catalogue.save_topic(work.topic)
+        self._add_settings(list(commits))
+        self._catalogue.save_settings(self._settings)
         self._catalogue.save(self.backup)
         for work in planned:
             before = work.topic.records
@@ -97,7 +106,8 @@ class Creation:
             else:
                 rows.append(_row(work.topic, new_records=work.topic.records - before))
         add_rules(self.backup, self._servers, notify)
-        self.backup.groups = groups
+        self._add_offsets(commits)
+        self._catalogue.save_settings(self._settings)
         if not self.problems:
             self.backup.finished_ms = round(1000 * time.time())
         self._catalogue.save(self.backup)
@@ -116,6 +126,9 @@ class Creation:
             raise click.ClickException(
                 "the topic was deleted and created again since the last run; use another directory for the new one"
             )
+        self._settings.inherited[name] = {
+            key: described[key].value for key in CLUSTER_NAMES if key in described and key not in settings
+        }
         is_compacted = "compact" in described["cleanup.policy"].value
         # Compaction removes a tombstone delete.retention.ms after the values before it. A run that comes later would never see
         # that the key was deleted. Half of the time is left for this run to read the topic.
@@ -175,13 +188,21 @@ class Creation:
         writer.save()
         self._catalogue.remove_leftovers(work.topic)
 
-    def _groups(self) -> dict[str, dict[str, dict[int, int]]]:
-        names = sorted(one.group_id for one in list_all(self._client))
-        found: dict[str, dict[str, dict[int, int]]] = {}
-        for group, offsets in committed_by_each(self._servers, names).items():
-            for (topic, number), offset in sorted(offsets.items()):
-                found.setdefault(group, {}).setdefault(topic, {})[number] = offset
-        return found
+    def _add_settings(self, groups: Sequence[str]) -> None:
+        earlier = self._settings.resources.get("broker", {})
+        self._settings.resources = read_settings(self._servers, self._brokers, groups, notify)
+        for node in map(str, self._down):
+            notify(f"broker {node} is down: the back-up has its settings only if an earlier run has read them")
+            if node in earlier:
+                self._settings.resources["broker"][node] = earlier[node]
+
+    def _add_offsets(self, commits: Mapping[str, Mapping[tuple[str, int], tuple[int, str]]]) -> None:
+        self.backup.groups, self._settings.offsets = {}, []
+        for group, found in commits.items():
+            for (topic, number), (offset, metadata) in sorted(found.items()):
+                self.backup.groups.setdefault(group, {}).setdefault(topic, {})[number] = offset
+                if metadata:
+                    self._settings.offsets.append((group, topic, number, offset, metadata))
 
 
 def _row(topic: TopicCopy, new_records: int) -> dict[str, Any]:

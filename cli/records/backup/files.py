@@ -5,7 +5,16 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from quorumlog.cli.records.backup.blocks import MAGIC, Block, DamagedFile, Summary, blocks, encode, read_block, summaries
-from quorumlog.cli.records.backup.catalogue import Catalogue, DataFile, PartitionCopy, TopicCopy, sync, writing
+from quorumlog.cli.records.backup.catalogue import (
+    Catalogue,
+    DataFile,
+    PartitionCopy,
+    TopicCopy,
+    make_folder,
+    private,
+    sync,
+    writing,
+)
 
 FILE_BYTES = 256 << 20
 
@@ -19,7 +28,7 @@ class TopicWriter:
         self._unsynced: set[Path] = set()
         self._current: dict[int, DataFile] = {}  # files of this run: finished ones never change, so that copies stay valid
         with writing(self._folder):
-            self._folder.mkdir(parents=True, exist_ok=True)
+            make_folder(self._folder)
 
     def append(self, block: Block) -> None:
         """At the end of the partition's newest file of this run, or in a new one."""
@@ -34,7 +43,7 @@ class TopicWriter:
         else:
             partition.files.pop()
         path = self._folder / file.name
-        with writing(path), path.open("ab") as target:
+        with writing(path), open(path, "ab", opener=private) as target:
             target.write(data)
         newest_ms = max(file.newest_ms, *block.times_ms)
         file = DataFile(file.name, file.size + len(data), file.records + len(block), file.first, block.offsets[-1], newest_ms)

@@ -10,7 +10,7 @@ DONE
 
 import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import chain, zip_longest
 from typing import Any
 
@@ -22,14 +22,27 @@ from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.lookup import refuse_active
 from quorumlog.cli.groups.offsets import commit_offsets
 from quorumlog.cli.output import size_text
-from quorumlog.cli.records.backup import files, targets
-from quorumlog.cli.records.backup.catalogue import Catalogue, TopicCopy, chosen, read_document, write_document
-from quorumlog.cli.records.backup.progress import notify, progress
+from quorumlog.cli.records.backup import files, retention, targets
+from quorumlog.cli.records.backup.catalogue import (
+    NO_SETTINGS,
+    Catalogue,
+    Settings,
+    TopicCopy,
+    chosen,
+    read_document,
+    write_document,
+)
+from quorumlog.cli.records.backup.create import INTERNAL
+from quorumlog.cli.records.backup.event_ids import IDS_MAX, WINDOW, unique_end
+from quorumlog.cli.records.backup.progress import progress
+from quorumlog.cli.records.backup.rules import left_out, restore_rules
+from quorumlog.cli.records.backup.settings import Change, apply_settings, plan_settings
 from quorumlog.cli.records.backup.targets import NewTarget
 from quorumlog.cli.records.backup.writing import TopicWriting
 
 COPYING, RECORDS, DONE = "copying", "records", "done"
 UNKNOWN_ID = ""  # the command was interrupted before it knew the topic's id
+SCHEMAS = "_schemas"  # has its own retention
 AT_ONCE = 8  # partitions: each has one block in memory
 
 
@@ -43,6 +56,9 @@ class Choice:
     until: tuple[str, int] | None = None
     """As the user wrote it, and in Unix milliseconds."""
     settings: Mapping[str, str] = field(default_factory=dict)
+    groups: bool = True
+    rules: bool = False
+    allow_deletion: bool = False
 
     def names(self, topics: Sequence[str]) -> dict[str, str]:
         """Old name -> new one. Raises ClickException."""
@@ -64,6 +80,7 @@ class Target:
     until_ms: int | None
     state: dict[str, Any] | None  # of an interrupted run
     exists: bool
+    heads: dict[int, int] | None = None  # records of each partition that are written before deduplication is turned on
 
     @property
     def records(self) -> int:
@@ -76,7 +93,7 @@ class Target:
 
 
 class Restoration:
-    """One run. `problems` names what could not be restored although the records were."""
+    """One run. `notes` says what the plan leaves out; `problems` names what failed although the records were restored."""
 
     def __init__(self, servers: Servers, catalogue: Catalogue, choice: Choice) -> None:
         self._servers, self._catalogue, self._choice = servers, catalogue, choice
@@ -85,13 +102,50 @@ class Restoration:
         self.backup = catalogue.load()
         self._document = catalogue.root / "restores" / f"{self._cluster.cluster_id}.json"
         self._states: dict[str, dict[str, Any]] = read_document(self._document) if self._document.exists() else {}
+        self._settings = catalogue.load_settings()
+        self._changes: list[Change] = []
+        self.notes: list[str] = []
         self.problems: list[str] = []
 
     def plan(self) -> list[Target]:
         """Everything that can be refused is refused here, before anything is written. Raises ClickException."""
         if self.backup.finished_ms is None:
-            notify("the back-up is not complete: no run of `quorumlog backup create` has succeeded")
-        return [self._target(old, new) for old, new in self._choice.names(self.backup.topics).items()]
+            self.notes.append("the back-up is not complete: no run of `quorumlog backup create` has succeeded")
+        names = self._choice.names(self.backup.topics)
+        groups = [group for group, topics in sorted(self.backup.groups.items()) if not names.keys().isdisjoint(topics)]
+        self._plan_settings(list(names.values()), groups)
+        planned = [self._target(old, new) for old, new in names.items()]
+        if self._choice.groups:
+            self._note_active_groups(planned, groups)
+        self.notes += left_out(self.backup, self._choice.rules)
+        return planned
+
+    def _plan_settings(self, topics: Sequence[str], groups: Sequence[str]) -> None:
+        if self._settings is None:
+            self.notes.append(NO_SETTINGS)
+            return
+        wanted = dict(self._settings.resources)
+        of_groups = wanted.pop("group", {})
+        if not self._choice.rules:
+            if keys := sorted({key for resources in wanted.values() for values in resources.values() for key in values}):
+                self.notes.append(f"not restored without --rules: settings of the cluster and its brokers ({', '.join(keys)})")
+            wanted = {}
+        if self._choice.groups:
+            wanted["group"] = {name: values for name, values in of_groups.items() if name in groups or not self._choice.patterns}
+        others = sorted(self._cluster.topics.keys() - {*topics, *INTERNAL, SCHEMAS})
+        self._changes, notes = plan_settings(
+            self._servers, wanted, brokers=self._cluster.brokers, other_topics=others, may_replace=self._choice.rules
+        )
+        self.notes += notes
+
+    def _note_active_groups(self, planned: Sequence[Target], groups: Sequence[str]) -> None:
+        for group in groups:
+            some = [target for target in planned if target.source.name in self.backup.groups[group]]
+            if any(one.state is None or (one.state["stage"] != DONE and group in one.state["groups"]) for one in some):
+                try:
+                    refuse_active(self._client, group)
+                except click.ClickException as error:
+                    self.notes.append(f"the offsets of a group cannot be restored now: {error.message}")
 
     def _begun(self, name: str) -> dict[str, Any] | None:
         """The state of a topic that this command has created, or found empty, and that still exists."""
@@ -117,27 +171,80 @@ class Restoration:
             largest=source.largest,
             brokers=len(self._cluster.brokers),
         )
-        self._warn_of_retention(source, topic, counts)
         found = self._cluster.topics.get(new)
         target = Target(source, topic, counts, until_ms, begun, exists=found is not None)
         if begun is not None:
             _check_continues(target, begun)
         elif found is not None:
             self._check_is_empty(target, len(found.partitions))
+        if begun is None or begun["stage"] == COPYING:
+            target.topic = self._as_it_exists(target) if target.exists else self._with_inherited(target)
+            self._keep_records(target)
+            self._plan_event_ids(target)
         return target
 
-    def _warn_of_retention(self, source: TopicCopy, topic: NewTarget, counts: Mapping[int, int]) -> None:
-        values = {**topic.effective, **topic.settings}
-        limit_ms = int(values.get("retention.ms") or -1)
-        if limit_ms < 0 or "delete" not in (values.get("cleanup.policy") or ""):
+    def _inherited(self, source: TopicCopy) -> Mapping[str, str]:
+        return (self._settings or Settings()).inherited.get(source.name, {})
+
+    def _defaults(self, present: Mapping[str, str]) -> dict[str, str]:
+        """The defaults of topics after this run has changed the settings of the cluster."""
+        changed = {change.key: change.value for change in self._changes if change.affects_retention and not change.name}
+        return {**present, **{key: changed[name] for key, name in retention.CLUSTER_NAMES.items() if name in changed}}
+
+    def _with_inherited(self, target: Target) -> NewTarget:
+        """A new topic keeps the retention that it had by the defaults of its origin, also where the defaults are others."""
+        topic = replace(target.topic, effective=self._defaults(target.topic.effective))
+        by_broker = {change.key for change in self._changes if change.affects_retention and change.name}
+        for key, value in self._inherited(target.source).items():
+            differs = topic.effective.get(key, value) != value or retention.CLUSTER_NAMES.get(key) in by_broker
+            if differs and key not in topic.settings:
+                topic.settings[key] = value
+                topic.notes.append(f"with {key}={value}, which was the default of its cluster")
+        return topic
+
+    def _as_it_exists(self, target: Target) -> NewTarget:
+        """A topic that exists keeps its settings. Those of an interrupted run are in its state: the topic has temporary ones."""
+        name, state = target.topic.name, self._states.get(target.topic.name)
+        described = targets.all_settings(self._client, name)
+        settings = targets.own(described)
+        effective = {key: one.value for key, one in described.items() if key not in settings}
+        if state is not None and (target.state is not None or state["id"] == UNKNOWN_ID):
+            return replace(
+                target.topic, settings=dict(state["settings"]), effective=self._defaults(effective | state.get("defaults", {}))
+            )
+        topic = replace(target.topic, settings=settings, effective=self._defaults(effective), notes=[])
+        values, origin = {**topic.effective, **settings}, {**self._inherited(target.source), **target.topic.settings}
+        if others := [f"{key}={value}" for key, value in origin.items() if values.get(key) != value]:
+            topic.notes.append(f"it exists and keeps its own settings, instead of {', '.join(others)}")
+        return topic
+
+    def _keep_records(self, target: Target) -> None:
+        """Lift each limit that would delete restored records. Raises ClickException if the user has asked for that limit."""
+        source, topic = target.source, target.topic
+        values = {**retention.KAFKAS_DEFAULTS, **topic.effective, **topic.settings}
+        # A back-up of version 0.2 does not say which policy the topic had by default. Assume that it kept all records.
+        policy = {**retention.KAFKAS_DEFAULTS, **self._inherited(source), **source.settings}[retention.POLICY]
+        folder, now_ms = self._catalogue.folder(source.name), round(1000 * time.time())
+        found = retention.losses(folder, source, target.counts, values, was_compacted="compact" in policy, now_ms=now_ms)
+        if self._choice.allow_deletion:
+            topic.notes.extend(f"the cluster will delete records: {loss}" for loss in found.values())
             return
-        oldest_ms = round(1000 * time.time()) - limit_ms
-        folder = self._catalogue.folder(source.name)
-        old = sum(min(counts[number], files.count_before(folder, one, oldest_ms)) for number, one in source.partitions.items())
-        if old:
-            topic.notes.append(
-                f"{old} records are older than retention.ms={limit_ms}, so the cluster will delete them soon; "
-                "--set retention.ms=-1 keeps them"
+        settings, notes = retention.prevent(topic.name, found, {} if target.exists else self._choice.settings)
+        topic.settings.update(settings)
+        topic.notes.extend(notes)
+
+    def _plan_event_ids(self, target: Target) -> None:
+        source, values = target.source, {**target.topic.effective, **target.topic.settings}
+        if not (window_ms := int(target.topic.settings.get(WINDOW, 0))):
+            return
+        target.heads, forgotten = {}, 0
+        for number, count in target.counts.items():
+            blocks = files.records(self._catalogue.folder(source.name), number, source.partitions[number], 0, count)
+            target.heads[number], some = unique_end(blocks, ids_max=int(values[IDS_MAX]), since_ms=source.read_ms - window_ms)
+            forgotten += some
+        if forgotten:
+            target.topic.notes.append(
+                f"deduplication will not know {forgotten} event ids of its window: they precede an id that the topic has twice"
             )
 
     def _check_is_empty(self, target: Target, partitions: int) -> None:
@@ -150,18 +257,23 @@ class Restoration:
                 f"topic {name!r} exists and is not empty; give the restored one another name with --rename or --prefix"
             )
 
-    def run(self, planned: Sequence[Target], *, with_groups: bool) -> None:
+    def run(self, planned: Sequence[Target]) -> None:
         """Raises ClickException and KafkaException; the same command then continues."""
+        # The cluster's retention comes before the first topic relies on it. Other limits come last: they could refuse records.
+        apply_settings(self._servers, [change for change in self._changes if change.affects_retention])
         for target in planned:
             self._restore_topic(target)
         unfinished = [one for one in planned if self._states[one.topic.name]["stage"] == RECORDS]
-        if with_groups:
+        if self._choice.groups:
             self._restore_groups(unfinished)
         for target in unfinished:
             state = self._states[target.topic.name]
-            if not (with_groups and state["groups"]):
+            if not (self._choice.groups and state["groups"]):
                 state["stage"] = DONE
         self._save()
+        apply_settings(self._servers, [change for change in self._changes if not change.affects_retention])
+        if self._choice.rules:
+            restore_rules(self.backup, self._servers)
 
     def _save(self) -> None:
         write_document(self._document, self._states)
@@ -172,25 +284,26 @@ class Restoration:
             target.state = self._begin(target)
         if target.state["stage"] != COPYING:
             return
-        self._write(target)
-        targets.settle(self._client, name, target.state["settings"])
+        if target.heads is not None:
+            self._write(target, target.heads)
+            targets.set_everywhere(self._servers, self._client, name, WINDOW, target.topic.settings[WINDOW])
+        self._write(target, target.counts)
+        self._checked_ends(target, is_over=True)
+        targets.settle(self._client, name, target.topic.settings)
         target.state["stage"] = RECORDS
         self._save()
 
     def _begin(self, target: Target) -> dict[str, Any]:
         """Create the topic, or prepare an empty one. The settings that it gets at the end are known before it is changed."""
-        name, settings = target.topic.name, target.topic.settings
-        if target.exists:
-            begun = self._states.get(name)
-            is_ours = begun is not None and begun["id"] == UNKNOWN_ID
-            settings = begun["settings"] if begun and is_ours else targets.own_settings(self._client, name)
+        name, effective = target.topic.name, target.topic.effective
         state = {
             "id": UNKNOWN_ID,
             "source": target.source.name,
             "until": None if self._choice.until is None else self._choice.until[0],
             "until_ms": target.until_ms,
             "records": target.records,
-            "settings": dict(settings),
+            "settings": dict(target.topic.settings),
+            "defaults": {key: effective[key] for key in retention.CLUSTER_NAMES if key in effective},
             "groups": sorted(group for group, topics in self.backup.groups.items() if target.source.name in topics),
             "stage": COPYING,
         }
@@ -204,22 +317,22 @@ class Restoration:
         self._save()
         return state
 
-    def _write(self, target: Target) -> None:
+    def _write(self, target: Target, ends: Mapping[int, int]) -> None:
+        """The records that each partition lacks below these ends."""
         name, folder = target.topic.name, self._catalogue.folder(target.source.name)
         stored = self._checked_ends(target, is_over=False)
         size_max = int(targets.all_settings(self._client, name)[targets.SIZE_MAX].value)
         with progress(name, target.records) as advance, TopicWriting(self._servers, name, size_max) as writing:
             advance(sum(stored.values()))
-            numbers = [number for number, count in target.counts.items() if stored[number] < count]
+            numbers = [number for number, count in ends.items() if stored[number] < count]
             for start in range(0, len(numbers), AT_ONCE):
                 some = [
-                    files.records(folder, number, target.source.partitions[number], stored[number], target.counts[number])
+                    files.records(folder, number, target.source.partitions[number], stored[number], ends[number])
                     for number in numbers[start : start + AT_ONCE]
                 ]
                 for block in filter(None, chain.from_iterable(zip_longest(*some))):
                     writing.write(block)
                     advance(len(block))
-        self._checked_ends(target, is_over=True)
 
     def _checked_ends(self, target: Target, *, is_over: bool) -> dict[int, int]:
         """How many records each partition has. Raises ClickException if another client has written some, too."""
@@ -238,6 +351,8 @@ class Restoration:
         The next run tries only those groups again that are left: the others may have read on.
         """
         waiting = {target.topic.name: self._states[target.topic.name]["groups"] for target in restored}
+        # With its offset: version 0.2 may have added a later run, and has then left the metadata as it was.
+        texts = {tuple(row[:4]): row[4] for row in (self._settings or Settings()).offsets}
         for group, topics in sorted(self.backup.groups.items()):
             some = [target for target in restored if group in waiting[target.topic.name]]
             offsets = {
@@ -246,10 +361,15 @@ class Restoration:
                 for number, offset in topics[target.source.name].items()
                 if number in target.counts
             }
+            metadata = {
+                (target.topic.name, number): texts.get((group, target.source.name, number, offset), "")
+                for target in some
+                for number, offset in topics[target.source.name].items()
+            }
             try:
                 if offsets:
-                    refuse_active(self._client, group, may_be_new=True)
-                    commit_offsets(self._servers, group, offsets)
+                    refuse_active(self._client, group)
+                    commit_offsets(self._servers, group, offsets, metadata)
             except click.ClickException as error:
                 self.problems.append(f"no offsets were restored for group {group!r}: {error.message}. Then repeat the command")
                 continue

@@ -80,7 +80,7 @@ def _acl(one: dict[str, str]) -> Acl:
     )
 
 
-def summary(backup: Backup, are_restored: bool) -> list[str]:
+def left_out(backup: Backup, are_restored: bool) -> list[str]:
     """For people: what has to be done by hand."""
     lines = []
     if (backup.acls or backup.quotas) and not are_restored:

@@ -23,8 +23,9 @@ from confluent_kafka.admin import (
 
 from quorumlog.cli import clients
 from quorumlog.cli.configs.described import topic_settings
+from quorumlog.cli.configs.every_broker import TOPIC
 from quorumlog.cli.connection.servers import Servers
-from quorumlog.cli.python_client import with_retries
+from quorumlog.cli.python_client import send, with_retries
 from quorumlog.cli.records.backup.reading import LATEST, offsets_at
 from quorumlog.cli.topics.commands import create_topic
 
@@ -114,6 +115,21 @@ def settle(client: AdminClient, name: str, settings: Mapping[str, str]) -> None:
     """Give a topic the settings that it has from now on. Raises KafkaException."""
     present = own_settings(client, name)
     _alter(client, name, {key: settings.get(key) for key in AFTERWARDS if key in settings or key in present})
+
+
+def set_everywhere(servers: Servers, client: AdminClient, name: str, key: str, value: str) -> None:
+    """Set a topic's setting, and wait until every broker has it. Raises KafkaException and ClickException."""
+    from kafka.errors import RequestTimedOutError
+    from kafka.protocol.admin import DescribeConfigsRequest
+
+    def confirm(asking: Any) -> None:
+        for node in clients.metadata(client).brokers:
+            request = DescribeConfigsRequest(resources=[(TOPIC, name, [key])], include_synonyms=False)
+            if [one.value for one in send(asking, request, node).results[0].configs] != [value]:
+                raise RequestTimedOutError(f"broker {node} does not have {key}={value} of {name} yet")
+
+    _alter(client, name, {key: value})
+    with_retries(servers, confirm)
 
 
 def own_settings(client: AdminClient, name: str) -> dict[str, str]:

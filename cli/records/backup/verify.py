@@ -13,6 +13,7 @@ class Findings:
     topics: int = 0
     records: int = 0
     size: int = 0  # bytes
+    has_settings: bool = True
     problems: list[str] = field(default_factory=list)  # each names a file
 
 
@@ -21,6 +22,10 @@ def check(catalogue: Catalogue) -> Findings:
     backup, found = catalogue.load(), Findings()
     if backup.finished_ms is None:
         found.problems.append(f"{catalogue.root} is not complete: no run of `quorumlog backup create` has succeeded")
+    try:
+        found.has_settings = catalogue.load_settings() is not None
+    except DamagedFile as error:
+        found.problems.append(error.message)
     for name in backup.topics:
         try:
             topic = catalogue.load_topic(name)
