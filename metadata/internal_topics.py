@@ -2,6 +2,7 @@
 
 OFFSETS_TOPIC = "__consumer_offsets"
 TRANSACTIONS_TOPIC = "__transaction_state"
+SCHEMAS_TOPIC = "_schemas"  # not internal: clients write it to migrate or restore a registry
 INTERNAL_TOPICS = frozenset((OFFSETS_TOPIC, TRANSACTIONS_TOPIC, "__share_group_state"))
 
 

@@ -11,8 +11,9 @@ from quorumlog.wire.ids import NO_TOPIC_ID, NodeId
 
 from .configs.alter import checked
 from .configs.broker import broker_value
+from .configs.protection import check_settings_are_safe, check_unprotected, holds_state
 from .configs.setting import setting_named
-from .configs.topic import TOPIC_SETTINGS, check_topic_config
+from .configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
 from .image import PartitionState, Topic
 from .records import ConfigRecord, PartitionRecord, RemoveTopic, ResourceKind, TopicRecord
@@ -177,12 +178,15 @@ def _create(
         raise ClusterError(ErrorCode.topic_authorization_failed, f"{METADATA_TOPIC} is the quorum's log, and no topic")
     names.check_free(new.name)
     configs = _checked_configs(new.configs)
+    if holds_state(new.name):
+        configs.setdefault(CLEANUP_POLICY, "compact")  # also if a client creates it, or its first use does
     assignments = _assignments(draft, new, partitions)
     topic_id = new_uuid()
     draft.add(TopicRecord(new.name, topic_id))
     for key, value in configs.items():
         draft.add(ConfigRecord(ResourceKind.TOPIC, new.name, key, value))
     check_topic_config(draft.image, new.name, draft.config.broker_defaults)
+    check_settings_are_safe(None, draft.image, new.name, draft.config.broker_defaults)
     partitions.add(topic_id, 0, assignments)
     return draft.image.topics[new.name]
 
@@ -285,6 +289,9 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
         raise ClusterError(
             ErrorCode.invalid_partitions, f"topic {new.name!r} has {held} partitions; {new.count} would not be more"
         )
+    if holds_state(new.name):
+        danger = "with more partitions, the nodes would search for its records in the wrong ones"
+        check_unprotected(draft.image, new.name, draft.config.broker_defaults, danger)
     existing = [state.target for _, state in sorted(topic.partitions.items())]
     replication_factor = len(existing[0])
     if new.assignments is None:
@@ -317,6 +324,7 @@ def _deleted(draft: Draft, reference: TopicReference) -> DeletedTopic:
 
 def _delete(draft: Draft, reference: TopicReference) -> Topic:
     topic = _referenced(draft, reference)
+    check_unprotected(draft.image, topic.name, draft.config.broker_defaults, "all of that is lost if it is deleted")
     draft.add(RemoveTopic(topic.topic_id))
     return topic
 

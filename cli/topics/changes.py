@@ -29,6 +29,11 @@ from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.topics.moves import Target, topic_partitions
 
 RESULT_TIMEOUT_S = 2 * REQUEST_TIMEOUT_S
+REFUSALS = {  # the response to DeleteRecords has a code, and no message
+    KafkaError.TOPIC_EXCEPTION: "it is an internal topic",
+    KafkaError.POLICY_VIOLATION: "either its cleanup.policy lacks delete, or it is _schemas or the audit topic, and lacks "
+    "the setting quorumlog.allow.unsafe.changes=true",
+}
 
 
 @click.command()
@@ -111,6 +116,8 @@ def _log_start(place: TopicPartition, future: Any) -> int:
     try:
         return int(future.result(RESULT_TIMEOUT_S).low_watermark)
     except KafkaException as error:
+        if reason := REFUSALS.get(error.args[0].code()):
+            raise click.ClickException(f"the records of {place.topic} cannot be deleted: {reason}") from None
         if error.args[0].code() != KafkaError.OFFSET_OUT_OF_RANGE:
             raise
         where = f"{place.topic}:{place.partition}"

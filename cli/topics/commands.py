@@ -176,8 +176,9 @@ def partition_rows(topic: Any) -> list[dict[str, Any]]:
 
 
 def _add_compactions(partitions: Sequence[dict[str, Any]], states: States) -> None:
+    numbered = {node: {one["partition"]: one for one in ones} for node, ones in states.items()}
     for row in partitions:
-        by_node = {node: one for node, ones in states.items() for one in ones if one["partition"] == row["partition"]}
+        by_node = {node: ones[row["partition"]] for node, ones in numbered.items() if row["partition"] in ones}
         at_leader = by_node.get(row["leader"])
         row["dirty"] = at_leader["dirty_ratio"] if at_leader else None
         row["compacted"] = utc_text(at_leader["last_run_ms"]) if at_leader else None
@@ -209,6 +210,8 @@ def _own(settings: dict[str, Any]) -> dict[str, str]:
 def delete(name: str, dry_run: bool, yes: bool, bootstrap_servers: Servers) -> None:
     """Delete topic NAME and all its records. They cannot be restored without a back-up.
 
+    Internal topics, _schemas and the audit topic are refused unless they have the setting quorumlog.allow.unsafe.changes=true.
+
     \b
     quorumlog topics delete orders --dry-run      # how many records are in it
     """
@@ -217,5 +220,17 @@ def delete(name: str, dry_run: bool, yes: bool, bootstrap_servers: Servers) -> N
         count = record_count(client, name, topic_metadata(client, name).partitions)
         if not may_remove(f"topic {name!r} with {count} records", dry_run=dry_run, yes=yes):
             return
-        patiently(lambda: client.delete_topics([name], request_timeout=REQUEST_TIMEOUT_S)[name].result(2 * REQUEST_TIMEOUT_S))
+        _delete_topic(client, name)
     click.echo(f"deleted {name}")
+
+
+def _delete_topic(client: AdminClient, name: str) -> None:
+    try:
+        patiently(lambda: client.delete_topics([name], request_timeout=REQUEST_TIMEOUT_S)[name].result(2 * REQUEST_TIMEOUT_S))
+    except KafkaException as error:
+        if error.args[0].code() != KafkaError.POLICY_VIOLATION:
+            raise
+        raise click.ClickException(  # the version of the request that librdkafka sends has no place for the node's message
+            f"topic {name} is protected: the nodes keep offsets, transactions, schemas or the audit log in it. To delete it "
+            f"and lose them, first run: quorumlog topics alter {name} --config quorumlog.allow.unsafe.changes=true"
+        ) from None

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import assert_never
 
+from quorumlog.wire.cursor import TEXT_BYTES_MAX
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..draft import Draft
@@ -19,6 +20,7 @@ from .broker import BROKER_SETTINGS, check_broker_config
 from .client_metrics import CLIENT_METRICS_SETTINGS, check_client_metrics
 from .group import GROUP_SETTINGS, check_group_config
 from .maintenance import NODE_LISTS
+from .protection import check_settings_are_safe
 from .setting import Setting, SettingType, layers, setting_named, split_list
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
 from .unknown import unknown_setting
@@ -44,6 +46,8 @@ def checked(setting: Setting, value: str | None) -> str:
     if value is None:
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} needs a value")
     parsed = setting.parse(value)
+    if (size := len(value.encode(errors="replace"))) > TEXT_BYTES_MAX:  # a list that has grown: no response could contain it
+        raise ClusterError(ErrorCode.invalid_config, f"{setting.name} would have {size} bytes; allowed are {TEXT_BYTES_MAX}")
     return parsed if isinstance(parsed, str) else value.strip()
 
 
@@ -73,6 +77,8 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
         if value != held.get(change.key):
             draft.add(ConfigRecord(resource.kind, resource.name, change.key, value))
     _check_together(draft, resource)
+    if resource.kind is ResourceKind.TOPIC:
+        check_settings_are_safe(before, draft.image, resource.name, draft.config.broker_defaults)
     _follow_up(draft, before, set(keys), resource.name if resource.kind is ResourceKind.TOPIC else None)
 
 

@@ -30,6 +30,7 @@ from .setting import (
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config
 from .unknown import describe_unknown, unknown_names
 
+AUDIT_TOPIC = "quorumlog.audit.topic"
 MAX_CONNECTIONS = "max.connections"
 MAX_CONNECTIONS_PER_IP = "max.connections.per.ip"
 MAX_CONNECTIONS_OVERRIDES = "max.connections.per.ip.overrides"
@@ -103,6 +104,7 @@ SECURITY_SETTINGS = (
     _fixed("delegation.token.expiry.time.ms", LONG, "86400000", "Time after which a token ends if it is not renewed.", least=1),
     _fixed("delegation.token.max.lifetime.ms", LONG, "604800000", "Time after which a token ends in any case.", least=1),
     _fixed("listener.security.protocol.map", STRING, "", "Protocol of each listener."),
+    _fixed(AUDIT_TOPIC, STRING, "", "Topic that receives the audit log.", bare=True),
     _fixed("sasl.enabled.mechanisms", LIST, "", "SASL mechanisms that clients can use."),
     _fixed("sasl.oauthbearer.clock.skew.seconds", INT, "30", "Tolerated difference to the clock of the identity provider."),
     _fixed("sasl.oauthbearer.expected.audience", LIST, "", "Audience that a token must have.", bare=True),

@@ -51,6 +51,7 @@ class TopicConfig:
     min_cleanable_dirty_ratio: float = 0.5
     min_compaction_lag_ms: int = 0
     max_compaction_lag_ms: int = LONG_MAX
+    quorumlog_allow_unsafe_changes: bool = False
     quorumlog_compaction_request: int = 0
     quorumlog_dedup_ids_max: int = 1_000_000
     quorumlog_dedup_window_ms: int = 0
@@ -90,6 +91,7 @@ MIN_COMPACTION_LAG = "min.compaction.lag.ms"
 MAX_COMPACTION_LAG = "max.compaction.lag.ms"
 COMPACTION_REQUEST = "quorumlog.compaction.request"
 SCRUB_REQUEST = "quorumlog.scrub.request"
+ALLOW_UNSAFE = "quorumlog.allow.unsafe.changes"
 
 
 def _number(name: str, default: int, documentation: str, broker_name: str, *, least: int = 0, most: int = INT_MAX) -> Setting:
@@ -293,6 +295,14 @@ TOPIC_SETTINGS = table_of(
             "false",
             "Has no effect: segments grow as they are written.",
             "log.preallocate",
+        ),
+        Setting(
+            ALLOW_UNSAFE,
+            SettingType.BOOLEAN,
+            "false",
+            "Lifts the protection of `__consumer_offsets`, `__transaction_state`, `_schemas` or the audit topic. Without it, "
+            "such a topic cannot be deleted, or be changed so that it loses or refuses records. Other topics ignore it.",
+            "",
         ),
         _long(
             COMPACTION_REQUEST,

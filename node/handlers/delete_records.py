@@ -10,6 +10,7 @@ the client may repeat it.
 import asyncio
 from typing import Any
 
+from quorumlog.metadata.configs.protection import check_unprotected
 from quorumlog.metadata.configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.partitions.partition import Partition, Role
@@ -39,6 +40,7 @@ class Deletion:
         try:
             if is_internal(self.tp.topic):
                 raise ClusterError(ErrorCode.invalid_topic_exception, f"{self.tp.topic} is its coordinators' alone")
+            check_unprotected(services.image, self.tp.topic, services.config.broker_defaults, "its records are needed")
             partition = services.replicas.get(self.tp, services.image)
             partition.check_leads()
             _check_policy(services, self.tp)
