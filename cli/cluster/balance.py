@@ -3,7 +3,6 @@
 The controller describes the balance as a setting of all brokers, which is returned only if it is requested by name.
 """
 
-import json
 import sys
 import time
 from collections.abc import Mapping, Sequence
@@ -11,6 +10,7 @@ from typing import Any
 
 import click
 
+from quorumlog.cli.cluster.large_state import state_in
 from quorumlog.cli.cluster.nodes.service import throttle
 from quorumlog.cli.configs.every_broker import DELETE, SET, alter_all, settings_of_all
 from quorumlog.cli.connection.servers import Servers
@@ -125,8 +125,8 @@ def stop(bootstrap_servers: Servers) -> None:
 
 def read_balance(servers: Servers) -> dict[str, Any]:
     """What the controller says. Raises ClickException if the cluster has no such balancer."""
-    for entry in with_retries(servers, lambda client: settings_of_all(client, [STATE])):
-        state: dict[str, Any] = json.loads(entry.value)
+    entries = with_retries(servers, lambda client: settings_of_all(client, [STATE]))
+    if (state := state_in({entry.name: entry.value for entry in entries}, STATE)) is not None:
         return state
     raise click.ClickException(
         "this cluster does not describe its balance: its nodes are not quorumlog, or older than this command"

@@ -17,7 +17,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ..kafka.dispatch import Api, Body, Call
 from ..kafka.request_parts import parts
 from ..kafka.services import Services
-from .shared.balance_state import requests_balance, with_balance
+from .shared.balance_state import balance_state, requests_balance
 from .shared.config_resources import BROKER, CLIENT_METRICS, GROUP, TOPIC, no_settings
 from .shared.events import events
 from .shared.node_facts import node_facts
@@ -31,19 +31,23 @@ def handle_describe_configs(services: Services, call: Call) -> Body | Awaitable[
     # Each once: a response is a hundred times larger than its request, so repeats could fill the memory.
     named = {(resource.resource_type, resource.resource_name): resource for resource in reversed(call.message.resources)}
     resources = list(reversed(named.values()))
-    if len(resources) > AT_ONCE_MAX:
-        return _describe_in_parts(services, call, resources)
-    results = [_answer(services, call, resource) for resource in resources]
-    if any(requests_balance(resource) for resource in resources):
-        return with_balance(services, resources, results)
-    return {"results": results}
+    if len(resources) > AT_ONCE_MAX or any(map(requests_balance, resources)):
+        return _describe_later(services, call, resources)
+    return {"results": [_answer(services, call, resource) for resource in resources]}
 
 
-async def _describe_in_parts(services: Services, call: Call, resources: Sequence[Any]) -> Body:
+async def _describe_later(services: Services, call: Call, resources: Sequence[Any]) -> Body:
     results = []
-    for start in range(0, len(resources), AT_ONCE_MAX):
-        results += [_answer(services, call, resource) for resource in resources[start : start + AT_ONCE_MAX]]
-        await services.wide.next_turn()  # other requests are handled in between
+    for count, resource in enumerate(resources, start=1):
+        result = _answer(services, call, resource)
+        if requests_balance(resource) and "error_code" not in result:
+            try:
+                result["configs"] += [_entry(call, entry) for entry in await balance_state(services)]
+            except ClusterError as error:
+                result |= {"error_code": error.code, "error_message": error.message, "configs": []}
+        results.append(result)
+        if count % AT_ONCE_MAX == 0:
+            await services.wide.next_turn()  # other requests are handled in between
     return {"results": results}
 
 

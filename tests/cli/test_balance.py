@@ -33,7 +33,7 @@ def described(moves: int = 0, **others: Any) -> dict[str, Any]:
 def answer(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     """What the cluster describes: the test fills it in. An empty one is a cluster without a balancer."""
     state: dict[str, Any] = {}
-    entries = [SimpleNamespace(value=None)]
+    entries = [SimpleNamespace(name="quorumlog.balance.state", value=None)]
 
     def settings_of_all(_client: object, _names: object) -> list[SimpleNamespace]:
         entries[0].value = json.dumps(state)

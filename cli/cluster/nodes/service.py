@@ -3,11 +3,11 @@
 The hosts and racks of the nodes are read with them.
 """
 
-import json
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
+from quorumlog.cli.cluster.large_state import state_in
 from quorumlog.cli.configs.every_broker import (
     APPEND,
     BROKER,
@@ -43,7 +43,7 @@ def read_service(client: Any) -> Service:
         for node in values.get(key, "").split(",")
         if node
     }
-    return Service(words, {int(node): place for node, place in json.loads(values.get(PLACES) or "{}").items()})
+    return Service(words, {int(node): place for node, place in (state_in(values, PLACES) or {}).items()})
 
 
 def take_out(client: Any, key: str, node_id: int, *, validate_only: bool = False) -> None:

@@ -15,7 +15,7 @@ from quorumlog.metadata.configs.setting import ConfigDescription
 
 from ...config import NodeConfig, parse_address
 from ...kafka.tls.certificates import certificate_files, read_expiries
-from .replica_states import state_named
+from .states import state_named
 
 FACTS = "quorumlog.node.facts"
 

@@ -3,13 +3,12 @@
 Kafka's protocol has a place for the rack only.
 """
 
-import json
 from collections.abc import Sequence
 
 from quorumlog.metadata.configs.setting import ConfigDescription
 from quorumlog.metadata.image import Image
 
-from .replica_states import state_named
+from .states import object_state
 
 PLACES = "quorumlog.node.places"
 
@@ -19,4 +18,4 @@ def node_places(image: Image, names: Sequence[str]) -> list[ConfigDescription]:
     if PLACES not in names:
         return []
     places = {str(node): {"host": broker.host, "rack": broker.rack} for node, broker in sorted(image.brokers.items())}
-    return [state_named(PLACES, json.dumps(places), "Host and rack of each node.")]
+    return object_state(PLACES, places, lambda some: dict(list(some.items())[: len(some) // 2]))

@@ -1,41 +1,23 @@
-"""What the replicas on this node do in the background, as settings of a topic, for clients that request them by name.
+"""What the replicas on this node do in the background, as settings of a topic, for clients that request them by name."""
 
-Kafka's protocol has no place for it. Each client can request a read-only setting by name, and no client sees it otherwise.
-"""
-
-import json
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from quorumlog.metadata.configs.setting import ConfigDescription, SettingSource, SettingType
+from quorumlog.metadata.configs.setting import ConfigDescription
 from quorumlog.partitions.partition import Partition
 
 from ...kafka.services import Services
+from .states import list_state
 
 
 def replica_states(services: Services, topic: str, names: Sequence[str]) -> list[ConfigDescription]:
     """Those of `names` that are such states: each is a JSON list with an object for each replica of the topic here."""
-    partitions = [partition for tp, partition in sorted(services.replicas.partitions.items()) if tp.topic == topic]
-    return [
-        state_named(name, json.dumps([{"partition": one.tp.partition, **STATES[name](services, one)} for one in partitions]))
-        for name in STATES
-        if name in names
-    ]
-
-
-def state_named(name: str, value: str, documentation: str = "A state of this node.") -> ConfigDescription:
-    """A state in the form of a setting."""
-    return ConfigDescription(
-        name=name,
-        value=value,
-        source=SettingSource.DEFAULT,
-        is_default=True,
-        read_only=True,
-        sensitive=False,
-        synonyms=(),
-        type=SettingType.STRING,
-        documentation=f"{documentation} It is returned only if it is requested by name.",
-    )
+    entries = []
+    for name, state_of in STATES.items():
+        if name in names:
+            held = sorted((tp.partition, one) for tp, one in services.replicas.partitions.items() if tp.topic == topic)
+            entries += list_state(name, ({"partition": number, **state_of(services, one)} for number, one in held))
+    return entries
 
 
 def _compaction(services: Services, partition: Partition) -> dict[str, Any]:
