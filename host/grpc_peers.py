@@ -29,6 +29,7 @@ from .rpc.tls import PeerTls
 logger = logging.getLogger(__name__)
 
 STREAMS, CALLS = "/quorumlog.Peer/", "/quorumlog.Call/"
+IDENTITY = "identity"  # the one service that a process with the same node id may use
 CONCURRENT_RPCS_MAX = 1024
 READ_BYTES = 512 << 10
 PROBE_TIMEOUT_S = 0.5
@@ -155,7 +156,7 @@ class GrpcPeers:
         stream = OpenedStream(node_id, link, link.open(headers))
         host, port = address
         await connect_to_any(link, await self._resolver.resolve(host), port, tls, name)
-        hello = self._hello_in(await stream.headers())
+        hello = self._hello_in(await stream.headers(), path)
         if hello.source != node_id:
             raise Refused(f"node {hello.source} answered")
         if self._stopped:  # meanwhile, so that `stop` did not know of this stream
@@ -163,10 +164,10 @@ class GrpcPeers:
         self._streams.add(stream)
         return stream
 
-    def _hello_in(self, fields: Fields) -> Hello:
+    def _hello_in(self, fields: Fields, path: str) -> Hello:
         """Raises Refused unless there is one for this node."""
         hello = Hello.from_metadata(metadata_in(fields))
-        check_hello(hello, cluster_id=self.cluster_id, node_id=self.node_id)
+        check_hello(hello, cluster_id=self.cluster_id, node_id=self.node_id, allows_own_id=path == STREAMS + IDENTITY)
         return hello
 
     # Answer others
@@ -184,7 +185,7 @@ class GrpcPeers:
         """The id of the node that sent the request. Raises RpcError if it is not welcome."""
         proven = [ssl.DER_cert_to_PEM_cert(link.certificate).encode()] if link.certificate else []
         try:
-            hello = self._hello_in(fields)
+            hello = self._hello_in(fields, fields.get(":path", ""))
             check_caller(hello, certificates=proven if self._tls else None, host=link.host)
         except Refused as error:
             self._port.log_refusal(link.host, str(error))

@@ -103,13 +103,13 @@ def node_name(node_id: NodeId) -> str:
     return f"node-{node_id}"
 
 
-def check_hello(hello: Hello, *, cluster_id: str, node_id: NodeId) -> None:
+def check_hello(hello: Hello, *, cluster_id: str, node_id: NodeId, allows_own_id: bool = False) -> None:
     """Raises Refused unless the hello is meant for this node of this cluster."""
     if hello.cluster_id != cluster_id:
         raise Refused(f"the hello is for cluster {hello.cluster_id!r}, this is cluster {cluster_id!r}")
     if hello.destination != node_id:
         raise Refused(f"the hello is for node {hello.destination}, this is node {node_id}")
-    if hello.source == node_id or hello.source < 0:
+    if (hello.source == node_id and not allows_own_id) or hello.source < 0:
         raise Refused(f"node {node_id} has no peer with the id {hello.source}")
 
 

@@ -71,6 +71,7 @@ class VoterAddresses:
         self._used: dict[int, Address] = {}
         self._absent: tuple[NodeId, ...] = ()  # brokers that are fenced
         self._has_leader = False
+        self._reaches: Reaches = lambda _: False
         self._is_known_elsewhere = False  # another node has an older address of this one
         self._is_settled = False  # since its start, this node has found its own address in the log, or has changed it
 
@@ -142,6 +143,7 @@ class VoterAddresses:
 
         `register` has the address of this node written into the log.
         """
+        self._reaches = reaches
         tasks.spawn(self._search(reaches, leader, register), "find voters")
 
     def notify_of_voters(self, *contact: OnVoters) -> None:
@@ -216,7 +218,8 @@ class VoterAddresses:
             known[self._node_id] = self._own  # the log may have an older one
         if request:
             self._announced[source] = _read_address(json.loads(request))
-            self._use(source, self._announced[source])  # if it does not respond there, `_search` tries the others
+            if not self._reaches(source):  # otherwise the caller may be a second node with that id
+                self._use(source, self._announced[source])  # if it does not respond there, `_search` tries the others
         return json.dumps({voter: (address.host, address.port) for voter, address in known.items()}).encode()
 
     # This node's own address.

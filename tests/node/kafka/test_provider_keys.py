@@ -42,7 +42,7 @@ def provider() -> Iterator[str]:
 def test_a_document_is_read_from_its_address_only(provider: str) -> None:
     """A redirect could lead to an address without TLS, and a large document would fill the memory."""
     assert read_source(f"{provider}/keys") == b"{}"
-    with pytest.raises(ValueError, match="it redirects to .*/keys"):
+    with pytest.raises(ValueError, match=r"it redirects to .*/keys"):
         read_source(f"{provider}/moved")
     with pytest.raises(ValueError, match="more than"):
         read_source(f"{provider}/large")

@@ -1,0 +1,116 @@
+"""Refuses a process whose node id is in use, for example because a configuration or a whole machine was copied.
+
+Before a node takes part in the cluster, it requests the registered address of its id from the voters, and connects to that
+address. If another process responds there with the same id, this one ends. It leaves a file in its data directory and does not
+start while the file exists. Otherwise a service manager would restart it until it gets the id during a restart of the other node.
+
+A node that replaces a lost disk finds nobody at the address.
+
+    stream "identity"     the server sends JSON: {"process": ID, "address": [host, port] of the client's node id, or null}
+"""
+
+import asyncio
+import json
+import os
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from pathlib import Path
+from typing import Any
+from uuid import uuid4
+
+from quorumlog.host.grpc_peers import IDENTITY, GrpcPeers
+from quorumlog.host.ports import PeerGone, PeerStream
+from quorumlog.raft.errors import StorageRefused
+from quorumlog.wire.ids import NodeId
+
+from ..config import NodeConfig
+from ..config.address import Address
+from ..tasks import beside
+from .cluster_view import ClusterView
+
+FILE = "SECOND_NODE"
+TIMEOUT_S = 1.0
+CHECK_S = 0.5
+OLDER_REFUSAL = "has no peer with the id"  # how a node of version 0.2 or older responds to its own id
+
+
+class SecondNodeCheck:
+    """Owned by the node's process. `peers` are used by nothing else, because the addresses in them change."""
+
+    def __init__(self, config: NodeConfig, peers: GrpcPeers) -> None:
+        self._config = config
+        self._peers = peers
+        self._process = str(uuid4())
+        self._file = Path(config.data_dir, FILE)
+
+    def serve(self, peers: GrpcPeers, cluster: ClusterView) -> None:
+        """Respond to the checks of other processes."""
+
+        async def respond(stream: PeerStream) -> None:
+            broker = cluster.image.broker(stream.node_id)
+            address = None if broker is None else (broker.peer.host, broker.peer.port)
+            await stream.send([json.dumps({"process": self._process, "address": address}).encode()])
+
+        peers.serve_stream(IDENTITY, respond)
+
+    async def check(self) -> None:
+        """Raises StorageRefused if another process has this node's id, or had it at an earlier start."""
+        node_id = self._config.node_id
+        if not self._file.exists():
+            address = await self._registered_address() or self._config.voter_addresses.get(node_id)
+            if address is None or not await self._is_taken(address):
+                return
+            self._note(f"node id {node_id} is in use: another node {node_id} was running at {address} when this one started")
+        raise StorageRefused(
+            f"{self._file.read_text().strip()}. A new node needs an id of its own, and a data directory formatted for it. "
+            f"If this node is to replace the other one, stop that one for good, delete {self._file}, and start again"
+        )
+
+    async def watch(self, on_refused: Callable[[StorageRefused], None]) -> None:
+        """Repeat the check until cancelled: the cluster may have been out of reach at the start."""
+        try:
+            while True:
+                await asyncio.sleep(CHECK_S)
+                await self.check()
+        except StorageRefused as error:
+            on_refused(error)
+
+    def _note(self, reason: str) -> None:
+        with self._file.open("w") as file:
+            print(reason, file=file, flush=True)
+            os.fsync(file.fileno())
+
+    async def _registered_address(self) -> Address | None:
+        """According to the first voter that knows one."""
+        voters = {node: address for node, address in self._config.voter_addresses.items() if node != self._config.node_id}
+        async with AsyncExitStack() as stack:
+            requests = [await stack.enter_async_context(beside(self._address_at(*voter), IDENTITY)) for voter in voters.items()]
+            for request in asyncio.as_completed(requests):
+                if (address := await request) is not None:
+                    return address
+        return None
+
+    async def _address_at(self, voter: NodeId, address: Address) -> Address | None:
+        try:
+            found = (await self._request(voter, address))["address"]
+        except PeerGone:
+            return None
+        return None if found is None else Address(*found)
+
+    async def _is_taken(self, address: Address) -> bool:
+        try:
+            return bool((await self._request(self._config.node_id, address))["process"] != self._process)
+        except PeerGone as error:
+            return OLDER_REFUSAL in str(error)
+
+    async def _request(self, node_id: NodeId, address: Address) -> Any:
+        """Raises PeerGone."""
+        self._peers.set_address(node_id, address.host, address.port)
+        stream = await self._peers.connect(node_id, IDENTITY, TIMEOUT_S)
+        try:
+            async with asyncio.timeout(TIMEOUT_S):
+                return json.loads(await stream.receive())
+        except TimeoutError:
+            raise PeerGone(f"node {node_id} has not responded within {TIMEOUT_S:g} s") from None
+        finally:
+            await stream.close()
