@@ -1,6 +1,7 @@
 # Clients of the cluster in docker-compose.yml must authenticate, over TLS. For a new cluster:
 #
-#   docker-compose -f docker-compose.yml -f docker-compose.secure.yml up -d
+#   export COMPOSE_FILE=docker-compose.yml:docker-compose.secure.yml      every later `up` needs both files
+#   docker-compose up -d
 #   docker-compose logs certs                         shows the password of the user admin, once
 #   docker-compose exec node-1 quorumlog users list   the commands in the containers authenticate as admin
 #   docker-compose exec -T node-1 cat /certs/ca.pem   the authority that clients need
@@ -8,6 +9,7 @@
 x-environment: &environment
   QUORUMLOG_KAFKA_PROTOCOLS: HOST:SASL_SSL,NETWORK:SASL_SSL
   QUORUMLOG_ALLOW_ANONYMOUS_NETWORK_ACCESS: "false"
+  QUORUMLOG_AUTHORIZATION: acl
   QUORUMLOG_SUPER_USERS: User:admin
   QUORUMLOG_ADD_SCRAM: SCRAM-SHA-512=[name=admin,passwordfile=/certs/admin-password]
   QUORUMLOG_COMMAND_CONFIG: /certs/client.properties

@@ -6,6 +6,7 @@
 #   QUORUMLOG_HOST_ADDRESS   the address of this host that clients use (default 127.0.0.1: nobody else reaches the cluster)
 #   QUORUMLOG_CLUSTER_ID     the cluster's name for life (default compose)
 #   QUORUMLOG_REPLACED_DISK  "yes" lets a node back into the cluster whose volume was replaced by an empty one
+#   QUORUMLOG_AUTHORIZATION  "none" lets the nodes start without authentication although the cluster has users or ACLs
 #   QUORUMLOG_IMAGE          the image (default quorumlog:local, built from this directory)
 #
 # docker-compose --profile monitoring up -d    adds Prometheus (127.0.0.1:9090) and Grafana (127.0.0.1:3000), see monitoring/
@@ -19,6 +20,7 @@ x-environment: &environment
   QUORUMLOG_VOTERS: 1@node-1:9192,2@node-2:9192,3@node-3:9192
   QUORUMLOG_KAFKA_PROTOCOLS: HOST:PLAINTEXT,NETWORK:PLAINTEXT
   QUORUMLOG_ALLOW_ANONYMOUS_NETWORK_ACCESS: "true"  # the ports are published on QUORUMLOG_HOST_ADDRESS only
+  QUORUMLOG_AUTHORIZATION: ${QUORUMLOG_AUTHORIZATION:-auto}
   QUORUMLOG_PEER_LISTEN: 0.0.0.0:9192
   QUORUMLOG_HTTP_LISTEN: 0.0.0.0:9292
   QUORUMLOG_REPLACED_DISK: ${QUORUMLOG_REPLACED_DISK:-}

@@ -317,7 +317,12 @@ class LocalProcesses:
         }
         settings = [word for key, value in own.items() for word in ("--set", f"{key}={value}")]
         command = [*self._node_command, *node.run_words, *settings]
-        self._children[node.node_id] = spawn(command, node.log_file, environment(), die_with_parent=self._die_with_parent)
+        # A cluster that has always been open starts also after a test has created users or ACLs (node/ignored_rules.py).
+        had_own_listeners = self.directory / "own-listeners"
+        if own.keys() & {"kafka_listen", "kafka_protocols"}:
+            had_own_listeners.touch()
+        variables = environment() | ({} if had_own_listeners.exists() else {"QUORUMLOG_AUTHORIZATION": "none"})
+        self._children[node.node_id] = spawn(command, node.log_file, variables, die_with_parent=self._die_with_parent)
 
     def _refuse_exited(self, node: LocalNode) -> None:
         if self._pid_of(node) is not None:

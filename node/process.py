@@ -25,10 +25,12 @@ from quorumlog.raft.identity import StorageIdentity, adopt_voters, read_identity
 from quorumlog.raft.thread import QuorumThread
 
 from .compaction.process_cleaner import ProcessCleaner
-from .config import ConfigError, NodeConfig, parse_address, sends_passwords_openly
+from .config import ConfigError, NodeConfig, parse_address
 from .config.risks import check_risks
 from .http.listener import HttpListener, read_users
+from .http.login import LoginRules
 from .http.schemas import SchemaRoutes
+from .ignored_rules import IgnoredRules
 from .kafka.tls.certificates import Certificates
 from .listening import check_listeners, explained
 from .measures.decisions import Decisions
@@ -71,7 +73,7 @@ async def _run(config: NodeConfig, started: float) -> int:
             if certificates.all:
                 asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, certificates.refresh)
             async with beside(certificates.watch(), "watch certificates"):
-                await _serve(config, disk, store, certificates, stop, started)
+                await _serve(config, disk, store, identity, certificates, stop, started)
     except (StorageError, StorageRefused, Fatal, ConfigError, Refused, OSError, ValueError) as error:
         logger.error("%s", error)
         return EXIT_REFUSED
@@ -79,21 +81,30 @@ async def _run(config: NodeConfig, started: float) -> int:
 
 
 async def _serve(
-    config: NodeConfig, disk: RealDisk, store: RocksStore, certificates: Certificates, stop: asyncio.Event, started: float
+    config: NodeConfig,
+    disk: RealDisk,
+    store: RocksStore,
+    identity: StorageIdentity,
+    certificates: Certificates,
+    stop: asyncio.Event,
+    started: float,
 ) -> None:
     peers = _make_peers(config, certificates)
     node: Node | None = None
     try:
         node = Node(config, _make_host(disk, store, peers), on_fatal=_stop_at_once)
-        schema_routes = _make_schema_routes(node)
+        ignored_rules, is_open = IgnoredRules(config, store, identity.generation), asyncio.Event()
+        node.cluster.subscribe(ignored_rules.on_image)
+        schema_routes = _make_schema_routes(node, is_open)
         telemetry, tasks = _make_telemetry(node, certificates, schema_routes), Tasks(_stop_at_once)
         telemetry.start(tasks)
         http = HttpListener(
             tasks,
-            not_ready=node.not_ready,
+            not_ready=lambda: node.not_ready() or (None if is_open.is_set() else "not open to clients yet"),
             render_metrics=telemetry.render,
-            warning=lambda: node.space.warning() or certificates.warning(),
+            warning=lambda: node.space.warning() or certificates.warning() or ignored_rules.warning,
             tls=certificates.of_http,
+            needs_tls=config.http_tls,
             users_file=config.http_users_file,
             routes=schema_routes.routes,
         )
@@ -104,8 +115,10 @@ async def _serve(
         await http.start(parse_address("http_listen", config.http_listen))
         logger.info("node %d of cluster %s is up after %.2f s", config.node_id, config.cluster_id, time.monotonic() - started)
         # Clients may connect when the image is current. With an empty image they would learn that their topics are gone.
-        if await _first_of(node.registered(), stop.wait()):
+        refusal = None
+        if await _first_of(node.registered(), stop.wait()) and (refusal := ignored_rules.check(node.cluster.image)) is None:
             await _open_to_clients(config, node, certificates)
+            is_open.set()
             await stop.wait()
         logger.info("stopping")
         await node.stop()
@@ -119,6 +132,8 @@ async def _serve(
         raise
     finally:
         await peers.stop(grace_s=0.5)
+    if refusal is not None:
+        raise ConfigError(refusal)
 
 
 def _make_telemetry(node: Node, certificates: Certificates, schema_routes: SchemaRoutes) -> Telemetry:
@@ -138,13 +153,14 @@ def _make_telemetry(node: Node, certificates: Certificates, schema_routes: Schem
     return Telemetry(sources)
 
 
-def _make_schema_routes(node: Node) -> SchemaRoutes:
+def _make_schema_routes(node: Node, is_open: asyncio.Event) -> SchemaRoutes:
     return SchemaRoutes(
         node.schemas.serve,
         node.services.authorizer,
         node.services.authenticator,
-        takes_passwords=not sends_passwords_openly(node.config),
+        LoginRules.of(node.config),
         on_change=node.audit.changed_schemas,
+        is_open=is_open,
     )
 
 

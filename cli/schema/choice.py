@@ -4,7 +4,7 @@
 QUORUMLOG_REGISTRY, or schema.registry.url of a profile or a file of properties
 the registry of the cluster's nodes     200 above the port for Kafka clients, or where the node says
 
-The password for the cluster is only sent to hosts of the cluster, and never in the clear over a network.
+The password or token for the cluster is only sent to hosts of the cluster, and never in the clear over a network.
 """
 
 import functools
@@ -18,7 +18,7 @@ from urllib.parse import urlsplit
 import click
 
 from quorumlog.cli.connection.reach import split_address
-from quorumlog.cli.connection.servers import LOOPBACK, OAUTHBEARER, Servers
+from quorumlog.cli.connection.servers import LOOPBACK, OAUTHBEARER, Servers, token_source
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.schema.registry import Refusal, Registry, Unreachable
 
@@ -55,7 +55,7 @@ def registry_of(url: str | None, servers: Servers) -> Registry:
         try:
             registry.check_reachable()
             if servers.security.uses_sasl and not registry.has_login:
-                click.echo(f"{registry} gets no user name: it needs a password, and TLS on the way (http_tls)", err=True)
+                click.echo(f"{registry} gets no login: that needs TLS on the way (http_tls)", err=True)
             return registry
         except Unreachable as error:
             problem = problem or error.message
@@ -67,14 +67,17 @@ def registry_of(url: str | None, servers: Servers) -> Registry:
 def _of_nodes(servers: Servers) -> Iterator[str]:
     """Where the nodes may have it: first the usual port, which needs no request to the node."""
     addresses = [address for address in map(split_address, servers.addresses.split(",")) if address is not None]
+    schemes = ("https", "http") if servers.security.uses_tls else ("http",)  # a node with TLS for Kafka accepts it for HTTP, too
     for host, port in addresses:
-        yield _url("http", host, port + HTTP_PORT_OFFSET)
+        for scheme in schemes:
+            yield _url(scheme, host, port + HTTP_PORT_OFFSET)
     from quorumlog.cli.cluster.nodes.facts import read_facts
 
     for address, facts in read_facts(servers, servers.addresses.split(",")).items():
         place = split_address(address)
         if facts.http_port is not None and place is not None:
-            yield _url("https" if facts.http_tls else "http", place[0], facts.http_port)
+            for scheme in ("https",) if facts.http_tls else schemes:
+                yield _url(scheme, place[0], facts.http_port)
 
 
 def _url(scheme: str, host: str, port: int) -> str:
@@ -83,8 +86,17 @@ def _url(scheme: str, host: str, port: int) -> str:
 
 def _opened(urls: str, servers: Servers, *, is_direct: bool = False) -> Registry:
     chosen = urls.split(",")
-    login = servers.registry_login or _login_of_cluster(chosen, servers)
-    return Registry(chosen, _tls(chosen, servers), login, is_direct=is_direct)
+    security, login, token = servers.security, servers.registry_login, None
+    if not login and security.uses_sasl and _may_get_secrets(chosen, servers):
+        if security.mechanism == OAUTHBEARER:
+            token = functools.partial(_token, servers)
+        else:
+            login = f"{security.user}:{security.password}"
+    return Registry(chosen, _tls(chosen, servers), login, is_direct=is_direct, token=token)
+
+
+def _token(servers: Servers) -> str:
+    return token_source(servers.security).token().text
 
 
 def _hosts(servers: Servers) -> set[str]:
@@ -103,11 +115,6 @@ def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
     return context
 
 
-def _login_of_cluster(urls: list[str], servers: Servers) -> str:
-    security = servers.security
-    if not security.uses_sasl or security.mechanism == OAUTHBEARER:
-        return ""
-    for url in map(urlsplit, urls):
-        if url.hostname not in _hosts(servers) or (url.scheme != "https" and url.hostname not in LOOPBACK):
-            return ""
-    return f"{security.user}:{security.password}"
+def _may_get_secrets(urls: list[str], servers: Servers) -> bool:
+    places = map(urlsplit, urls)
+    return all(url.hostname in _hosts(servers) and (url.scheme == "https" or url.hostname in LOOPBACK) for url in places)

@@ -51,15 +51,22 @@ class Registry:
     """Requests go to the first of several URLs that answers. Several threads may use it."""
 
     def __init__(
-        self, urls: Sequence[str], context: ssl.SSLContext | None = None, login: str = "", *, is_direct: bool = False
+        self,
+        urls: Sequence[str],
+        context: ssl.SSLContext | None = None,
+        login: str = "",
+        *,
+        is_direct: bool = False,
+        token: Callable[[], str] | None = None,
     ) -> None:
-        """`login` is USER:PASSWORD. That of a URL comes first: https://USER:PASSWORD@HOST.
+        """`login` is USER:PASSWORD. That of a URL comes first: https://USER:PASSWORD@HOST. Without one, `token` is sent.
 
         `is_direct`: not through the proxy that the environment names.
         """
         import urllib.request  # most commands that have --registry do not use one, and it costs a tenth of their start
 
         self._places = [_place(url, login) for url in urls]
+        self._token = token
         handlers = [urllib.request.HTTPSHandler(context=context)] if context else []
         self._opener = urllib.request.build_opener(*handlers, *([urllib.request.ProxyHandler({})] if is_direct else []))
 
@@ -68,7 +75,7 @@ class Registry:
 
     @property
     def has_login(self) -> bool:
-        return bool(self._places[0][1])
+        return bool(self._places[0][1] or self._token)
 
     def get(self, *path: str | int, **query: str | bool) -> Any:
         """As `send`."""
@@ -105,8 +112,11 @@ class Registry:
         from http.client import HTTPException
 
         url, login = place
-        headers = HEADERS | ({"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"} if login else {})
-        request = urllib.request.Request(url + target, data, headers, method=method)
+        request = urllib.request.Request(url + target, data, HEADERS, method=method)
+        if login:
+            request.add_header("Authorization", f"Basic {base64.b64encode(login.encode()).decode()}")
+        elif self._token is not None:
+            request.add_unredirected_header("Authorization", f"Bearer {self._token()}")
         try:
             with self._opener.open(request, timeout=timeout_s) as response:
                 return json.loads(response.read(ANSWER_BYTES_MAX))

@@ -2,12 +2,14 @@
 
 import asyncio
 import logging
+from dataclasses import replace
 
 import uvicorn
 from starlette.applications import Starlette
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
+from quorumlog.node.http.login import LoginRules
 from quorumlog.node.http.schemas import SchemaRoutes
 from quorumlog.node.node import Node
 
@@ -19,10 +21,12 @@ def registry_protocol(node: Node, logger: logging.Logger) -> asyncio.Protocol:
         node.schemas.serve,
         services.authorizer,
         services.authenticator,
-        takes_passwords=True,
+        replace(LoginRules.of(node.config), needs_tls=False),
         on_change=node.audit.changed_schemas,
     )
-    config = uvicorn.Config(Starlette(routes=schemas.routes), log_config=None, lifespan="off", http="h11", ws="none")
+    config = uvicorn.Config(
+        Starlette(routes=schemas.routes), log_config=None, lifespan="off", http="h11", ws="none", proxy_headers=False
+    )
     protocol = H11Protocol(config, ServerState(), app_state={})
     protocol.access_log, protocol.logger = False, logger
     return protocol

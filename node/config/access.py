@@ -38,6 +38,11 @@ class AccessSettings(OAuthSettings):
         "reaches it can then read and write everything, unless there are ACLs.",
         False,
     )
+    allow_anonymous_registry_access: bool = setting(
+        "Whether the schema registry serves clients without a login although the Kafka listeners would not. Everybody who "
+        "reaches http_listen can then read and change all schemas, unless there are ACLs.",
+        False,
+    )
 
     tls_certificate_file: str = setting(
         "Certificate of this node for SSL and SASL_SSL listeners, followed by those of intermediate authorities (PEM).", ""
@@ -76,7 +81,8 @@ class AccessSettings(OAuthSettings):
     )
 
     authorization: str = setting(
-        "Whether clients need permission by ACLs. `auto`: if a listener authenticates its clients.",
+        "Whether clients need permission by ACLs. `auto`: if a listener authenticates its clients; if none does, a cluster that "
+        "has users or ACLs refuses the node. `none`: every client may do everything.",
         "auto",
         choices=("auto", "acl", "none"),
     )
@@ -106,6 +112,9 @@ class AccessSettings(OAuthSettings):
         "",
     )
     audit_log_bytes_max: int = setting("Size at which the audit log is renamed, and a new one begins.", 100 << 20, least=1 << 16)
+    audit_log_group_readable: bool = setting(
+        "Whether the group of audit_log_file may read it, for a log collector. Otherwise only its owner may.", False
+    )
     audit_log_old_files: int = setting("Number of renamed audit logs that are kept.", 5, least=0)
     audit_topic: str = setting(
         "Topic that receives the lines of the audit log, also without audit_log_file. It is created if it does not exist.", ""
@@ -119,6 +128,14 @@ class AccessSettings(OAuthSettings):
     def client_auth(self, listener: ListenerConfig) -> ssl.VerifyMode:
         """Whether its clients must have certificates. With SASL they prove their identity otherwise, as in Kafka."""
         return CLIENT_AUTH[self.tls_client_auth] if listener.protocol is SecurityProtocol.SSL else ssl.CERT_NONE
+
+    def accepts_anonymous(self, listener: ListenerConfig) -> bool:
+        return not listener.protocol.uses_sasl and self.client_auth(listener) is not ssl.CERT_REQUIRED
+
+    @property
+    def authenticates_clients(self) -> bool:
+        """Whether a client can prove its identity to any listener."""
+        return any(one.protocol.uses_sasl or self.client_auth(one) is not ssl.CERT_NONE for one in self.listeners)
 
     @property
     def principal_rules(self) -> tuple[Rule, ...]:
@@ -147,7 +164,6 @@ class AccessSettings(OAuthSettings):
     @property
     def access_policy(self) -> AccessPolicy:
         """Raises ConfigError."""
-        authenticates = any(one.protocol.uses_sasl or self.client_auth(one) is not ssl.CERT_NONE for one in self.listeners)
         if f",{USER}:" in self.super_users.replace(" ", ""):
             raise ConfigError("super_users: write semicolons between the principals, not commas: User:alice;User:bob")
         try:
@@ -158,7 +174,7 @@ class AccessSettings(OAuthSettings):
         if stranger := next((one for one in super_users if one.type != USER), None):
             raise ConfigError(f"super_users: no client is {str(stranger)!r}; did you mean {USER}:{stranger.name}?")
         return AccessPolicy(
-            is_enforced=self.authorization == "acl" or (self.authorization == "auto" and authenticates),
+            is_enforced=self.authorization == "acl" or (self.authorization == "auto" and self.authenticates_clients),
             super_users=frozenset(map(str, super_users)),
             allow_without_acl=self.allow_everyone_if_no_acl_found,
         )

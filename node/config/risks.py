@@ -7,7 +7,9 @@ version that refuses it (`raft/identity.py` numbers the generations of directori
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from .address import ConfigError
+from quorumlog.host.peer_identity import is_loopback
+
+from .address import ConfigError, parse_address
 from .listeners import unguarded, unreachable
 from .node_config import NodeConfig
 
@@ -37,3 +39,11 @@ def _risks(config: NodeConfig) -> Iterator[Risk]:
             yield Risk(2, message)
         if not config.allow_anonymous_network_access and (message := unguarded(listener, config.tls_client_auth == "required")):
             yield Risk(2, message)
+    has_consent = config.allow_anonymous_network_access or config.allow_anonymous_registry_access
+    if not (config.authenticates_clients or has_consent or is_loopback(parse_address("http_listen", config.http_listen).host)):
+        yield Risk(
+            3,
+            f"the schema registry at http_listen {config.http_listen} does not authenticate its clients, and is open to the "
+            f"network: give the node a Kafka listener that authenticates, listen on 127.0.0.1, "
+            f"or set allow_anonymous_registry_access=true",
+        )

@@ -5,7 +5,6 @@ import base64
 import contextlib
 import hmac
 import logging
-import socket
 import ssl
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
@@ -23,6 +22,8 @@ from quorumlog.host.renewal import Renewed
 from ..config import Address, ConfigError
 from ..listening import listening_socket
 from ..tasks import Tasks
+from .login import CERTIFICATE
+from .port import HttpPort
 
 logger = logging.getLogger(__name__)
 
@@ -41,37 +42,43 @@ class HttpListener:
         render_metrics: Callable[[], Awaitable[bytes]],
         warning: Callable[[], str | None] = lambda: None,
         tls: Renewed[ssl.SSLContext] | None = None,
+        needs_tls: bool = True,
         users_file: str = "",
         routes: Sequence[Route] = (),
     ) -> None:
-        """With `users_file`, /metrics demands one of its lines `NAME:PASSWORD`. `routes` check their clients themselves."""
+        """With `users_file`, /metrics demands one of its lines `NAME:PASSWORD`. `routes` check their clients themselves.
+
+        With `tls` and without `needs_tls`, clients choose between HTTP and HTTPS.
+        """
         self._routes = routes
         self._tasks = tasks
         self._not_ready = not_ready
         self._warning = warning
         self._tls = tls
+        self._needs_tls = needs_tls
         self._users_file = users_file
         self._render_metrics = render_metrics
         self._server: uvicorn.Server | None = None
         self._task: asyncio.Task[None] | None = None
-        self._socket: socket.socket | None = None
+        self._port: HttpPort | None = None
         self.port = 0
 
     async def start(self, address: Address) -> None:
         """Raises ConfigError if it cannot listen there."""
         routes = [Route("/healthz", self._healthz), Route("/readyz", self._readyz), Route("/metrics", self._metrics)]
         routes += self._routes
+        # No headers of proxies: a client must not choose the address that ACLs see.
         config = uvicorn.Config(
             Starlette(routes=routes), log_level="warning", lifespan="off", http=_Connection,
-            access_log=False, timeout_graceful_shutdown=1,
+            access_log=False, timeout_graceful_shutdown=1, proxy_headers=False,
         )  # fmt: skip
         config.load()
-        config.ssl = None if self._tls is None else PresentContext(self._tls)
         self._server = _Server(config)
-        # Bound here: if that failed inside uvicorn, uvicorn would end the process.
-        self._socket = listening_socket("http_listen", address)
-        self.port = self._socket.getsockname()[1]
-        self._task = self._tasks.spawn(self._server.serve(sockets=[self._socket]), "http")
+        bound = listening_socket("http_listen", address)
+        self.port = bound.getsockname()[1]
+        state = self._server.server_state
+        self._port = HttpPort(bound, self._tasks, lambda: _Connection(config, state, {}), self._tls, needs_tls=self._needs_tls)
+        self._task = self._tasks.spawn(self._server.serve(sockets=[]), "http")  # it keeps and closes the connections
         while not self._server.started:
             if self._task.done():
                 self._task.result()
@@ -79,11 +86,11 @@ class HttpListener:
             await asyncio.sleep(0.005)
 
     async def close(self) -> None:
+        if self._port is not None:
+            await self._port.close()
         if self._server is not None and self._task is not None:
             self._server.should_exit = True
             await asyncio.wait({self._task}, timeout=3)
-        if self._socket is not None:
-            self._socket.close()
 
     async def _healthz(self, _request: Request) -> Response:
         return JSONResponse({"status": "ok"})
@@ -127,25 +134,14 @@ def is_user(authorization: str, users: Sequence[bytes]) -> bool:
     return scheme.lower() == "basic" and any(hmac.compare_digest(given, user) for user in users)
 
 
-class PresentContext(ssl.SSLContext):
-    """For a server that takes one context for its whole life: each handshake uses the present certificate."""
-
-    def __new__(cls, _certificate: Renewed[ssl.SSLContext]) -> "PresentContext":
-        return super().__new__(cls, ssl.PROTOCOL_TLS_SERVER)
-
-    def __init__(self, certificate: Renewed[ssl.SSLContext]) -> None:
-        self._certificate = certificate
-
-    def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
-        return self._certificate.value.wrap_bio(*arguments, **options)
-
-
 class _Connection(H11Protocol):
     """If there are too many, the oldest one makes room: an honest client needs milliseconds, and health checks must succeed."""
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         self.began = self.loop.time()
         super().connection_made(transport)
+        if (tls := transport.get_extra_info("ssl_object")) is not None:
+            self.app_state[CERTIFICATE] = tls.getpeercert(binary_form=True)
         others: list[Any] = [one for one in self.connections if one is not self]
         if len(others) >= CONNECTIONS_MAX:
             oldest = min(others, key=lambda one: one.began)

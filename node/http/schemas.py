@@ -1,17 +1,14 @@
 """The schema registry over HTTP, with the paths and content types of Confluent's.
 
-    request -> the client's name and permissions -> SchemaRegistry.serve -> what the client may see of the answer
-
-Permissions are those of topics: the subjects `orders-value` and `orders-key` belong to the topic `orders`, any other subject to a
-topic of its own name. A client that may write to the topic may register schemas; one that may read or write may read them.
+request -> who the client is (login.py) -> what it may do (permissions.py) -> SchemaRegistry.serve -> what it may see of that
 """
 
-import base64
+import asyncio
 import json
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
-from typing import Any, Protocol
 
 from starlette.datastructures import Headers
 from starlette.requests import ClientDisconnect
@@ -19,17 +16,19 @@ from starlette.requests import Request as HttpRequest
 from starlette.responses import Response
 from starlette.routing import Route
 
-from quorumlog.registry.api import Access, find_route
 from quorumlog.registry.api import Route as Found
+from quorumlog.registry.api import find_route
 from quorumlog.registry.call import Call
 from quorumlog.registry.errors import Code, RegistryError
-from quorumlog.registry.exchange import NO_CONTENT, Answer, Request, rendered
-from quorumlog.registry.subjects import split
+from quorumlog.registry.exchange import NO_CONTENT, Answer, Request
 from quorumlog.security.authorizer import Authorizer
 from quorumlog.security.client import Client, host_of
 from quorumlog.security.principal import ANONYMOUS
-from quorumlog.security.sasl.exchange import AuthenticationFailed
-from quorumlog.wire.acls import CLUSTER_NAME, Operation, ResourceType
+from quorumlog.wire.acls import WILDCARD, ResourceType
+
+from ..tasks import wait_at_most
+from .login import Credentials, LoginRules, log_in
+from .permissions import OPERATIONS, Permissions, Serve, topic_of
 
 LISTENER = "HTTP"
 BODY_BYTES_MAX = 2 << 20
@@ -38,20 +37,10 @@ DEFAULT_TYPE = "application/vnd.schemaregistry.v1+json"
 NEWER_CLIENTS = ("confluent-accept-unknown-properties", "confluent-client-version")  # headers of those that take all properties
 TYPES = (DEFAULT_TYPE, "application/vnd.schemaregistry+json", "application/json")
 ACCEPTED = (*TYPES, "application/octet-stream", "application/x-www-form-urlencoded")  # the last one is what curl says
-FOR_ALL = ("/contexts", "/schemas/types", "/master_available", "/v1/metadata/id", "/v1/metadata/version")
-SUFFIXES = ("-value", "-key")
-OPERATIONS = {
-    Access.READ: Operation.DESCRIBE,
-    Access.REGISTER: Operation.WRITE,
-    Access.DELETE: Operation.DELETE,
-    Access.CONFIGURE: Operation.ALTER_CONFIGS,
-}
-
-
-class Passwords(Protocol):
-    """See `node/kafka/authentication.py`."""
-
-    async def authenticate_password(self, client: Client, user: str, password: str) -> None: ...
+FOR_ALL = ("/schemas/types", "/master_available", "/v1/metadata/version")  # they say nothing about the cluster
+WITHOUT_SUBJECTS = ("/contexts", "/v1/metadata/id")
+AUDITED = ("compatibility", "compatibilityLevel", "compatibilityGroup", "compatibilityPolicy", "alias", "mode")
+START_TIMEOUT_S = 15.0
 
 
 class SchemaRoutes:
@@ -59,22 +48,24 @@ class SchemaRoutes:
 
     def __init__(
         self,
-        serve: Callable[[Request], Awaitable[Answer]],
+        serve: Serve,
         authorizer: Authorizer,
-        passwords: Passwords,
+        credentials: Credentials,
+        rules: LoginRules,
         *,
-        takes_passwords: bool,
         on_change: Callable[[Client, str, str | None], None] = lambda *_: None,
+        is_open: asyncio.Event | None = None,
     ) -> None:
-        """`takes_passwords` is False if nobody may send one, because it would be readable on its way.
+        """`on_change` is called with the client of each request that changes something, the request, and the reason of a refusal.
 
-        `on_change` is called with the client of each request that changes something, the request, and the reason of a refusal.
+        Requests wait for `is_open`: until then the node may not know the present users and ACLs.
         """
         self._serve = serve
         self._authorizer = authorizer
-        self._passwords = passwords
-        self._takes_passwords = takes_passwords
+        self._credentials = credentials
+        self._rules = rules
         self._on_change = on_change
+        self._is_open = is_open
         self.answers = Counter[int]()  # by the status of HTTP
         # Unknown paths, too: clients expect the registry's form of errors. The listener's own routes come first.
         self.routes = [Route("/", self._root), Route("/{rest:path}", self._handle, methods=METHODS)]
@@ -98,11 +89,10 @@ class SchemaRoutes:
         self.answers[answer.status] += 1
         if answer.status == NO_CONTENT:
             return Response(status_code=NO_CONTENT)
-        headers = {"www-authenticate": 'Basic realm="quorumlog"'} if answer.status == Code.UNAUTHORIZED else None
+        headers = {"www-authenticate": self._rules.challenge} if answer.status == Code.UNAUTHORIZED else None
         return Response(answer.body, answer.status, headers, media_type=content_type or DEFAULT_TYPE)
 
     async def _answer(self, request: HttpRequest) -> Answer:
-        """The body is read last: a client without permission costs no memory."""
         sent = Request(
             "GET" if request.method == "HEAD" else request.method,
             request.scope["raw_path"].decode("ascii", "replace").partition("?")[0],
@@ -110,82 +100,46 @@ class SchemaRoutes:
             _takes_all(request.headers),
         )
         route, call = find_route(sent.method, sent.path, sent.call)
-        client, subject = Client(host_of(request.client), LISTENER), split(call.path.get("subject", ""))[1]
-        if self._authorizer.is_enforced:
-            await self._authenticate(client, request)
-            self._check(client, route, subject)
-        sent = replace(sent, body=await _body(request))
-        if self._authorizer.is_enforced and (other := _alias(route, sent)):
-            self._check(client, route, other)
-        answer = await self._serve(sent)
-        if route.writes:
-            error = None if answer.status < 300 else json.loads(answer.body)["message"]
-            self._on_change(client, f"{sent.method} {sent.path}", error)
-        is_for_all = subject or route.path in FOR_ALL or not self._authorizer.is_enforced
-        return answer if is_for_all else self._visible(client, answer, call)
-
-    # --- permissions
-
-    async def _authenticate(self, client: Client, request: HttpRequest) -> None:
-        """Without a password, the client stays anonymous. Raises RegistryError for a wrong one."""
-        scheme, _, credentials = request.headers.get("authorization", "").partition(" ")
-        if scheme.lower() != "basic":
-            return
-        if not self._takes_passwords:
-            raise RegistryError(Code.FORBIDDEN, "This node accepts no passwords without TLS: see http_tls.")
+        if self._is_open is not None and not (self._is_open.is_set() or await wait_at_most(self._is_open, START_TIMEOUT_S)):
+            raise RegistryError(Code.UNKNOWN_LEADER, "This node has not joined its cluster yet.")
+        client = Client(host_of(request.client), LISTENER)
+        if route.path not in FOR_ALL and (self._authorizer.is_enforced or not self._rules.allows_anonymous):
+            await log_in(client, request, self._rules, self._credentials)
+            if client.principal == ANONYMOUS and not self._rules.allows_anonymous:
+                topic = topic_of(call.path.get("subject", "")) or WILDCARD
+                self._authorizer.on_denied(client, OPERATIONS[route.access], ResourceType.TOPIC, topic)
+                raise self._rules.missing()
         try:
-            user, _, password = base64.b64decode(credentials, validate=True).decode().partition(":")
-            await self._passwords.authenticate_password(client, user, password)
-        except (ValueError, AuthenticationFailed):
-            raise RegistryError(Code.UNAUTHORIZED, "Wrong user name or password.") from None
+            return await self._permitted(client, route, call, sent, request)
+        except RegistryError as error:
+            raise self._rules.missing() if error.code is Code.FORBIDDEN and client.principal == ANONYMOUS else error from None
 
-    def _check(self, client: Client, route: Found, subject: str) -> None:
-        """Raises RegistryError."""
-        operation = OPERATIONS[route.access]
-        if subject:
-            kind, name = ResourceType.TOPIC, topic_of(subject)
-        elif route.writes:
-            kind, name = ResourceType.CLUSTER, CLUSTER_NAME
+    async def _permitted(self, client: Client, route: Found, call: Call, sent: Request, request: HttpRequest) -> Answer:
+        """The body is read last: a client without permission costs no memory."""
+        policy = self._authorizer.policy
+        if not policy.is_enforced or str(client.principal) in policy.super_users or route.path in FOR_ALL:
+            sent = replace(sent, body=await _body(request))
+            answer = await self._serve(sent)
         else:
-            return  # the answer is filtered
-        if self._authorizer.refuses(client, operation, kind, name):
-            if client.principal == ANONYMOUS:
-                raise RegistryError(Code.UNAUTHORIZED, "A user name and a password are needed.")
-            about = f"Subject: {subject}" if subject else "the cluster"
-            raise RegistryError(Code.FORBIDDEN, f"User is denied operation {operation.name} on {about}")
-
-    def _visible(self, client: Client, answer: Answer, call: Call) -> Answer:
-        """The answer without subjects that the client may not read: for it, they do not exist."""
-        if answer.about and not any(self._may_read(client, subject) for subject in answer.about):
-            name = call.path.get("id") or call.path.get("guid")
-            return Answer.of_error(RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {name} not found"))
-        if answer.status == 200 and answer.body.startswith(b"[") and not answer.about:
-            found = json.loads(answer.body)
-            return Answer(200, rendered([one for one in found if self._may_list(client, one)]))
+            permissions = Permissions(self._authorizer, client, self._serve, route, call)
+            permissions.check_path()
+            if client.principal == ANONYMOUS and not route.writes and route.path not in WITHOUT_SUBJECTS:
+                permissions.check_any()  # a client that forgot its password must not learn that the registry is empty
+            sent = replace(sent, body=await _body(request))
+            await permissions.check_body(sent)
+            answer = await permissions.answer(sent)
+        if route.writes:
+            self._on_change(client, _described(route, sent), None if answer.status < 300 else json.loads(answer.body)["message"])
         return answer
 
-    def _may_list(self, client: Client, item: Any) -> bool:
-        subject = item.get("subject") if isinstance(item, dict) else item
-        return not isinstance(subject, str) or self._may_read(client, subject)
 
-    def _may_read(self, client: Client, subject: str) -> bool:
-        return self._authorizer.allows(client, Operation.DESCRIBE, ResourceType.TOPIC, topic_of(split(subject)[1]))
-
-
-def topic_of(subject: str) -> str:
-    """The topic whose permissions apply to the subject."""
-    return next((subject.removesuffix(suffix) for suffix in SUFFIXES if subject.endswith(suffix)), subject) or subject
-
-
-def _alias(route: Found, request: Request) -> str:
-    """The subject that gets another name by the request, and so the permissions of that name; empty if there is none."""
-    if (route.method, route.path) != ("PUT", "/config/{subject}"):
-        return ""
-    try:
-        alias = request.call.object().get("alias")
-    except RegistryError:
-        return ""  # it will be refused
-    return split(alias)[1] if isinstance(alias, str) else ""
+def _described(route: Found, request: Request) -> str:
+    """For the audit log: with the query, and with the settings that weaken or redirect a subject. Rules can contain secrets."""
+    text = f"{request.method} {request.path}" + (f"?{request.query}" if request.query else "")
+    if request.method == "PUT" and route.path.startswith(("/config", "/mode")):
+        with suppress(RegistryError):
+            text += " " + json.dumps({name: value for name, value in request.call.object().items() if name in AUDITED})
+    return text
 
 
 async def _body(request: HttpRequest) -> bytes:

@@ -27,7 +27,7 @@ def get_types(_state: State, _call: Call) -> Decision:
 
 def get_contexts(state: State, call: Call) -> Decision:
     found = [context for context in (DEFAULT_CONTEXT, *sorted(state.contexts)) if context.startswith(call.text("contextPrefix"))]
-    return Decision(_page(found, call))
+    return Decision(page(found, call))
 
 
 def get_cluster(_state: State, call: Call) -> Decision:
@@ -54,7 +54,7 @@ def get_subjects(state: State, call: Call) -> Decision:
         is_living = bool(state.versions(subject))
         if not is_living if call.flag("deletedOnly") else is_living or call.flag("deleted"):
             found.append(subject)
-    return Decision(_page(found, call))
+    return Decision(page(found, call))
 
 
 def get_versions(state: State, call: Call) -> Decision:
@@ -64,9 +64,9 @@ def get_versions(state: State, call: Call) -> Decision:
         raise subject_not_found(subject)
     if call.flag("deletedAsNegative"):
         versions = state.versions(subject, with_deleted=True)
-        return Decision(_page([-one.number if one.is_deleted else one.number for one in versions], call))
+        return Decision(page([-one.number if one.is_deleted else one.number for one in versions], call))
     found = state.versions(subject, with_deleted=with_deleted)
-    return Decision(_page([one.number for one in found if one.is_deleted or not call.flag("deletedOnly")], call))
+    return Decision(page([one.number for one in found if one.is_deleted or not call.flag("deletedOnly")], call))
 
 
 def get_version(state: State, call: Call) -> Decision:
@@ -81,7 +81,7 @@ def get_referring(state: State, call: Call) -> Decision:
     """The ids of the schemas that refer to this version."""
     version = _named(state, call, with_deleted=True)
     referring = state.referring_to(version.subject, version.number, with_deleted=call.flag("deleted"))
-    return Decision(_page(sorted({one.id for one in referring}), call))
+    return Decision(page(sorted({one.id for one in referring}), call))
 
 
 def get_with_metadata(state: State, call: Call) -> Decision:
@@ -112,7 +112,7 @@ def get_schemas(state: State, call: Call) -> Decision:
     if any(call.text(name) for name in ASSOCIATED):
         found = [version for version in found if _is_chosen(state, version.subject, call)]
     bodies = []
-    for version in _page(found, call):
+    for version in page(found, call):
         more = {"aliases": aliases.get(version.subject), "associations": _associations(state, version.subject, call)}
         bodies.append(version_body(state, version, call) | {name: value for name, value in more.items() if value})
     return Decision(bodies)
@@ -205,7 +205,7 @@ def _begins(subject: str, prefix: str) -> bool:
     return own_name.startswith(name) and (is_any or own_context == context)
 
 
-def _page(found: Sequence[T], call: Call) -> list[T]:
+def page(found: Sequence[T], call: Call) -> list[T]:
     first, limit = max(0, call.number("offset", 0)), call.number("limit", -1)
     return list(found[first:] if limit <= 0 else found[first : first + limit])
 
@@ -232,11 +232,11 @@ def get_text_by_id(state: State, call: Call) -> Decision:
 
 
 def get_subjects_of_id(state: State, call: Call) -> Decision:
-    return Decision(_page(_subjects(_living(state, call)), call))
+    return Decision(page(_subjects(_living(state, call)), call))
 
 
 def get_versions_of_id(state: State, call: Call) -> Decision:
-    return Decision(_page([{"subject": one.subject, "version": one.number} for one in _living(state, call)], call))
+    return Decision(page([{"subject": one.subject, "version": one.number} for one in _living(state, call)], call))
 
 
 def get_by_guid(state: State, call: Call) -> Decision:

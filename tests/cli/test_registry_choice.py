@@ -68,3 +68,11 @@ def test_a_cluster_without_a_registry(server: FakeRegistry, monkeypatch: pytest.
     assert str(found) == server.url
     with pytest.raises(click.ClickException, match="--registry"):
         registry_of(None, Servers("127.0.0.1:1"))
+
+
+def test_the_token_of_the_cluster_stays_there(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("QUORUMLOG_REGISTRY_LOGIN", raising=False)
+    servers = replace(SECURED, security=replace(SECURED.security, mechanism="OAUTHBEARER"))
+    urls = ("https://node.example", "http://node.example", "https://other.example")
+    assert [registry_of(url, servers).has_login for url in urls] == [True, False, False]
+    assert login_at(urls[0], servers) == "", "the secret for the identity provider is no password for the registry"

@@ -79,6 +79,7 @@ def test_a_secured_cluster_in_one_command(run: Run, tmp_path: Path) -> None:
             assert started.exit_code == 0, started.output
             at = ("--command-config", tmp_path / "client.properties")
             assert run("topics", "list", *at).exit_code == 0
+            assert run("schema", "list", *at).exit_code == 0
             (node,) = json.loads(run("nodes", "list", "--output", "json", *at).output)
             assert node["version"] == version("quorumlog") and node["certificate_days_left"]["clients"] > 300, node
             assert run("topics", "list", "--bootstrap-server", f"127.0.0.1:{ports.base_port}").exit_code == 1

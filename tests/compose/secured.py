@@ -21,6 +21,7 @@ def judge_secured(stack: Stack) -> None:
     if said is None:
         raise BrokenPromiseError("the service certs did not print the password of the user admin")
     stack.execute(1, "quorumlog", "topics", "create", TOPIC, "--partitions", str(PARTITIONS))
+    stack.execute(1, "quorumlog", "schema", "list")
     with tempfile.TemporaryDirectory() as directory:
         authority = Path(directory) / "ca.pem"
         authority.write_text(stack.execute(1, "cat", "/certs/ca.pem"))

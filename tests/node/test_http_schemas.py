@@ -3,18 +3,24 @@
 import asyncio
 import base64
 import json
+import ssl
 import urllib.error
 import urllib.request
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
+import pytest
 from immutables import Map
 
 from quorumlog.host.loop import run
 from quorumlog.metadata.access.entries import Access, Acl
 from quorumlog.metadata.image import Image
-from quorumlog.node.config import Address
+from quorumlog.node.config import Address, ConfigError, load_config
 from quorumlog.node.http.listener import HttpListener
+from quorumlog.node.http.login import LoginRules
 from quorumlog.node.http.schemas import BODY_BYTES_MAX, SchemaRoutes
+from quorumlog.node.kafka.tls.certificates import Certificates
 from quorumlog.node.tasks import Tasks
 from quorumlog.registry.exchange import Answer, Request, decide
 from quorumlog.security.authorizer import AccessPolicy, Authorizer
@@ -22,9 +28,11 @@ from quorumlog.security.client import Client
 from quorumlog.security.principal import Principal
 from quorumlog.security.sasl.exchange import AuthenticationFailed
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
+from tests.node.certificates import Authority
 from tests.registry.registry import Registry
 
 ENFORCED = AccessPolicy(is_enforced=True, super_users=frozenset({"User:admin"}))
+OPEN, CLOSED = LoginRules(), LoginRules(allows_anonymous=False, takes_tokens=True)
 STRING, LONG = {"schema": '"string"'}, {"schema": '"long"'}
 
 
@@ -37,22 +45,32 @@ ACLS = [
     allowed("writer", Operation.WRITE, "orders"),
     allowed("reader", Operation.READ, "orders"),
     allowed("owner", Operation.ALTER_CONFIGS, "orders"),
+    allowed("writer", Operation.READ, "shared"),
+    allowed("everything", Operation.ALL, "*"),
+    replace(allowed("everything", Operation.ALL, "hidden"), permission=Permission.DENY),
 ]
 
 
 class Passwords:
-    """Each user has `secret`."""
+    """Each user has the password `secret`, and the token `NAME.secret`."""
 
     async def authenticate_password(self, client: Client, user: str, password: str) -> None:
         if password != "secret":
             raise AuthenticationFailed("no")
         client.principal = Principal(user)
 
+    async def authenticate_token(self, client: Client, token: str) -> None:
+        user, _, password = token.partition(".")
+        await self.authenticate_password(client, user, password)
+
+    def report(self, *_result: object) -> None:
+        """There is no audit log."""
+
 
 class Browser:
     """Sends requests to a listener whose registry is in memory."""
 
-    def __init__(self, policy: AccessPolicy, *, takes_passwords: bool = True) -> None:
+    def __init__(self, policy: AccessPolicy, rules: LoginRules = OPEN, **of_listener: Any) -> None:
         registry = Registry()
 
         async def serve(request: Request) -> Answer:
@@ -62,15 +80,17 @@ class Browser:
 
         image = Image("", access=Access(acls=Map(dict.fromkeys(ACLS, True))))
         self.changes: list[str] = []
+        self.denied: list[Client] = []
+        self.tls: ssl.SSLContext | None = None
         routes = SchemaRoutes(
             serve,
-            Authorizer(lambda: image, policy),
+            Authorizer(lambda: image, policy, lambda client, *_: self.denied.append(client)),
             Passwords(),
-            takes_passwords=takes_passwords,
+            rules,
             on_change=lambda client, request, error: self.changes.append(f"{client.principal.name} {request} {error or 'ok'}"),
         ).routes
         tasks = Tasks(lambda error: None)
-        self._listener = HttpListener(tasks, not_ready=lambda: None, render_metrics=self._nothing, routes=routes)
+        self._listener = HttpListener(tasks, not_ready=lambda: None, render_metrics=self._nothing, routes=routes, **of_listener)
 
     async def _nothing(self) -> bytes:
         return b""
@@ -90,10 +110,10 @@ class Browser:
         if login:
             headers["Authorization"] = f"Basic {base64.b64encode(login.encode()).decode()}"
         data = None if body is None else json.dumps(body).encode()
-        url = f"http://127.0.0.1:{self._listener.port}{path}"
+        url = f"{'https' if self.tls else 'http'}://127.0.0.1:{self._listener.port}{path}"
         request = urllib.request.Request(url, data, headers, method=method)
         try:
-            with urllib.request.urlopen(request, timeout=30) as response:
+            with urllib.request.urlopen(request, timeout=30, context=self.tls) as response:
                 return response.status, response.headers["content-type"], json.loads(response.read())
         except urllib.error.HTTPError as error:
             return error.code, error.headers["content-type"], json.loads(error.read())
@@ -134,7 +154,7 @@ def test_the_permissions_of_a_topic_are_those_of_its_subjects() -> None:
             for login, status in (("", 401), ("writer:no", 401), ("reader:secret", 403), ("writer:secret", 200)):
                 assert (await browser.ask("POST", path, STRING, login))[0] == status, login
             assert (await browser.ask("POST", "/subjects/secret-value/versions", LONG, "admin:secret"))[2] == {"id": 2}
-            for login, subjects in (("", []), ("reader:secret", ["orders-value"]), ("other:secret", [])):
+            for login, subjects in (("reader:secret", ["orders-value"]), ("other:secret", [])):
                 assert (await browser.ask("GET", "/subjects", None, login))[2] == subjects, login
                 assert len((await browser.ask("GET", "/schemas", None, login))[2]) == len(subjects), login
                 statuses = [(await browser.ask("GET", f"/schemas/ids/{number}", None, login))[0] for number in (1, 2)]
@@ -149,7 +169,7 @@ def test_the_permissions_of_a_topic_are_those_of_its_subjects() -> None:
             assert browser.changes == [
                 "writer POST /subjects/orders-value/versions ok",
                 "admin POST /subjects/secret-value/versions ok",
-                "admin PUT /config ok",
+                'admin PUT /config {"compatibility": "NONE"} ok',
                 "admin DELETE /subjects/none Subject 'none' not found.",
             ]
 
@@ -158,8 +178,138 @@ def test_the_permissions_of_a_topic_are_those_of_its_subjects() -> None:
 
 def test_no_password_is_accepted_that_others_could_read() -> None:
     async def main() -> None:
-        async with Browser(ENFORCED, takes_passwords=False) as browser:
+        async with Browser(ENFORCED, LoginRules(needs_tls=True)) as browser:
             status, _, body = await browser.ask("GET", "/subjects", None, "admin:secret")
             assert status == 403 and "http_tls" in body["message"]
+
+    run(main())
+
+
+NODE = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@h:1"}
+SASL, ON_NETWORK = {"kafka_listen": "SASL_PLAINTEXT://127.0.0.1:1"}, {"http_listen": "192.0.2.1:2"}
+ADMIN, WRITER = "admin:secret", "writer:secret"
+
+
+@pytest.mark.parametrize(
+    ("settings", "allows_anonymous"),
+    [
+        ({}, True),
+        (SASL, False),
+        (SASL | {"authorization": "none", "allow_anonymous_network_access": "true"}, False),
+        (SASL | ON_NETWORK | {"allow_anonymous_registry_access": "true"}, True),
+        ({"kafka_listen": "SASL_PLAINTEXT://192.0.2.1:1,127.0.0.1:3"}, True),
+        ({"kafka_listen": "SASL_PLAINTEXT://192.0.2.1:1,127.0.0.1:3"} | ON_NETWORK, False),
+        (
+            {"kafka_listen": "SASL_PLAINTEXT://192.0.2.1:1,192.0.2.1:3", "allow_anonymous_network_access": "true"} | ON_NETWORK,
+            True,
+        ),
+    ],
+)
+def test_the_registry_serves_anonymous_clients_only_if_a_kafka_listener_would(
+    settings: dict[str, str], allows_anonymous: bool
+) -> None:
+    assert LoginRules.of(load_config(environment={}, overrides=NODE | settings)).allows_anonymous is allows_anonymous
+
+
+def test_an_open_registry_on_the_network_needs_consent_on_a_new_directory() -> None:
+    with pytest.raises(ConfigError, match="allow_anonymous_registry_access"):
+        load_config(environment={}, overrides=NODE | ON_NETWORK)
+    assert LoginRules.of(load_config(environment={}, overrides=NODE | ON_NETWORK, generation=2)).allows_anonymous
+
+
+@pytest.mark.parametrize("policy", [AccessPolicy(), ENFORCED, replace(ENFORCED, allow_without_acl=True)])
+def test_a_client_without_a_login_is_asked_for_one(policy: AccessPolicy) -> None:
+    """Whatever the ACLs allow. A header cannot change the address of the client."""
+
+    async def main() -> None:
+        async with Browser(policy, CLOSED) as browser:
+            path = "/subjects/new-value/versions"
+            for method, asked in (("POST", path), ("GET", "/subjects"), ("GET", "/config"), ("GET", "/contexts")):
+                assert (await browser.ask(method, asked, STRING, **{"X-Forwarded-For": "192.0.2.9"}))[0] == 401, asked
+            assert [client.host for client in browser.denied] == ["127.0.0.1"] * 4
+            for header, status in (("Bearer admin.wrong", 401), ("Other x", 401), ("Bearer admin.secret", 200)):
+                assert (await browser.ask("POST", path, STRING, Authorization=header))[0] == status, header
+        async with Browser(ENFORCED) as browser:
+            assert (await browser.ask("GET", "/subjects"))[0] == 401
+
+    run(main())
+
+
+def test_one_port_takes_plain_http_and_certificates_of_clients(tmp_path: Path) -> None:
+    authority = Authority(tmp_path)
+    server, writer = authority.pair("server"), authority.pair("writer")
+    settings = NODE | ON_NETWORK | {
+        "kafka_listen": "SSL://127.0.0.1:1", "tls_client_auth": "required", "tls_ca_file": str(authority.file),
+        "tls_certificate_file": str(server.certificate), "tls_key_file": str(server.key),
+        "tls_principal_mapping_rules": "RULE:^CN=(.*)$/$1/",
+    }  # fmt: skip
+    config = load_config(environment={}, overrides=settings)
+
+    async def main() -> None:
+        async with Browser(ENFORCED, LoginRules.of(config), tls=Certificates(config).of_http, needs_tls=False) as browser:
+
+            async def statuses() -> list[int]:
+                asked = (("/healthz", ""), ("/subjects", ""), ("/subjects", ADMIN))
+                return [(await browser.ask("GET", path, None, login))[0] for path, login in asked]
+
+            assert await statuses() == [200, 401, 403]
+            browser.tls = ssl.create_default_context(cafile=authority.file)
+            assert await statuses() == [200, 401, 200]
+            browser.tls.load_cert_chain(writer.certificate, writer.key)
+            assert (await browser.ask("POST", "/subjects/orders-value/versions", STRING))[0] == 200
+            assert (await browser.ask("POST", "/subjects/hidden-value/versions", STRING))[0] == 403
+
+    run(main())
+
+
+def record(name: str, kind: str = "long", subject: str = "") -> dict[str, Any]:
+    """With `subject`, its field has a type of that subject."""
+    schema = {"schema": json.dumps({"type": "record", "name": name, "fields": [{"name": f"of_{name}", "type": kind}]})}
+    return schema | ({"references": [{"name": kind, "subject": subject, "version": 1}]} if subject else {})
+
+
+def test_a_reference_needs_the_permission_to_read_its_schema() -> None:
+    """Also through other references, and for references that another user has made."""
+
+    async def main() -> None:
+        async with Browser(ENFORCED) as browser:
+            for subject, body in (
+                ("hidden-value", record("Hidden")),
+                ("shared-value", record("Shared", "Hidden", "hidden-value")),
+                ("shared-key", record("Plain")),
+            ):
+                assert (await browser.ask("POST", f"/subjects/{subject}/versions", body, ADMIN))[0] == 200
+            own = "/subjects/orders-value/versions"
+            for path in (own, f"/compatibility{own}", "/subjects/orders-value"):
+                for body in (record("Own", "Hidden", "hidden-value"), record("Own", "Shared", "shared-value")):
+                    assert (await browser.ask("POST", path, body, WRITER))[0] == 403, (path, body)
+            shared = "/subjects/shared-value/versions/1"
+            for path in (shared, f"{shared}/schema", "/schemas/ids/2", "/schemas/ids/2/schema/", "/schemas"):
+                assert (await browser.ask("GET", path, None, WRITER))[0] == 200, path
+                assert (await browser.ask("GET", f"{path}?format=resolved", None, WRITER))[0] == 403, path
+            assert (await browser.ask("POST", own, record("Own", "Plain", "shared-key"), WRITER))[0] == 200
+            assert "of_Plain" in (await browser.ask("GET", f"{own}/1?format=resolved", None, WRITER))[2]["schema"]
+
+    run(main())
+
+
+def test_hidden_subjects_stay_hidden_and_force_needs_more_than_write() -> None:
+    async def main() -> None:
+        async with Browser(ENFORCED) as browser:
+            for subject in ("hidden-value", "orders-key", "orders-value"):
+                await browser.ask("POST", f"/subjects/{subject}/versions", STRING, ADMIN)
+            await browser.ask("PUT", "/config/hidden-key", {"alias": "orders-key"}, ADMIN)
+            for path in (
+                *("/schemas?aliases=true", "/schemas/ids/1/subjects", "/schemas/ids/1/versions"),
+                *("/schemas/ids/1?includeSubjects=true", "/schemas/ids/1?subject=other"),
+            ):
+                status, _, body = await browser.ask("GET", path, None, WRITER, **{"Confluent-Client-Version": "1"})
+                assert status == 200 and body and "hidden" not in json.dumps(body), (path, body)
+            pages = [(await browser.ask("GET", f"/subjects?limit=1&offset={first}", None, WRITER))[2] for first in range(3)]
+            assert pages == [["orders-key"], ["orders-value"], []]
+            assert (await browser.ask("POST", "/subjects/:.::.:hidden-value/versions", LONG, "everything:secret"))[0] == 403
+            forced = "/subjects/orders-value/versions?force=true"
+            assert [(await browser.ask("POST", forced, LONG, login))[0] for login in (WRITER, ADMIN)] == [403, 200]
+            assert browser.changes[-1] == f"admin POST {forced} ok"
 
     run(main())

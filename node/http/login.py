@@ -1,0 +1,113 @@
+"""Who a client of the schema registry is. It proves that by the same means as a client of the node's Kafka listeners.
+
+Authorization: Basic    the password of SCRAM or PLAIN, or a delegation token
+Authorization: Bearer   a token of the identity provider, if the node offers OAUTHBEARER
+a certificate           if an SSL listener requests one; a header has precedence
+nothing                 User:ANONYMOUS, if a Kafka listener would accept such a client, too
+"""
+
+import base64
+from dataclasses import dataclass
+from typing import Protocol
+
+from starlette.requests import Request
+
+from quorumlog.host.peer_identity import is_loopback
+from quorumlog.registry.errors import Code, RegistryError
+from quorumlog.security.client import Client
+from quorumlog.security.principal_mapping import Rule
+from quorumlog.security.sasl.exchange import AuthenticationFailed
+from quorumlog.security.sasl.mechanisms import OAUTHBEARER
+
+from ..config import NodeConfig, parse_address, sends_passwords_openly
+from ..kafka.tls.contexts import proven_principal
+
+CERTIFICATE = "certificate"  # in the state of a request: that of the client, verified, in DER
+BY_CERTIFICATE = "TLS"  # the mechanism, in metrics and in the audit log
+
+
+class Credentials(Protocol):
+    """See `node/kafka/authentication.py`."""
+
+    async def authenticate_password(self, client: Client, user: str, password: str) -> None: ...
+
+    async def authenticate_token(self, client: Client, token: str) -> None: ...
+
+    def report(self, client: Client, mechanism: str, user: str, error: str | None) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class LoginRules:
+    """What the node's configuration says about clients of the registry."""
+
+    allows_anonymous: bool = True
+    takes_passwords: bool = True
+    takes_tokens: bool = False
+    needs_tls: bool = False  # for passwords and tokens, which others could read on their way
+    principal_rules: tuple[Rule, ...] = ()
+
+    @classmethod
+    def of(cls, config: NodeConfig) -> "LoginRules":
+        return cls(
+            allows_anonymous=_allows_anonymous(config),
+            takes_passwords=any(name != OAUTHBEARER for name in config.sasl_mechanism_names),
+            takes_tokens=OAUTHBEARER in config.sasl_mechanism_names,
+            needs_tls=sends_passwords_openly(config),
+            principal_rules=config.principal_rules,
+        )
+
+    @property
+    def challenge(self) -> str:
+        """The header WWW-Authenticate."""
+        schemes = [name for name, is_taken in (("Basic", self.takes_passwords), ("Bearer", self.takes_tokens)) if is_taken]
+        return ", ".join(f'{scheme} realm="quorumlog"' for scheme in schemes)
+
+    def missing(self) -> RegistryError:
+        """For a client that has to log in, and has not."""
+        means = [("a user name and a password", self.takes_passwords), ("a bearer token", self.takes_tokens)]
+        wanted = ", or ".join(words for words, is_taken in means if is_taken) or "a certificate"
+        return RegistryError(Code.UNAUTHORIZED, f"A login is needed: {wanted}.")
+
+
+def _allows_anonymous(config: NodeConfig) -> bool:
+    """If no listener authenticates, nobody could log in: `config/risks.py` then demands consent for a port on the network."""
+    if config.allow_anonymous_registry_access or not config.authenticates_clients:
+        return True
+    is_local = is_loopback(parse_address("http_listen", config.http_listen).host)
+    return any(is_local or not is_loopback(one.listen.host) for one in config.listeners if config.accepts_anonymous(one))
+
+
+async def log_in(client: Client, request: Request, rules: LoginRules, credentials: Credentials) -> None:
+    """Give the client its principal. Without credentials it stays anonymous. Raises RegistryError for wrong ones."""
+    scheme, _, secret = request.headers.get("authorization", "").partition(" ")
+    scheme, secret = scheme.lower(), secret.strip()
+    if (scheme == "basic" and rules.takes_passwords) or (scheme == "bearer" and rules.takes_tokens):
+        if rules.needs_tls and request.scope["scheme"] != "https":
+            raise RegistryError(Code.FORBIDDEN, "This node accepts no passwords or tokens without TLS: use https (see http_tls).")
+        await (_by_password if scheme == "basic" else _by_token)(client, secret, credentials)
+    elif (certificate := request.scope.get("state", {}).get(CERTIFICATE)) is not None:
+        _by_certificate(client, certificate, rules, credentials)
+
+
+async def _by_password(client: Client, secret: str, credentials: Credentials) -> None:
+    try:
+        user, _, password = base64.b64decode(secret, validate=True).decode().partition(":")
+        await credentials.authenticate_password(client, user, password)
+    except (ValueError, AuthenticationFailed):
+        raise RegistryError(Code.UNAUTHORIZED, "Wrong user name or password.") from None
+
+
+async def _by_token(client: Client, token: str, credentials: Credentials) -> None:
+    try:
+        await credentials.authenticate_token(client, token)
+    except AuthenticationFailed as error:
+        raise RegistryError(Code.UNAUTHORIZED, f"The token is refused: {error}.") from None
+
+
+def _by_certificate(client: Client, certificate: bytes, rules: LoginRules, credentials: Credentials) -> None:
+    try:
+        client.principal = proven_principal(certificate, rules.principal_rules)
+    except ValueError as error:
+        credentials.report(client, BY_CERTIFICATE, "", str(error))
+        raise RegistryError(Code.UNAUTHORIZED, f"The certificate is refused: {error}.") from None
+    credentials.report(client, BY_CERTIFICATE, client.principal.name, None)

@@ -1,0 +1,190 @@
+"""What a client may do with schemas, and what it may see of an answer.
+
+Permissions are those of topics: the subjects `orders-value` and `orders-key` belong to the topic `orders`, any other subject to a
+topic of its own name. They are checked on the node that receives the request: the leader of `_schemas` does not know the client.
+"""
+
+import json
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass, replace
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from quorumlog.registry.api import Access, Route
+from quorumlog.registry.call import Call
+from quorumlog.registry.errors import Code, RegistryError
+from quorumlog.registry.exchange import Answer, Request, rendered
+from quorumlog.registry.formats import REFERENCES_MAX
+from quorumlog.registry.records import read_schema
+from quorumlog.registry.requests.reading import page
+from quorumlog.registry.subjects import beside, split
+from quorumlog.security.authorizer import Authorizer
+from quorumlog.security.client import Client
+from quorumlog.wire.acls import CLUSTER_NAME, WILDCARD, Operation, ResourceType
+
+Serve = Callable[[Request], Awaitable[Answer]]
+Place = tuple[str, int]  # subject and version
+
+SUFFIXES = ("-value", "-key")
+OPERATIONS = {
+    Access.READ: Operation.DESCRIBE,
+    Access.REGISTER: Operation.WRITE,
+    Access.DELETE: Operation.DELETE,
+    Access.CONFIGURE: Operation.ALTER_CONFIGS,
+}
+LISTS = (  # of subjects, or of objects that name one
+    *("/subjects", "/schemas", "/schemas/ids/{id}/subjects", "/schemas/ids/{id}/versions"),
+    *("/associations/resources/{resource}", "/associations/resources/{namespace}/{name}"),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Permissions:
+    """Lives for one request of a client that is no super user, on a node that enforces ACLs. Raises RegistryError."""
+
+    authorizer: Authorizer
+    client: Client
+    serve: Serve
+    route: Route
+    call: Call  # without the body
+
+    def check_path(self) -> None:
+        """What can be decided before the body is read."""
+        if name_in_context(self._subject):
+            self._check(OPERATIONS[self.route.access], self._subject)
+            if self.route.access is Access.REGISTER and self.call.flag("force"):  # it sets the compatibility level aside
+                self._check(Operation.ALTER_CONFIGS, self._subject)
+        elif self.route.writes and self.authorizer.refuses(
+            self.client, Operation.ALTER_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME
+        ):
+            raise RegistryError(Code.FORBIDDEN, "User is denied operation ALTER_CONFIGS on the cluster")
+
+    async def check_body(self, request: Request) -> None:
+        """The other subjects that the request uses."""
+        if (self.route.method, self.route.path) == ("PUT", "/config/{subject}"):
+            alias = _object(request).get("alias")
+            if isinstance(alias, str) and alias:  # the permissions of this name would apply to the other subject
+                self._check(Operation.ALTER_CONFIGS, alias)
+        elif self.route.method == "POST" and self._subject:
+            await self._check_references((beside(self._subject, subject), number) for subject, number in _references(request))
+        if self.call.text("format").strip() == "resolved":  # the answer would contain the schemas that are referred to
+            await self._check_references(await self._referred_to_by(self._unresolved(request)))
+
+    async def answer(self, request: Request) -> Answer:
+        """Without the subjects that the client may not read: for it, they do not exist."""
+        if self.route.method == "GET" and self.route.path in LISTS:
+            answer = await self.serve(_with_query(request, offset="", limit=""))
+            if answer.status != 200:
+                return answer
+            found = [self._without_hidden(one) for one in json.loads(answer.body) if self._may_list(one)]
+            return Answer(200, rendered(page(found, self.call)))
+        answer = await self.serve(request)
+        readable = [subject for subject in answer.about if self._may_read(subject)]
+        if len(readable) == len(answer.about):
+            return answer
+        if not readable:
+            self.authorizer.on_denied(self.client, Operation.DESCRIBE, ResourceType.TOPIC, topic_of(answer.about[0]))
+            raise RegistryError(
+                Code.SCHEMA_NOT_FOUND, f"Schema {self.call.path.get('id') or self.call.path.get('guid')} not found"
+            )
+        is_text = self.route.path.endswith("/schema")
+        return answer if is_text else Answer(200, rendered(self._without_hidden(json.loads(answer.body))))
+
+    def check_any(self) -> None:
+        """Whether the client may read any subject."""
+        if not self.authorizer.allows_any(self.client, Operation.DESCRIBE, ResourceType.TOPIC):
+            self._check(Operation.DESCRIBE, WILDCARD)
+
+    @property
+    def _subject(self) -> str:
+        return self.call.path.get("subject", "")
+
+    def _check(self, operation: Operation, subject: str) -> None:
+        if self.authorizer.refuses(self.client, operation, ResourceType.TOPIC, topic_of(subject)):
+            message = f"User is denied operation {operation.name} on Subject: {name_in_context(subject)}"
+            raise RegistryError(Code.FORBIDDEN, message)
+
+    def _may_read(self, subject: str) -> bool:
+        return self.authorizer.allows(self.client, Operation.DESCRIBE, ResourceType.TOPIC, topic_of(subject))
+
+    def _may_list(self, item: str | dict[str, Any]) -> bool:
+        return self._may_read(item if isinstance(item, str) else item["subject"])
+
+    def _without_hidden(self, item: Any) -> Any:
+        """A schema can belong to several subjects, and a subject can have other names."""
+        if not isinstance(item, dict):
+            return item
+        if "subject" in item and not self._may_read(item["subject"]):
+            item = {name: value for name, value in item.items() if name not in ("subject", "version")}
+        return item | {name: list(filter(self._may_read, item[name])) for name in ("subjects", "aliases") if name in item}
+
+    # --- references
+
+    async def _check_references(self, places: Iterable[Place]) -> None:
+        """The client must be allowed to read these versions, and those to which they refer."""
+        waiting, seen = list(places), set[Place]()
+        while waiting:
+            subject, number = place = waiting.pop()
+            if place not in seen:
+                seen.add(place)
+                if len(seen) > REFERENCES_MAX:
+                    raise RegistryError(Code.INVALID_SCHEMA, f"The request concerns more than {REFERENCES_MAX} references.")
+                self._check(Operation.DESCRIBE, subject)
+                waiting += await self._referred_to_by(_version_request(subject, number))
+
+    def _unresolved(self, request: Request) -> Request:
+        """A question whose answer names the references of the schemas that the answer to the request can contain."""
+        if request.method != "GET":  # a new version can be made of an earlier one
+            return _version_request(self._subject, self.call.path.get("version", "latest"))
+        path = request.path.rstrip("/").removesuffix("/schema") if self.route.path.endswith("/schema") else request.path
+        return _with_query(replace(request, path=path), format="", offset="", limit="")
+
+    async def _referred_to_by(self, question: Request) -> list[Place]:
+        """Nothing if there is no such schema, or the client will not see it."""
+        answer = await self.serve(_with_query(question, referenceFormat="qualified"))
+        if answer.status >= 500:
+            body = json.loads(answer.body)
+            raise RegistryError(Code(body["error_code"]), body["message"])
+        if answer.status != 200 or (answer.about and not any(map(self._may_read, answer.about))):
+            return []
+        found = json.loads(answer.body)
+        listed = (one for one in found if isinstance(one, dict) and "schema" in one and self._may_list(one))
+        schemas = [found] if isinstance(found, dict) else listed if isinstance(found, list) else []
+        return [(one["subject"], one["version"]) for schema in schemas for one in schema.get("references", ())]
+
+
+def name_in_context(subject: str) -> str:
+    """Without any context: `:.::.:orders-value` is another spelling of `orders-value`."""
+    while subject.startswith(":."):
+        subject = split(subject)[1]
+    return subject
+
+
+def topic_of(subject: str) -> str:
+    """The topic whose permissions apply to the subject."""
+    name = name_in_context(subject)
+    return next((name.removesuffix(suffix) for suffix in SUFFIXES if name.endswith(suffix)), name) or name
+
+
+def _object(request: Request) -> dict[str, Any]:
+    """Empty if the body is no object: the registry refuses it then."""
+    try:
+        return request.call.object()
+    except RegistryError:
+        return {}
+
+
+def _references(request: Request) -> list[Place]:
+    try:
+        return [(one.subject, one.version) for one in read_schema(_object(request)).references]
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return []  # the registry reads the body with the same function, and refuses it
+
+
+def _version_request(subject: str, version: int | str) -> Request:
+    return Request("GET", f"/subjects/{quote(subject, safe='')}/versions/{quote(str(version), safe='')}", "deleted=true")
+
+
+def _with_query(request: Request, **values: str) -> Request:
+    """The last value of a name applies, and an empty one is the default."""
+    return replace(request, query=f"{request.query}&{urlencode(values)}")

@@ -1,0 +1,89 @@
+"""Accepts the connections of the HTTP port, with or without TLS.
+
+The first byte of a client says which it speaks. So health checks and scrapers can use plain HTTP, while clients of the registry
+send their passwords over TLS to the same port.
+"""
+
+import asyncio
+import logging
+import socket
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from ssl import SSLContext
+
+from quorumlog.host.renewal import Renewed
+
+from ..tasks import Tasks, cancelled
+
+logger = logging.getLogger(__name__)
+
+TLS_HANDSHAKE = b"\x16"  # the type of the first record; no method of HTTP begins with it
+BACKLOG = 2048
+BEGINNING_MAX = 100  # connections that have sent nothing yet, or are in their handshake
+BEGIN_TIMEOUT_S = 10.0
+ACCEPT_PAUSE_S = 0.5  # after the system has refused a connection, for example because this process has too many open files
+
+
+class HttpPort:
+    """Owned by the HTTP listener. It owns `bound`, and each connection until a protocol has it."""
+
+    def __init__(
+        self,
+        bound: socket.socket,
+        tasks: Tasks,
+        make_protocol: Callable[[], asyncio.Protocol],
+        tls: Renewed[SSLContext] | None,
+        *,
+        needs_tls: bool,
+    ) -> None:
+        self._socket = bound
+        self._tasks = tasks
+        self._make_protocol = make_protocol
+        self._tls = tls
+        self._needs_tls = needs_tls
+        self._beginning: dict[asyncio.Task[None], None] = {}  # the oldest first
+        bound.listen(BACKLOG)
+        bound.setblocking(False)
+        self._accepting = tasks.spawn(self._accept(), "accept HTTP clients")
+
+    async def close(self) -> None:
+        for task in (self._accepting, *self._beginning):
+            await cancelled(task)
+        self._socket.close()
+
+    async def _accept(self) -> None:
+        while True:
+            try:
+                accepted, _ = await asyncio.get_running_loop().sock_accept(self._socket)
+            except OSError as error:
+                logger.warning("cannot accept a client of HTTP: %s", error)
+                await asyncio.sleep(ACCEPT_PAUSE_S)
+                continue
+            task = self._tasks.spawn(self._begin(accepted), "begin an HTTP connection")
+            self._beginning[task] = None
+            task.add_done_callback(self._beginning.pop)
+            await asyncio.sleep(0)  # the task owns the socket from here on
+            if len(self._beginning) > BEGINNING_MAX:  # an honest client needs milliseconds
+                await cancelled(next(iter(self._beginning)))
+
+    async def _begin(self, accepted: socket.socket) -> None:
+        with suppress(OSError), ExitStack() as owned:  # also a timeout, and a failed handshake
+            owned.enter_context(accepted)
+            async with asyncio.timeout(BEGIN_TIMEOUT_S):
+                tls = self._tls
+                if tls is not None and not self._needs_tls and await _first_byte(accepted) != TLS_HANDSHAKE:
+                    tls = None
+                owned.pop_all()
+                context = None if tls is None else tls.value
+                await asyncio.get_running_loop().connect_accepted_socket(self._make_protocol, accepted, ssl=context)
+
+
+async def _first_byte(accepted: socket.socket) -> bytes:
+    """It stays in the socket. Raises OSError."""
+    loop, is_readable = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_reader(accepted.fileno(), is_readable.set)
+    try:
+        await is_readable.wait()
+    finally:
+        loop.remove_reader(accepted.fileno())
+    return accepted.recv(1, socket.MSG_PEEK)

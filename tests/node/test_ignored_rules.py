@@ -1,0 +1,99 @@
+"""Whether a node may start without authentication in a cluster that has users or ACLs."""
+
+import random
+import subprocess
+import sys
+from dataclasses import replace
+from uuid import UUID
+
+import pytest
+from immutables import Map
+
+from quorumlog.local.cluster import LocalProcesses, environment
+from quorumlog.local.layout import ReservedPorts
+from quorumlog.metadata.access.entries import Access
+from quorumlog.metadata.image import Broker, Endpoint, Image, Listener
+from quorumlog.node.config import load_config
+from quorumlog.node.controller.first_users import parse_users, save_first_users
+from quorumlog.node.ignored_rules import IgnoredRules
+from tests.fakes.store import SimStore
+
+NODE = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@h:1"}
+SECURED = {"kafka_listen": "SASL_PLAINTEXT://127.0.0.1:1"}
+NAMED = {"kafka_listen": "HOST://127.0.0.1:1", "kafka_protocols": "HOST:PLAINTEXT"}
+FIRST_USER = "SCRAM-SHA-512=[name=admin,password=x]"
+USERS = parse_users([FIRST_USER])
+WITH_USER = Access(credentials=Map({(one.user, one.mechanism): one.credential for one in USERS.changes}))
+OLD, NEW = 2, 3
+
+
+def image_of(process, listener, access):
+    place = Endpoint("h", 1)
+    broker = Broker(1, process, UUID(int=process), UUID(int=0), place, place, None, False, False, (Listener(listener, "h", 1),))
+    return replace(Image("c", access=access), brokers=Map({1: broker}))
+
+
+def start(store, generation, settings, *, before="PLAINTEXT", access=WITH_USER):
+    """`before` is the name of the listener of the previous process."""
+    config = load_config(environment={}, overrides=NODE | settings)
+    rules = IgnoredRules(config, store, generation)
+    images = [image_of(1, before, access), image_of(2, config.listeners[0].name, access)]
+    for image in images:
+        rules.on_image(image, image, None)
+    return "refused" if rules.check(images[-1]) else "warned" if rules.warning else "started"
+
+
+@pytest.fixture
+def store():
+    return SimStore(random.Random(1))
+
+
+def test_a_new_node_is_refused_unless_it_enforces_the_rules_or_says_that_it_does_not(store):
+    assert start(store, NEW, {}) == "refused"
+    assert start(store, NEW, {}, access=Access()) == "started"
+    for settings in (SECURED, {"authorization": "none"}, {"authorization": "acl"}):
+        assert start(store, NEW, settings) == "started"
+
+
+@pytest.mark.parametrize(
+    ("before", "has_first_user", "settings", "expected"),
+    [
+        ("PLAINTEXT", True, {}, "warned"),
+        ("SASL_SSL", False, {}, "refused"),
+        ("SSL", False, {}, "refused"),
+        ("HOST", True, NAMED, "refused"),  # docker-compose.yml without docker-compose.secure.yml
+        ("HOST", False, NAMED, "warned"),
+    ],
+)
+def test_an_upgraded_node_stays_open_only_if_it_was(store, before, has_first_user, settings, expected):
+    """The second start has the same result, although the first one has replaced the registration."""
+    if has_first_user:
+        save_first_users(store, USERS)
+    assert [start(store, OLD, settings, before=name) for name in (before, "PLAINTEXT")] == [expected] * 2
+
+
+def test_an_upgraded_node_that_was_secured_later_does_not_become_open_again(store):
+    assert [start(store, OLD, settings) for settings in ({}, SECURED, {})] == ["warned", "started", "refused"]
+
+
+def test_a_running_node_announces_that_its_next_start_is_refused(store, caplog):
+    rules, empty = IgnoredRules(load_config(environment={}, overrides=NODE), store, NEW), Image("c")
+    assert rules.check(empty) is None
+    rules.on_image(empty, Image("c", access=WITH_USER), None)
+    assert "next start is refused" in caplog.text and "authorization=none" in rules.warning
+
+
+@pytest.mark.process
+@pytest.mark.slow
+def test_the_process_ends_with_the_reason(tmp_path):
+    """`quorumlog local` asks for an open cluster by name. The same node without that setting is refused."""
+    ports, processes = ReservedPorts(1), LocalProcesses(tmp_path, die_with_parent=True)
+    try:
+        processes.up(node_count=1, base_port=ports.base_port, format_options=[f"--add-scram={FIRST_USER}"])
+        processes.kill_all()
+        command = [sys.executable, "-m", "quorumlog.node", *processes.nodes[0].run_words]
+        ended = subprocess.run(command, env=environment(), capture_output=True, text=True, timeout=60, check=False)
+    finally:
+        processes.kill_all()
+        ports.release()
+    assert ended.returncode == 1 and "authorization=none" in ended.stderr.splitlines()[-1], ended.stderr
