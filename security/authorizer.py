@@ -10,9 +10,11 @@ A rule matches if its resource, principal, host and operation do. ALL stands for
 or ALTER also allows DESCRIBE; one of ALTER_CONFIGS also allows DESCRIBE_CONFIGS. A DENY implies nothing.
 """
 
+import ipaddress
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from itertools import chain
 from typing import TypeVar
 
@@ -139,11 +141,23 @@ def decide(about: Iterable[Acl], policy: AccessPolicy, question: Question) -> De
 
 
 def _matches(acl: Acl, principal: str, host: str, operation: Operation) -> bool:
-    if acl.principal not in (principal, EVERYBODY) or acl.host not in (host, WILDCARD):
+    if acl.principal not in (principal, EVERYBODY):
+        return False
+    if acl.host not in (host, WILDCARD) and (address_of(acl.host) or acl.host) != address_of(host):
         return False
     if acl.operation in (operation, Operation.ALL):
         return True
     return acl.permission is Permission.ALLOW and acl.operation in IMPLIED_BY.get(operation, ())
+
+
+@lru_cache(maxsize=4096)
+def address_of(text: str) -> str | None:
+    """One spelling for each IP address; None if it is none. Kafka writes 2001:db8::7 as 2001:db8:0:0:0:0:0:7."""
+    try:
+        address = ipaddress.ip_address(text.removeprefix("[").removesuffix("]").partition("%")[0])
+    except ValueError:
+        return None
+    return str(getattr(address, "ipv4_mapped", None) or address)
 
 
 @dataclass(slots=True)
@@ -205,17 +219,9 @@ class Authorizer:
 
     def allows_any(self, client: Client, operation: Operation, resource_type: ResourceType) -> bool:
         """Whether there is a resource of this type, existing or not, for which the client may do this (KIP-679)."""
-        principal, host = str(client.principal), client.host
-        if not self.policy.is_enforced or principal in self.policy.super_users:
-            return True
-        rules = self._current_rules()
-        matching = [acl for acl in rules.of(resource_type, principal) if _matches(acl, principal, host, operation)]
-        denied = [acl for acl in matching if acl.permission is Permission.DENY]
-        if any(acl.resource_name == WILDCARD and acl.pattern_type is PatternType.LITERAL for acl in denied):
-            return False
-        if self.policy.allow_without_acl:
-            return True
-        return any(acl.permission is Permission.ALLOW and not _is_covered(acl, denied) for acl in matching)
+        principal = str(client.principal)
+        rules = self._current_rules().of(resource_type, principal) if self.policy.is_enforced else ()
+        return allows_any(rules, self.policy, principal, client.host, operation)
 
     def _current_rules(self) -> Rules:
         acls = self.image().access.acls
@@ -223,6 +229,19 @@ class Authorizer:
             self._acls, self._rules = acls, Rules(acls)
             self._remembered.clear()
         return self._rules
+
+
+def allows_any(rules: Iterable[Acl], policy: AccessPolicy, principal: str, host: str, operation: Operation) -> bool:
+    """Whether the rules about one type of resources allow the operation for any resource."""
+    if not policy.is_enforced or principal in policy.super_users:
+        return True
+    matching = [acl for acl in rules if _matches(acl, principal, host, operation)]
+    denied = [acl for acl in matching if acl.permission is Permission.DENY]
+    if any(acl.resource_name == WILDCARD and acl.pattern_type is PatternType.LITERAL for acl in denied):
+        return False
+    if policy.allow_without_acl:
+        return True
+    return any(acl.permission is Permission.ALLOW and not _is_covered(acl, denied) for acl in matching)
 
 
 def _is_covered(allowed: Acl, denied: Iterable[Acl]) -> bool:

@@ -1,11 +1,13 @@
 """`quorumlog acls`: what users may do, and why."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import cache, partial
 from typing import Any
 
 import click
 from confluent_kafka import KafkaError, KafkaException
 
+from quorumlog.cli.access import spelling
 from quorumlog.cli.access.acl_requests import create, delete, described
 from quorumlog.cli.clients import admin_client, cluster_at, metadata
 from quorumlog.cli.configs.described import broker_settings
@@ -13,7 +15,7 @@ from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows, printable
 from quorumlog.cli.suggest import unknown
-from quorumlog.security.authorizer import AccessPolicy, Decision, decide
+from quorumlog.security.authorizer import AccessPolicy, Decision, Question, allows_any, decide
 from quorumlog.security.vocabulary import (
     CLUSTER_NAME,
     OPERATIONS,
@@ -32,6 +34,13 @@ TYPES = {one.name.lower().replace("_", "-"): one for one in ResourceType if one 
 WORDS = {one.name.lower().replace("_", "-"): one for one in Operation if one is not Operation.ANY}
 COLUMNS = ("principal", "permission", "operation", "resource", "host")
 UNNAMED_HOST = "quorumlog.unnamed"  # an address that no ACL names
+NOT_ENFORCED = (
+    "the cluster does not enforce ACLs. At its next start, each node needs a listener that authenticates, or authorization=none"
+)
+BY_CLUSTER = {  # for topics: the same permission for the cluster is enough for these requests, as in Kafka
+    Operation.CREATE: "which is enough to create any topic",
+    Operation.DELETE: "which is enough to delete any topic, though not single records",
+}
 
 
 def resource(text: str) -> Resource:
@@ -91,6 +100,9 @@ def list_acls(
     with cluster_at(bootstrap_servers):
         found = described(bootstrap_servers, _filter(user, resource, operation))
     print_rows([_row(acl) for acl in found], output, columns=COLUMNS)
+    for acl in found:
+        if problem := spelling.of_acl(acl):
+            click.echo(printable(f'warning: "{_sentence(acl)}" may never apply: {problem}'), err=True)
 
 
 @acls.command("create")
@@ -101,7 +113,8 @@ def list_acls(
 @click.option("--operation", "operations", type=operation, metavar="WORD", multiple=True, required=True, help="Repeatable.")
 @click.option("--prefix", "is_prefix", is_flag=True, help="For all resources whose names begin with NAME.")
 @click.option("--deny", is_flag=True, help="Deny the operations. This overrides each ACL that allows them.")
-@click.option("--host", default=WILDCARD, metavar="ADDRESS", help="Only for connections from this address.")
+@click.option("--host", default=WILDCARD, metavar="ADDRESS", help="Only for connections from this IP address.")
+@spelling.as_written_option
 @bootstrap_option
 def create_acls(
     users: Sequence[str],
@@ -110,6 +123,7 @@ def create_acls(
     is_prefix: bool,
     deny: bool,
     host: str,
+    as_written: bool,
     bootstrap_servers: Servers,
 ) -> None:
     """Allow operations, or deny them.
@@ -126,10 +140,18 @@ def create_acls(
     ]
     for acl in wanted:
         _check_meaning(acl)
+        if not as_written:
+            spelling.refuse(spelling.of_acl(acl))
     with cluster_at(bootstrap_servers):
+        policy = _policy(bootstrap_servers)  # before: the new rules may take this permission away
         create(bootstrap_servers, wanted)
     for acl in wanted:
         click.echo(_sentence(acl))
+    if policy is not None and not policy.is_enforced:
+        click.echo(f"warning: {NOT_ENFORCED}", err=True)
+    elif policy is not None and deny:
+        for user in sorted(policy.super_users.intersection(users)):
+            click.echo(printable(f"warning: {user} is a super user, to whom no ACL applies"), err=True)
 
 
 @acls.command("delete")
@@ -180,12 +202,14 @@ def explain(user: str, operation: Operation, resource: Resource, host: str, boot
     \b
     quorumlog acls explain --user alice --operation write --resource topic:orders
     """
+    if host not in (UNNAMED_HOST, WILDCARD) and (problem := spelling.of_address(host)):
+        raise click.UsageError(problem)
     kind, name = resource
     with cluster_at(bootstrap_servers):
-        policy = _policy(bootstrap_servers)
-        about = described(bootstrap_servers, AclFilter(kind, PatternType.MATCH, name))
-    decision = decide(about, policy or AccessPolicy(is_enforced=True), (user, host, operation, kind, name))
-    reason = _reason(decision, policy, user, bool(about))
+        policy, rules = _policy(bootstrap_servers), cache(partial(described, bootstrap_servers))
+        operations = OPERATIONS[kind] if operation is Operation.ALL else (operation,)
+        answers = [_explained(rules, policy, (user, host, one, kind, name)) for one in operations]
+    decision, reason = next((answer for answer in answers if not answer[0].is_allowed), answers[0])
     if output != "table":
         row = None if decision.acl is None else _row(decision.acl)
         print_data(output, {"is_allowed": decision.is_allowed, "reason": reason, "acl": row})
@@ -193,6 +217,28 @@ def explain(user: str, operation: Operation, resource: Resource, host: str, boot
         click.echo(f"{'allowed' if decision.is_allowed else 'denied'}: {reason}")
     if not decision.is_allowed:
         raise click.exceptions.Exit(1)
+
+
+def _explained(rules: Callable[[AclFilter], list[Acl]], policy: AccessPolicy | None, question: Question) -> tuple[Decision, str]:
+    """As the node decides: by the ACLs for the resource, or by another permission that is enough, too."""
+    user, host, operation, kind, name = question
+    assumed, about = policy or AccessPolicy(is_enforced=True), rules(AclFilter(kind, PatternType.MATCH, name))
+    decision = decide(about, assumed, question)
+    if not decision.is_allowed and kind is ResourceType.TOPIC and operation in BY_CLUSTER:
+        other, reason = _explained(rules, policy, (user, host, operation, ResourceType.CLUSTER, CLUSTER_NAME))
+        if other.is_allowed:
+            return other, f"{reason if other.acl else 'there is no ACL for the cluster'}, {BY_CLUSTER[operation]}"
+    if not decision.is_allowed and operation is Operation.IDEMPOTENT_WRITE:
+        of_topics = rules(AclFilter(ResourceType.TOPIC))
+        if allows_any(of_topics, assumed, user, host, Operation.WRITE):
+            return Decision(True), printable(f"{user} may write to a topic, which is enough")
+    reason = _reason(decision, policy, user, bool(about))
+    hosts = sorted({acl.host for acl in about} - {WILDCARD}) if host == UNNAMED_HOST else []
+    if others := [
+        one for one in hosts if decide(about, assumed, (user, one, operation, kind, name)).is_allowed is not decision.is_allowed
+    ]:
+        reason += printable(f"; but {'denied' if decision.is_allowed else 'allowed'} from {', '.join(others)}")
+    return decision, reason
 
 
 def _policy(servers: Servers) -> AccessPolicy | None:

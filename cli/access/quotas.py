@@ -9,12 +9,14 @@ from typing import Any
 
 import click
 
+from quorumlog.cli.access import spelling
 from quorumlog.cli.clients import cluster_at
 from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import assignment, bootstrap_option, rate
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.python_client import check, python_client, send
 from quorumlog.cli.suggest import unknown
+from quorumlog.security.authorizer import address_of
 
 BYTE_RATES = ("producer_byte_rate", "consumer_byte_rate")
 KEYS = (*BYTE_RATES, "request_percentage", "controller_mutation_rate", "connection_creation_rate")
@@ -57,6 +59,22 @@ def entity_of(options: Mapping[str, Any]) -> Entity:
     return entity
 
 
+def as_node_knows(entity: Entity) -> Entity:
+    """`User:alice`, as ACLs write it, is the user alice. An address has one spelling."""
+    user, ip = entity.get("user"), entity.get("ip")
+    return {**entity, **({"user": user.removeprefix("User:")} if user else {}), **({"ip": address_of(ip) or ip} if ip else {})}
+
+
+def check_spelling(entity: Entity) -> None:
+    """Raises UsageError for a name that hardly any client has."""
+    checks = {"user": spelling.of_user, "client-id": spelling.of_name, "ip": spelling.of_address}
+    for kind, name in entity.items():
+        if name in ("*", "<default>", EACH):
+            spelling.refuse(f"{name} is no wildcard in a quota; --{kind}-default means each one")
+        if name is not None:
+            spelling.refuse(checks[kind](name))
+
+
 def limit_of(text: str) -> tuple[str, float]:
     """KEY=VALUE, for `type=`: producer_byte_rate=10MB/s, request_percentage=50."""
     key, value = assignment(text)
@@ -91,7 +109,7 @@ def list_quotas(bootstrap_servers: Servers, output: str, **options: Any) -> None
     quorumlog quotas list --user alice
     """
     with cluster_at(bootstrap_servers), python_client(bootstrap_servers) as client:
-        found = described(client, entity_of(options), is_strict=False)
+        found = described(client, _stored(client, entity_of(options), is_strict=False), is_strict=False)
     rows = [_row(limit) for limit in found]
     print_rows(rows, output, columns=(*TYPES, "quota", "value"))
 
@@ -99,10 +117,14 @@ def list_quotas(bootstrap_servers: Servers, output: str, **options: Any) -> None
 @quotas.command("set")
 @click.argument("limits", metavar="KEY=VALUE...", nargs=-1, required=True, type=limit_of)
 @entity_options
+@spelling.as_written_option
 @bootstrap_option
-def set_quotas(limits: tuple[tuple[str, float], ...], bootstrap_servers: Servers, **options: Any) -> None:
+def set_quotas(limits: tuple[tuple[str, float], ...], as_written: bool, bootstrap_servers: Servers, **options: Any) -> None:
     """Set quotas of an entity: quorumlog quotas set --user alice producer_byte_rate=10MB/s"""
     entity = _required(options)
+    if not as_written:
+        entity = as_node_knows(entity)
+        check_spelling(entity)
     with cluster_at(bootstrap_servers), python_client(bootstrap_servers) as client:
         alter(client, entity, dict(limits))
     click.echo(f"{_title(entity)}: {', '.join(f'{key} {value:g}' for key, value in limits)}")
@@ -120,6 +142,7 @@ def delete_quotas(keys: tuple[str, ...], bootstrap_servers: Servers, **options: 
     """
     entity = _required(options)
     with cluster_at(bootstrap_servers), python_client(bootstrap_servers) as client:
+        entity = _stored(client, entity, is_strict=True)
         held = [limit.key for limit in described(client, entity, is_strict=True)]
         if missing := [key for key in keys or held[:1] or ("quota",) if key not in held]:
             raise click.ClickException(f"{_title(entity)} has no {missing[0]}")
@@ -132,6 +155,12 @@ def _required(options: Mapping[str, Any]) -> Entity:
     if not entity:
         raise click.UsageError("give --user, --client-id or --ip, or the option for the default of one of them")
     return entity
+
+
+def _stored(client: Any, entity: Entity, *, is_strict: bool) -> Entity:
+    """As it is written, if there are quotas under that name: they must stay removable."""
+    known = as_node_knows(entity)
+    return entity if known == entity or described(client, entity, is_strict=is_strict) else known
 
 
 def _row(limit: Limit) -> dict[str, Any]:

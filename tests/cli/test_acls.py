@@ -4,6 +4,7 @@ import click
 import pytest
 
 from quorumlog.cli.access import acls
+from quorumlog.metadata.access.acls import selected
 from quorumlog.security.authorizer import AccessPolicy
 from quorumlog.security.vocabulary import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from tests.cli.conftest import Run
@@ -77,3 +78,55 @@ def test_the_reason_is_given(
     assert result.output.startswith(expected)
     assert result.exit_code == (0 if expected.startswith("allowed") else 1)
     assert asked == [AclFilter(ResourceType.TOPIC, PatternType.MATCH, "orders")]
+
+
+@pytest.fixture
+def held(monkeypatch: pytest.MonkeyPatch) -> list[Acl]:
+    """The ACLs of a cluster that enforces them."""
+    rules: list[Acl] = []
+    monkeypatch.setattr("quorumlog.cli.connection.reach.complaint", lambda _servers: None)
+    monkeypatch.setattr(acls, "_policy", lambda _servers: ENFORCED)
+    monkeypatch.setattr(acls, "described", lambda _servers, wanted: selected(rules, wanted))
+    monkeypatch.setattr(acls, "create", lambda _servers, wanted: rules.extend(wanted))
+    return rules
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("--resource", "topic:a", "--host", "localhost"),
+        ("--resource", "topic:a", "--host", "0.0.0.0"),
+        ("--resource", "topic:pay*"),
+        ("--resource", "topic:*", "--prefix"),
+        ("--resource", "topic:a,b"),
+        ("--resource", "group:a "),
+        ("--resource", "user:alice"),
+        *(("--resource", "topic:a", "--user", user) for user in ("user:bob", "Group:dev", "b*", "a,b", "CN=a, O=b")),
+    ],
+)
+def test_a_rule_that_would_not_apply_is_refused(run: Run, held: list[Acl], words: tuple[str, ...]) -> None:
+    """Unless the name is meant so. A list points such rules out."""
+    command = ("acls", "create", "--user", "ann", "--deny", "--operation", "all", *words)
+    assert (run(*command).exit_code, held) == (2, [])
+    assert run(*command, "--as-written").exit_code == 0
+    assert "may never apply" in run("acls", "list").output
+
+
+def test_explain_knows_the_other_permissions_that_are_enough(run: Run, held: list[Acl]) -> None:
+    for user, operation, resource, *more in (
+        ("CN=ops,O=b", "all", "cluster"),
+        ("CN=ops,O=b", "delete", "topic:pay", "--deny"),
+        ("ann", "all", "topic:*"),
+        ("ann", "read", "topic:pay", "--deny", "--host", "2001:db8:0:0:0:0:0:7"),
+    ):
+        assert run("acls", "create", "--user", user, "--operation", operation, "--resource", resource, *more).exit_code == 0
+    for expected, user, operation, resource, *more in (
+        ("enough to delete any topic", "CN=ops,O=b", "delete", "topic:pay"),
+        ("enough to create any topic", "CN=ops,O=b", "create", "topic:new"),
+        ("allowed: User:ann may write to a topic", "ann", "idempotent-write", "cluster"),
+        ("but denied from 2001:db8:0:0:0:0:0:7", "ann", "read", "topic:pay"),
+        ("denied: User:ann may not read", "ann", "all", "topic:pay", "--host", "2001:db8::7"),
+    ):
+        assert expected in run("acls", "explain", "--user", user, "--operation", operation, "--resource", resource, *more).output
+    warned = run("acls", "create", "--user", "root", "--deny", "--operation", "all", "--resource", "cluster")
+    assert "User:root is a super user" in warned.output

@@ -3,7 +3,7 @@
 import click
 import pytest
 
-from quorumlog.cli.access.quotas import entity_of, limit_of
+from quorumlog.cli.access.quotas import as_node_knows, check_spelling, entity_of, limit_of
 
 NOTHING = {"user": None, "client_id": None, "ip": None, "user_default": False, "client_id_default": False, "ip_default": False}
 
@@ -34,3 +34,14 @@ def test_an_entity_has_names_or_means_each() -> None:
     for options in ({"user": "alice", "user_default": True}, {"ip": "10.0.0.1", "client_id": "app"}):
         with pytest.raises(click.UsageError):
             entity_of({**NOTHING, **options})
+
+
+def test_users_and_addresses_get_the_names_that_the_node_compares() -> None:
+    assert as_node_knows({"user": "User:ann", "client-id": "User:x"}) == {"user": "ann", "client-id": "User:x"}
+    assert as_node_knows({"ip": "::ffff:10.0.0.5"}) == {"ip": "10.0.0.5"}
+
+
+@pytest.mark.parametrize("entity", [{"user": "*"}, {"user": "<default>"}, {"user": ""}, {"client-id": "app*"}, {"ip": "0.0.0.0"}])
+def test_a_quota_for_nobody_is_refused(entity: dict[str, str]) -> None:
+    with pytest.raises(click.UsageError, match="--as-written"):
+        check_spelling(entity)
