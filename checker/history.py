@@ -12,6 +12,7 @@ A *key* is a partition, "topic-number". Times are seconds from any one start. Ea
 
 import itertools
 import json
+import os
 import threading
 from collections.abc import Iterable
 from pathlib import Path
@@ -34,7 +35,9 @@ class HistoryWriter:
     """Writes operations to a file as they complete, from any thread. Line-buffered: a run that is killed keeps its history."""
 
     def __init__(self, path: Path | str) -> None:
-        self._file = open(path, "w", buffering=1, encoding="utf-8")  # noqa: SIM115  close() closes it
+        # For its owner only: it contains the values of records.
+        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        self._file = open(descriptor, "w", buffering=1, encoding="utf-8")  # noqa: SIM115  close() closes it
         self._lock = threading.Lock()
 
     def write(self, operation: Operation) -> None:

@@ -39,6 +39,8 @@ class RealDisk:
         if not os.path.isdir(self.root):
             raise StorageError(f"the data directory {self.root} does not exist")
         self._lock, self._has_failed_sync = _take_lock(self.root)
+        with suppress(OSError):  # a volume may belong to another user; new files in it are private anyway
+            os.chmod(self.root, os.stat(self.root).st_mode & ~0o077)  # also protects files that an earlier version wrote
         self._file_system = FileSystem(self.root)
         self._reclaimer = Reclaimer()
 
@@ -78,7 +80,7 @@ class RealDisk:
             return
         _make_directories(os.path.dirname(full_path))
         with _storage_errors("create directory", path), suppress(FileExistsError):
-            os.mkdir(full_path, 0o750)
+            os.mkdir(full_path, 0o700)
 
     def rename(self, old: str, new: str) -> None:
         source, target = self._resolve(old), self._resolve(new)
@@ -125,7 +127,7 @@ class RealDisk:
         unfinished = target + _UNFINISHED
         with _storage_errors("write", path):
             # The content must be on the medium before the name points to it, and the name before we promise anything.
-            fd = os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o640)
+            fd = os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
             try:
                 _write_all(fd, [data])
                 os.fsync(fd)
@@ -184,7 +186,7 @@ class RealFile:
         self._close = close
         self._on_failed_sync = on_failed_sync
         with _storage_errors("open", path):
-            self._fd = os.open(full_path, flags | os.O_CLOEXEC, 0o640)
+            self._fd = os.open(full_path, flags | os.O_CLOEXEC, 0o600)
             status = os.fstat(self._fd)
         self._size = status.st_size
         self.device = status.st_dev
@@ -263,7 +265,7 @@ def _make_directories(path: str) -> None:
             missing.append(path)
             path = os.path.dirname(path)
         for directory in reversed(missing):
-            os.mkdir(directory, 0o750)
+            os.mkdir(directory, 0o700)
             _sync_directory(os.path.dirname(directory))
 
 
@@ -279,7 +281,7 @@ def _take_lock(root: str) -> tuple[int, bool]:
     """The descriptor that holds the lock, and whether a sync failed in a process before."""
     path = os.path.join(root, LOCK_NAME)
     with _storage_errors("open", path):
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o640)
+        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:

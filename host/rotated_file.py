@@ -4,24 +4,34 @@ audit.log  ->  audit.log.1  ->  audit.log.2  ->  ...  ->  deleted
 """
 
 import os
+import stat
+from contextlib import suppress
 
 
 class RotatedFile:
     """Opened for each write, so that other programs may rename or delete it, too."""
 
-    def __init__(self, path: str, *, bytes_max: int, old_files: int) -> None:
-        """Raises OSError if the file cannot be written."""
+    def __init__(self, path: str, *, bytes_max: int, old_files: int, mode: int = 0o600) -> None:
+        """Files that exist get the mode, too. Raises OSError if the file cannot be written."""
         self._path = path
         self._bytes_max = bytes_max
         self._old_files = old_files
+        self._mode = mode
         self.append(b"")
+        for held in filter(os.path.isfile, (f"{path}.{number}" for number in range(1, old_files + 1))):
+            with suppress(OSError):
+                os.chmod(held, mode)
 
     def append(self, lines: bytes) -> None:
         """Blocking. Raises OSError."""
         if os.path.exists(self._path) and os.path.getsize(self._path) + len(lines) > self._bytes_max:
             self._rotate()
-        fd = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)
+        is_new = not (lines and os.path.exists(self._path))
+        fd = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, self._mode)
         with open(fd, "ab", buffering=0) as file:
+            if is_new and stat.S_ISREG(os.fstat(fd).st_mode):  # not /dev/stdout
+                with suppress(PermissionError):  # another user's file
+                    os.fchmod(fd, self._mode)  # whatever the umask is
             left = memoryview(lines)
             while left:
                 left = left[file.write(left) :]

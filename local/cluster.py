@@ -135,7 +135,7 @@ class LocalProcesses:
         nodes = layout.nodes(self.directory)
         self._refuse_running(nodes)
         refuse_taken_ports(nodes)
-        self.directory.mkdir(parents=True, exist_ok=True)
+        self.directory.mkdir(0o700, parents=True, exist_ok=True)
         self.cluster_file.unlink(missing_ok=True)
         write_layout(self.directory, layout)
         try:
@@ -341,7 +341,7 @@ class LocalProcesses:
     def _write_cluster_file(self) -> None:
         nodes = self.nodes
         pids = {node.node_id: self._pid_of(node) for node in nodes}
-        write_atomic(self.cluster_file, cluster_file_text(nodes, pids))
+        write_atomic(self.cluster_file, cluster_file_text(nodes, pids), mode=0o666)
 
 
 def environment() -> dict[str, str]:

@@ -186,8 +186,8 @@ def cluster_file_text(nodes: Sequence[LocalNode], pids: Mapping[int, int | None]
     return json.dumps({"bootstrap_servers": ",".join(node.kafka for node in nodes), "nodes": fields}, indent=2) + "\n"
 
 
-def write_atomic(path: Path, text: str, *, mode: int = 0o666) -> None:
-    """Replace a file so that a reader finds the old or the new text whole. The umask applies to `mode`."""
+def write_atomic(path: Path, text: str, *, mode: int = 0o600) -> None:
+    """Replace a file so that a reader finds the old or the new text whole. Settings in it can be secrets."""
     draft = path.with_name(f".{path.name}.{os.getpid()}")
     with open(draft, "w", opener=lambda name, flags: os.open(name, flags, mode)) as file:
         file.write(text)

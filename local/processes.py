@@ -46,6 +46,8 @@ def spawn(
 
 def _popen(command: Sequence[str], log_file: Path | None, environment: Mapping[str, str], cores: Collection[int]) -> Process:
     with contextlib.ExitStack() as stack:
+        if log_file is not None:
+            log_file.touch(0o600)
         log = None if log_file is None else stack.enter_context(log_file.open("ab"))
         if cores:  # the child inherits them from this thread
             stack.callback(os.sched_setaffinity, 0, os.sched_getaffinity(0))

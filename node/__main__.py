@@ -5,6 +5,7 @@ Each command imports what it needs: formatting three nodes must not wait for thr
 """
 
 import gc
+import os
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -54,8 +55,11 @@ class _NodeProgram(click.Group):
 
 
 @click.group(cls=_NodeProgram, context_settings={"help_option_names": ["-h", "--help"]})
-def main() -> None:
+@click.pass_context
+def main(ctx: click.Context) -> None:
     """Run or prepare one quorumlog node."""
+    umask = os.umask(0o077)  # also for the files of RocksDB, which has no setting for their mode
+    ctx.call_on_close(lambda: os.umask(umask))
 
 
 @main.command("format")

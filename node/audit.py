@@ -44,8 +44,11 @@ def open_audit(config: NodeConfig, clock: Clock, make_worker: Callable[[str], Wo
     copy = topic if config.audit_topic else None
     if not config.audit_log_file:
         return Audit(config.node_id, clock, copy=copy)
+    mode = 0o640 if config.audit_log_group_readable else 0o600
     try:
-        file = RotatedFile(config.audit_log_file, bytes_max=config.audit_log_bytes_max, old_files=config.audit_log_old_files)
+        file = RotatedFile(
+            config.audit_log_file, bytes_max=config.audit_log_bytes_max, old_files=config.audit_log_old_files, mode=mode
+        )
     except OSError as error:
         raise ConfigError(f"audit_log_file {config.audit_log_file} cannot be written: {error.strerror}") from error
     return Audit(config.node_id, clock, file, make_worker("audit log"), copy)

@@ -117,4 +117,5 @@ def _suffix(body: Body) -> str:
 
 def _write(path: Path, text: str) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
+    path.touch(0o600)  # not everybody may read every schema
     path.write_bytes(text.encode())

@@ -7,7 +7,7 @@ import json
 import sqlite3
 import threading
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -147,6 +147,9 @@ class File:
     def __init__(self, path: str | Path) -> None:
         """Raises ViewError if another process uses it."""
         self.lock = threading.RLock()
+        if str(path) not in ("", ":memory:") and not Path(path).exists():
+            with suppress(OSError):  # SQLite reports it
+                Path(path).touch(0o600)  # it holds records; SQLite gives its log the same mode
         try:
             self.connection = sqlite3.connect(path, check_same_thread=False, timeout=1.0, isolation_level=None)
             self.connection.execute("PRAGMA locking_mode = EXCLUSIVE")

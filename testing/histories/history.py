@@ -110,6 +110,7 @@ def _write(directory: Path, operations: Sequence[Operation], bands: Sequence[Ban
     """Returns a line about each file."""
     history, report = directory / "history.jsonl", directory / "report.html"
     directory.mkdir(parents=True, exist_ok=True)
+    history.touch(0o600)  # it contains the values of records
     history.write_text("".join(f"{to_json(operation)}\n" for operation in operations), encoding="utf-8")
     try:
         write_report(report, operations, bands, verdict, title=directory.name)

@@ -15,6 +15,7 @@ from tests.cluster.listeners import cluster_with
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
+PUBLIC = ("certs", "cluster.json", "own-listeners")
 SETTINGS = {"super_users": "User:admin;User:ANONYMOUS", "delegation_token_secret": "s" * 32}
 
 
@@ -84,6 +85,8 @@ def test_a_secured_cluster_in_one_command(run: Run, tmp_path: Path) -> None:
             assert node["version"] == version("quorumlog") and node["certificate_days_left"]["clients"] > 300, node
             assert run("topics", "list", "--bootstrap-server", f"127.0.0.1:{ports.base_port}").exit_code == 1
             assert run("local", "down", "--dir", tmp_path).exit_code == 0
+        shared = [path for path in tmp_path.rglob("*") if path.stat().st_mode & 0o077]
+        assert [path for path in shared if path.suffix != ".pem" and path.name not in PUBLIC] == []
     finally:
         LocalProcesses(tmp_path, die_with_parent=False).kill_all()
         ports.release()

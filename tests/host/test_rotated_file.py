@@ -21,3 +21,12 @@ def test_a_file_that_cannot_be_written_is_seen_at_once(tmp_path: Path) -> None:
     """The node does not start without the audit log that it should have."""
     with pytest.raises(OSError, match="nowhere"):
         RotatedFile(str(tmp_path / "nowhere" / "audit.log"), bytes_max=10, old_files=2)
+
+
+@pytest.mark.parametrize("mode", [0o600, 0o640])
+def test_old_and_new_files_have_the_mode(tmp_path: Path, mode: int) -> None:
+    for name in ("audit.log", "audit.log.1"):
+        (tmp_path / name).write_text("old\n")
+        (tmp_path / name).chmod(0o644)
+    RotatedFile(str(tmp_path / "audit.log"), bytes_max=5, old_files=2, mode=mode).append(b"new\n")
+    assert [path.stat().st_mode & 0o777 for path in tmp_path.iterdir()] == [mode] * 3
