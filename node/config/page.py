@@ -78,8 +78,8 @@ These settings can be changed for all brokers or for one, while the brokers run 
 broker settings in the table of topics can be changed in the same way. `{cluster_only}` can be
 changed for all brokers only.
 
-Other settings of Kafka are refused, because Kafka cannot change them while a broker runs either. Names that Kafka does not know
-are stored. They have no effect, and are shown without their value.
+Changes of Kafka's other settings are refused. That includes those of TLS and SASL, which a node reads at its start. Names that
+Kafka does not know are stored. They have no effect, and are shown without their value.
 
 | Setting | Default | Allowed | Meaning |
 |---|---|---|---|
