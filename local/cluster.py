@@ -317,7 +317,7 @@ class LocalProcesses:
         }
         settings = [word for key, value in own.items() for word in ("--set", f"{key}={value}")]
         command = [*self._node_command, *node.run_words, *settings]
-        # A cluster that has always been open starts also after a test has created users or ACLs (node/ignored_rules.py).
+        # A cluster that has always been open starts also after a test has created users or ACLs.
         had_own_listeners = self.directory / "own-listeners"
         if own.keys() & {"kafka_listen", "kafka_protocols"}:
             had_own_listeners.touch()

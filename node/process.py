@@ -27,10 +27,10 @@ from quorumlog.raft.thread import QuorumThread
 from .compaction.process_cleaner import ProcessCleaner
 from .config import ConfigError, NodeConfig, parse_address
 from .config.risks import check_risks
+from .controller.ignored_rules import IgnoredRules
 from .http.listener import HttpListener, read_users
 from .http.login import LoginRules
 from .http.schemas import SchemaRoutes
-from .ignored_rules import IgnoredRules
 from .kafka.tls.certificates import Certificates
 from .listening import check_listeners, explained
 from .measures.decisions import Decisions

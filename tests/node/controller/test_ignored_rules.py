@@ -15,7 +15,7 @@ from quorumlog.metadata.access.entries import Access
 from quorumlog.metadata.image import Broker, Endpoint, Image, Listener
 from quorumlog.node.config import load_config
 from quorumlog.node.controller.first_users import parse_users, save_first_users
-from quorumlog.node.ignored_rules import IgnoredRules
+from quorumlog.node.controller.ignored_rules import IgnoredRules
 from tests.fakes.store import SimStore
 
 NODE = {"node_id": "1", "cluster_id": "c", "data_dir": "d", "voters": "1@h:1"}

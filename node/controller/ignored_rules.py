@@ -15,8 +15,8 @@ from quorumlog.host.ports import KVStore, WriteBatch
 from quorumlog.metadata.image import Broker, Image
 from quorumlog.metadata.records import Record
 
-from .config import NodeConfig, SecurityProtocol
-from .controller.first_users import first_users
+from ..config import NodeConfig, SecurityProtocol
+from .first_users import first_users
 
 logger = logging.getLogger(__name__)
 
