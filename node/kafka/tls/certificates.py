@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import ssl
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -34,7 +35,10 @@ class Certificates:
         """Raises ConfigError if a file cannot be used."""
         self.of_listeners = {one.name: context_of_listener(config, one) for one in config.listeners if one.protocol.uses_tls}
         self._files = certificate_files(config)
-        self.of_http = renewed_context(config, "TLS of HTTP") if config.http_tls else None
+        # HTTP only requests a certificate: health checks have none, and other clients have a password or a token.
+        has_client_certificates = any(config.client_auth(one) is not ssl.CERT_NONE for one in config.listeners)
+        client_auth = ssl.CERT_OPTIONAL if has_client_certificates else ssl.CERT_NONE
+        self.of_http = renewed_context(config, "TLS of HTTP", client_auth) if config.http_tls or self.of_listeners else None
         self.of_node = _between_nodes(config) if config.certs_dir else None  # by which the other nodes know it
         self._hosts = {one.name: one.advertised.host for one in config.listeners if one.protocol.uses_tls}
         self._logged = frozenset[str]()
