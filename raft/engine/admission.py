@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 from quorumlog.raft.admitted import Admitted
-from quorumlog.raft.identity import StorageIdentity
+from quorumlog.raft.identity import FIRST_GENERATION, StorageIdentity
 
 log = logging.getLogger(__name__)
 
@@ -105,9 +105,9 @@ class Newcomers:
 class Standing:
     """What the other voters say about this voter's disk."""
 
-    def __init__(self, identity: StorageIdentity, peers: tuple[int, ...], now: float) -> None:
+    def __init__(self, identity: StorageIdentity, peers: tuple[int, ...], now: float, *, is_blank: bool) -> None:
         self._identity = identity
-        self._peers = peers
+        self._peers = peers if is_blank or identity.generation > FIRST_GENERATION else ()  # that must meet
         self._expected: dict[int, str | None] = {}
         self._logged: str | None = None
         self._log_at = now + LOG_LACK_EVERY_S

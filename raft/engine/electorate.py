@@ -75,9 +75,9 @@ class Electorate:
 
     def may_elect(self, envelope: Envelope) -> bool:
         """Whether the sender's vote counts. A vote from an older copy of a disk would elect a leader that lacks committed
-        entries.
+        entries. A voter of version 0.1 names no disk, and could not read the entry with which a leader admits its electors.
         """
-        if not self.counts(envelope):
+        if not envelope.storage or not self.counts(envelope):
             return False
         if envelope.last_index >= self._journal.held_by_all:
             return True

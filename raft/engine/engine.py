@@ -48,7 +48,7 @@ class Engine:
         config = parts.config
         self._journal, self._snapshots, self._clock = parts.journal, parts.snapshots, parts.clock
         self._heartbeat_s = config.heartbeat_s
-        self._standing = Standing(parts.identity, config.peers, now=parts.clock.now())
+        self._standing = Standing(parts.identity, config.peers, now=parts.clock.now(), is_blank=parts.journal.is_blank)
         newcomers = Newcomers()
         self._followers = followers = Followers(config.heartbeat_s)
         self._elections = elections = Elections(
