@@ -101,7 +101,7 @@ def test_a_full_disk_keeps_what_was_there(tmp_path: Path) -> None:
         half.write(b"half a block")
     assert check(catalogue).problems == []
     full = OSError(errno.ENOSPC, "No space left on device")
-    with mock.patch.object(Path, "open", side_effect=full), pytest.raises(click.ClickException, match="No space left on device"):
+    with mock.patch("os.open", side_effect=full), pytest.raises(click.ClickException, match="No space left on device"):
         files.TopicWriter(catalogue, topic).append(block_of([(1, 5, None, b"second", None)], start=1))
     stored = catalogue.load_topic("orders")
     assert stored.partitions[0].files == [file] and stored.records == 1

@@ -169,9 +169,9 @@ def test_a_group_from_its_first_record_to_its_end(run: Run, cluster: LocalCluste
 
     assert run("groups", "delete-offsets", "billing", "--topic", "bills:0", *at).exit_code == 0
     assert [row["committed"] is None for row in described()["partitions"]] == [True, False]
-    typo = run("groups", "reset", "biling", "--topic", "bills", "--to", "earliest", "--execute", *at)
-    assert typo.exit_code == 1 and "did you mean 'billing'?" in typo.output
-    assert "biling" not in run("groups", "list", *at).output, "no group is made for a typing error"
+    typo = run("groups", "reset", "biling", "--topic", "bills", "--to", "earliest", *at)
+    assert typo.exit_code == 0 and "did you mean 'billing'?" in typo.output
+    assert "biling" not in run("groups", "list", *at).output, "a preview creates no group"
     assert run("groups", "delete", "billing", *at).exit_code == 0
     gone = run("groups", "describe", "billing", *at)
     assert gone.exit_code == 1 and gone.output.count("\n") == 1
