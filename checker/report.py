@@ -60,7 +60,7 @@ def ensure_possible(path: str | Path) -> None:
     try:
         import matplotlib  # noqa: F401
     except ImportError as error:
-        raise ReportError(f"a report is drawn by matplotlib: pip install 'quorumlog[report]' ({error})") from error
+        raise ReportError(f"a report is drawn by matplotlib: pip install matplotlib ({error})") from error
 
 
 def write_report(

@@ -178,4 +178,4 @@ def _one_line() -> Iterator[None]:
     except (CaptureError, PassingError) as error:
         raise click.ClickException(str(error)) from error
     except ImportError as error:
-        raise click.ClickException(f"{error}: pip install 'quorumlog[cdc]'") from error
+        raise click.ClickException(f"{error}: in quorumlog's source directory, run pip install '.[cdc]'") from error

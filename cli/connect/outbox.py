@@ -159,7 +159,7 @@ def _database(url: str, table: str) -> Iterator["Database"]:
             from quorumlog.connect.outbox.database import Database
             from quorumlog.connect.outbox.running import relay_name
         except ImportError as error:
-            raise click.ClickException(f"{error}: pip install 'quorumlog[outbox]'") from error
+            raise click.ClickException(f"{error}: in quorumlog's source directory, run pip install '.[outbox]'") from error
         with contextlib.closing(Database(url, table, relay_name())) as database:
             yield database
 

@@ -250,5 +250,5 @@ def test_another_suffix_is_refused(tmp_path: Path, name: str) -> None:
 def test_without_matplotlib_the_error_says_what_to_install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The checker itself does without."""
     monkeypatch.setitem(sys.modules, "matplotlib", None)
-    with pytest.raises(ReportError, match=r"pip install 'quorumlog\[report\]'"):
+    with pytest.raises(ReportError, match="pip install matplotlib"):
         ensure_possible(tmp_path / "report.html")
