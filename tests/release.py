@@ -1,7 +1,7 @@
 """Makes a release: a version of its own in CHANGELOG.md, a commit with a tag, a wheel, an sdist, an SBOM, a container image.
 
-python -m tests.release 0.2.0 --dry-run     check everything, and show what would be done
-python -m tests.release 0.2.0
+python -m tests.release 0.3.0 --dry-run     check everything, and show what would be done
+python -m tests.release 0.3.0
 
 Everything is built in a temporary copy of the commit first. If a step fails, the repository is as it was.
 docs/releases.md describes what to do before and after it.
@@ -19,12 +19,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from packaging.version import Version
+
 from tests.packaging.sbom import bill_of
+from tests.upgrade.released import read_releases
 
 VERSION = re.compile(r"(\d+)\.(\d+)\.(\d+)")
 VERSION_LINE = re.compile(r'^version = "(.+)"$', re.MULTILINE)
 UNRELEASED = "## [Unreleased]\n"
-WHEELS = "tests/upgrade/wheels"
+RELEASES = "tests/upgrade/releases.txt"
 CHECKS = ("verify", "docs", "tutorials", "wheels")
 BUILD_TIMEOUT_S, IMAGE_TIMEOUT_S, VERIFY_TIMEOUT_S = 300, 1800, 1800
 BUILD_SDIST = "import sys; from setuptools import build_meta; print(build_meta.build_sdist(sys.argv[1]))"
@@ -54,12 +57,11 @@ class Release:
 def plan(root: Path, version: str, today: datetime.date) -> Release:
     """Raises Refused if the version exists or there is nothing to release."""
     project, changelog = (root / "pyproject.toml").read_text(), (root / "CHANGELOG.md").read_text()
-    held = VERSION_LINE.search(project)
-    assert held is not None, "pyproject.toml has no version"
+    newest = max(Version(one.version) for one in read_releases(root / RELEASES))
     if VERSION.fullmatch(version) is None:
-        raise Refused(f"{version!r} is no version such as 0.2.0")
-    if _git(root, "tag", "--list", f"v{version}") or f"## [{version}]" in changelog or _numbers(version) <= _numbers(held[1]):
-        raise Refused(f"version {version} exists: the newest is {held[1]}")
+        raise Refused(f"{version!r} is no version such as 0.3.0")
+    if _git(root, "tag", "--list", f"v{version}") or f"## [{version}]" in changelog or Version(version) <= newest:
+        raise Refused(f"version {version} exists: the newest is {newest}")
     before, heading, after = changelog.partition(UNRELEASED)
     if not heading:
         raise Refused("CHANGELOG.md has no section [Unreleased]")
@@ -99,12 +101,8 @@ def release(root: Path, version: str, *, dry_run: bool) -> None:
         message = f"quorumlog {version}\n\n{planned.notes}"
         _git(root, "tag", "--annotate", f"v{version}", "--message", message, "--cleanup=verbatim")
         shutil.copytree(built, root / "dist", dirs_exist_ok=True)
-        _keep_for_upgrades(root, wheel)
+        _begin_next(root, planned)
     print(f"released {version}: dist/{', dist/'.join(files)}, {image}\npublish it with: git push --follow-tags")
-
-
-def _numbers(version: str) -> tuple[int, ...]:
-    return tuple(int(number) for number in version.split("."))
 
 
 def export(root: Path, target: Path) -> None:
@@ -133,7 +131,7 @@ def build(source: Path, target: Path) -> Path:
 def _write_bill(source: Path, wheel: Path, target: Path) -> None:
     """The dependencies of a node in the versions of constraints.txt, which are those of the image."""
     options = ["--quiet", "--dry-run", "--ignore-installed", "--constraint", "constraints.txt", "--report", "-"]
-    report = run([sys.executable, "-m", "pip", "install", *options, f"{wheel}[node]"], source, BUILD_TIMEOUT_S)
+    report = run([sys.executable, "-m", "pip", "install", *options, str(wheel)], source, BUILD_TIMEOUT_S)
     target.write_text(json.dumps(bill_of(json.loads(report)), indent=2) + "\n")
 
 
@@ -150,13 +148,14 @@ def _build_image(source: Path, version: str) -> str:
     return f"image {name} ({size / 1e6:.0f} MB)"
 
 
-def _keep_for_upgrades(root: Path, wheel: Path) -> None:
-    """The next changes are tested with upgrades from this version."""
-    kept = root / WHEELS
-    for old in kept.glob("*.whl"):
-        old.unlink()
-    shutil.copy(wheel, kept)
-    _commit(root, f"Test upgrades from version {wheel.name.split('-')[1]}", WHEELS)
+def _begin_next(root: Path, planned: Release) -> None:
+    """The next changes are tested with upgrades from this release, and their nodes do not show its version."""
+    with (root / RELEASES).open("a") as releases:
+        releases.write(f"{planned.version} {_git(root, 'rev-parse', 'HEAD')}\n")
+    released = Version(planned.version)
+    following = f"{released.major}.{released.minor + 1}.0.dev0"
+    (root / "pyproject.toml").write_text(VERSION_LINE.sub(f'version = "{following}"', planned.project))
+    _commit(root, f"Begin version {following}", RELEASES, "pyproject.toml")
 
 
 def _commit(root: Path, title: str, *paths: str) -> None:
@@ -178,7 +177,7 @@ def run(command: Sequence[str], directory: Path, timeout_s: float) -> str:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.release", description="Make a release: see docs/releases.md.")
-    parser.add_argument("version", help="such as 0.2.0")
+    parser.add_argument("version", help="such as 0.3.0")
     parser.add_argument("--dry-run", action="store_true", help="check everything, and change nothing")
     arguments = parser.parse_args()
     try:

@@ -19,7 +19,7 @@ build-backend = "setuptools.build_meta"
 
 [project]
 name = "quorumlog"
-version = "0.1.0"
+version = "0.2.0.dev0"
 
 [tool.setuptools]
 packages = ["quorumlog"]
@@ -38,7 +38,7 @@ def root(tmp_path: Path) -> Path:
         "constraints.txt": "",
         ".gitignore": "dist/\n",
         "quorumlog/__init__.py": "",
-        f"{release.WHEELS}/quorumlog-0.1.0-py3-none-any.whl": "old",
+        release.RELEASES: "0.1.0 abc\n",
     }
     for name, text in files.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
@@ -104,7 +104,7 @@ def test_the_bill_names_dependencies_as_scanners_expect() -> None:
 
 @pytest.mark.slow
 def test_a_release(root: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    """A preview changes nothing. Then there are three files, a tag, and the wheel for the next test of upgrades."""
+    """A preview changes nothing. Then there are three files, a tag, and a commit that begins the next version."""
     monkeypatch.setattr("shutil.which", lambda _name: None)  # no container engine
     release.release(root, "0.2.0", dry_run=True)
     assert "0.2.0 can be released" in capsys.readouterr().out
@@ -116,8 +116,9 @@ def test_a_release(root: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.C
     assert sorted(path.name for path in (root / "dist").iterdir()) == [wheel, bill.name, "quorumlog-0.2.0.tar.gz"]
     digest = hashlib.sha256((root / "dist" / wheel).read_bytes()).hexdigest()
     assert digest in bill.read_text()
-    assert [path.name for path in (root / release.WHEELS).iterdir()] == [wheel]
-    assert git(root, "log", "--format=%s") == "Test upgrades from version 0.2.0\nRelease 0.2.0\nBegin\n"
+    assert (root / release.RELEASES).read_text() == "0.1.0 abc\n0.2.0 " + git(root, "rev-parse", "v0.2.0^{commit}")
+    assert 'version = "0.3.0.dev0"' in (root / "pyproject.toml").read_text()
+    assert git(root, "log", "--format=%s") == "Begin version 0.3.0.dev0\nRelease 0.2.0\nBegin\n"
     assert git(root, "log", "-1", "--format=%s", "v0.2.0") == "Release 0.2.0\n"
     assert "- Hares." in git(root, "tag", "--list", "--format=%(contents)", "v0.2.0")
     assert git(root, "status", "--porcelain") == ""

@@ -18,7 +18,7 @@ from tests import release
 from tests.docs.blocks import ROOT, blocks
 
 TIMEOUT_S = 600
-# The README's test has nodes in memory. Only processes need the extra `node`.
+# The README's test has nodes in memory.
 TEST_OF_PROCESSES = """
 import test_readme
 
@@ -36,16 +36,8 @@ def try_wheel(wheel: Path, python: str, directory: Path) -> None:
         "pip install [testing]": ["venv/bin/pip", "install", "--no-cache-dir", f"{wheel}[testing]"],
         "the README's test": ["venv/bin/pytest", "test_readme.py"],
         "the command": ["venv/bin/quorumlog", "consume", "--help"],
-    }
-    _take(steps, directory)
-    steps = {
-        "pip install [node]": ["venv/bin/pip", "install", "--no-cache-dir", f"{wheel}[node]"],
         "with node processes": ["venv/bin/pytest", "test_processes.py"],
     }
-    _take(steps, directory)
-
-
-def _take(steps: dict[str, list[str]], directory: Path) -> None:
     for name, command in steps.items():
         start, used = time.monotonic(), _processor_s()
         release.run(command, directory, TIMEOUT_S)

@@ -1,1 +1,1 @@
-"""The last released version, and nodes that change between it and the working tree."""
+"""The released versions beside the working tree: upgrades, stored data, and what programs rely on."""

@@ -1,37 +1,105 @@
-"""The last released version of quorumlog as a program beside the working tree.
+"""The released versions of quorumlog as programs beside the working tree.
 
-`wheels/` contains its wheel; `make release` replaces it. Its dependencies are those of the running environment, with the
-extra `node`.
+Each is built once from its commit, which needs a clone with the whole history, and kept in ~/.cache/quorumlog-releases
+(QUORUMLOG_RELEASES_CACHE). Its dependencies are those of the running environment.
 """
 
+import os
+import subprocess
+import sys
 import sysconfig
+import tempfile
 import venv
-import zipfile
-from collections.abc import Sequence
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 
-WHEELS = Path(__file__).with_name("wheels")
+from quorumlog.local.cluster import LocalProcesses
+from quorumlog.local.controls import TEST_SETTINGS
+from quorumlog.local.layout import ReservedPorts
+
+ROOT = Path(__file__).resolve().parents[2]
+TIMEOUT_S = 300
 
 
-def released_wheel() -> Path:
-    """There is exactly one."""
-    [wheel] = WHEELS.glob("quorumlog-*.whl")
-    return wheel
+@dataclass(frozen=True, slots=True)
+class Release:
+    version: str
+    commit: str
 
 
-def released_version() -> str:
-    return released_wheel().name.split("-")[1]
+@dataclass(frozen=True, slots=True)
+class Program:
+    """One version of quorumlog, by the interpreter that imports it."""
+
+    version: str
+    python: str
+
+    @property
+    def node_command(self) -> tuple[str, ...]:
+        return self.python, "-P", "-m", "quorumlog.node"
+
+    def run(self, *words: object, text: str = "", status: int | None = 0) -> subprocess.CompletedProcess[str]:
+        """The command `quorumlog`. It must end with this status, unless that is None."""
+        command = [self.python, "-P", "-m", "quorumlog.cli.main", *map(str, words)]
+        done = subprocess.run(command, input=text, capture_output=True, text=True, check=False, timeout=TIMEOUT_S)
+        assert status in (None, done.returncode), f"{self.version}: {words}: {done.stdout}{done.stderr}"
+        return done
 
 
-def install_released(directory: Path) -> Sequence[str]:
-    """Install the released wheel into a virtual environment of its own; returns the command of its nodes.
+def read_releases(path: Path) -> list[Release]:
+    """The oldest first."""
+    return [Release(*line.split()) for line in path.read_text().splitlines() if not line.startswith("#")]
 
-    To extract a wheel of pure Python is to install it (PEP 427). A `.pth` file in a folder that a `.pth` file names is not read:
-    the environment has the dependencies, but not the editable installation of the working tree.
+
+RELEASES = read_releases(Path(__file__).with_name("releases.txt"))
+WORKING_TREE = Program("working tree", sys.executable)
+
+
+def install(release: Release, directory: Path) -> Program:
+    """A virtual environment in this directory.
+
+    A `.pth` file in a folder that a `.pth` file names is not read: the environment has the dependencies, but not the editable
+    installation of the working tree.
     """
     venv.create(directory, with_pip=False, symlinks=True)
     [packages] = (directory / "lib").glob("python*/site-packages")
-    with zipfile.ZipFile(released_wheel()) as wheel:
-        wheel.extractall(packages)
-    (packages / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
-    return str(directory / "bin" / "python"), "-P", "-m", "quorumlog.node"
+    (packages / "released.pth").write_text(f"{_built(release)}\n{sysconfig.get_path('purelib')}\n")
+    return Program(release.version, str(directory / "bin" / "python"))
+
+
+@contextmanager
+def running(program: Program, directory: Path) -> Iterator[LocalProcesses]:
+    """A cluster of one node."""
+    cluster, ports = LocalProcesses(directory, die_with_parent=True, node_command=program.node_command), ReservedPorts(1)
+    try:
+        cluster.up(node_count=1, base_port=ports.base_port, settings={key: str(value) for key, value in TEST_SETTINGS.items()})
+        yield cluster
+    finally:
+        cluster.kill_all()
+        ports.release()
+
+
+def _built(release: Release) -> Path:
+    """The folder into which pip has installed the commit."""
+    cache = Path(os.environ.get("QUORUMLOG_RELEASES_CACHE") or "~/.cache/quorumlog-releases").expanduser()
+    target = cache / release.commit
+    if target.exists():
+        return target
+    archive = subprocess.run(["git", "archive", release.commit], cwd=ROOT, capture_output=True, check=False, timeout=TIMEOUT_S)
+    if archive.returncode:
+        raise LookupError(f"git has no commit {release.commit}; in a shallow clone, run: git fetch --unshallow")
+    cache.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=cache) as directory:
+        source, installed = Path(directory, "source"), Path(directory, "installed")
+        source.mkdir()
+        subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True, timeout=TIMEOUT_S)
+        options = ["--quiet", "--no-deps", "--no-build-isolation", "--target", str(installed), str(source)]
+        subprocess.run([sys.executable, "-m", "pip", "install", *options], check=True, timeout=TIMEOUT_S)
+        try:
+            installed.rename(target)
+        except OSError:
+            if not target.exists():  # otherwise another process was faster
+                raise
+    return target

@@ -1,4 +1,4 @@
-"""Nodes are upgraded from the last released version to the working tree, one after the other, and back, while clients work."""
+"""Nodes are upgraded from each released version to the working tree, one after the other, and back, while clients work."""
 
 import contextlib
 import itertools
@@ -23,7 +23,7 @@ from quorumlog.local.layout import ReservedPorts
 from tests.cluster.leaders import wait_in_sync
 from tests.events import EventProducer, create_topic, judge, made_up, numbered, read_all
 
-from .released import install_released, released_version
+from .released import RELEASES, Program
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -55,7 +55,7 @@ class Cluster:
         return self.new.bootstrap_servers
 
     def change(self, node_id: int, *, to: LocalProcesses) -> None:
-        """Restart a node with another version, as docs/operations/rolling-restart.md says; then change the metadata."""
+        """Restart a node with another version, as docs/operations/upgrades.md says; then change the metadata."""
         for topic in ("safe", "plain"):
             wait_in_sync(self.bootstrap_servers, topic, timeout_s=PATIENCE_S)
         to.signal(node_id, signal.SIGTERM)
@@ -84,6 +84,11 @@ def features(bootstrap: str, *words: str) -> None:
             return
         time.sleep(1)
     raise AssertionError(f"features {words}: {result.output}")
+
+
+def controller_of(bootstrap: str) -> int:
+    with contextlib.closing(kafka.KafkaAdminClient(bootstrap_servers=bootstrap.split(","))) as client:
+        return client.describe_metadata_quorum()["topics"][0]["partitions"][0]["leader_id"]
 
 
 def level_of(bootstrap: str) -> int:
@@ -135,9 +140,9 @@ def committed(bootstrap: str, group: str) -> int:
 
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[Cluster]:
+def cluster(tmp_path: Path, released: Program) -> Iterator[Cluster]:
     """Three nodes of the released version."""
-    cluster = Cluster(tmp_path / "cluster", install_released(tmp_path / "released"))
+    cluster = Cluster(tmp_path / "cluster", released.node_command)
     ports = ReservedPorts(len(NODES))
     try:
         cluster.old.up(node_count=len(NODES), base_port=ports.base_port, settings=SETTINGS)
@@ -165,16 +170,22 @@ def produce_during(work: Callable[[], None], producers: Sequence[EventProducer])
 
 
 @pytest.mark.timeout(600)
-def test_a_rolling_upgrade_and_downgrade_loses_nothing(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_rolling_upgrade_and_downgrade_loses_nothing(cluster: Cluster, released: Program) -> None:
     """Every record is acknowledged with the default retries and is there; that of an idempotent producer exactly once."""
     bootstrap = cluster.bootstrap_servers
     for topic in ("safe", "plain"):
         create(bootstrap, topic)
     safe, plain = EventProducer(bootstrap, "safe"), EventProducer(bootstrap, "plain", enable_idempotence=False)
 
+    is_first = released.version == RELEASES[0].version  # there is no way back to it
+
     def upgrade_and_downgrade() -> None:
-        for node_id in NODES:
+        controller = patiently(lambda: controller_of(bootstrap))
+        for node_id in sorted(NODES, key=lambda node_id: node_id == controller):
             cluster.change(node_id, to=cluster.new)
+        if is_first:
+            features(bootstrap, "upgrade")
+            return
         cluster.visit_newest_level()
         for node_id in NODES:
             cluster.change(node_id, to=cluster.old)
@@ -185,13 +196,9 @@ def test_a_rolling_upgrade_and_downgrade_loses_nothing(cluster: Cluster, capsys:
         verdict = judge(safe.promises, read_all(bootstrap, "safe"))
         assert verdict.is_clean, verdict
         assert judge(plain.promises, read_all(bootstrap, "plain"), strict_offsets=False).lost == 0
-        assert [patiently(partial(committed, bootstrap, f"step-{step}")) for step in range(6)] == [7] * 6
+        steps = range(len(NODES) if is_first else 2 * len(NODES))
+        assert [patiently(partial(committed, bootstrap, f"step-{step}")) for step in steps] == [7] * len(steps)
     except Exception as error:
         for node in cluster.new.nodes:
             error.add_note(quoted_log(node))
         raise
-    with capsys.disabled():
-        silences = f"{safe.promises.longest_silence_s:.2f} s (idempotent), {plain.promises.longest_silence_s:.2f} s (not)"
-        print(
-            f"\n{released_version()} -> working tree -> {released_version()}: longest time without an acknowledgment {silences}"
-        )

@@ -1,0 +1,122 @@
+"""Prints, as JSON, what programs and scripts can rely on in the quorumlog that this interpreter imports.
+
+Each version runs this same file. It therefore imports nothing of the tests, and allows for modules that a version lacks.
+"""
+
+import dataclasses
+import enum
+import inspect
+import json
+from collections.abc import Iterator
+from importlib import import_module, metadata
+from types import ModuleType
+from typing import Any
+
+import click
+
+# The modules that the pages of any release tell users to import.
+PUBLIC_MODULES = (
+    "checker.analysis",
+    "checker.history",
+    "clients.once",
+    "clients.projections",
+    "clients.retries",
+    "connect.outbox",
+    "local.scratch",
+    "testing",
+)
+Facts = Iterator[tuple[str, Any]]
+
+
+def module(name: str) -> ModuleType | None:
+    try:
+        return import_module(f"quorumlog.{name}")
+    except ModuleNotFoundError as error:
+        if not f"quorumlog.{name}".startswith(error.name or "?"):
+            raise
+        return None
+
+
+def plain(value: Any) -> Any:
+    """A default, if it is a simple value."""
+    return value if isinstance(value, bool | int | float | str) else None
+
+
+def commands(command: click.Command, path: str) -> Facts:
+    yield f"command {path}", {"required": sorted(one.opts[-1] for one in command.params if is_required_option(one))}
+    arguments = [one for one in command.params if isinstance(one, click.Argument)]
+    yield f"command {path}: arguments", {"required": [index for index, one in enumerate(arguments) if one.required]}
+    for index in range(len(arguments)):
+        yield f"command {path}: argument {index}", {}
+    for one in command.params:
+        facts = {"default": plain(one.default) or None, "is_flag": getattr(one, "is_flag", False)}
+        for name in (*one.opts, *one.secondary_opts) if isinstance(one, click.Option) else ():
+            yield f"flag {path} {name}", facts
+        name = one.opts[-1] if isinstance(one, click.Option) else arguments.index(one)
+        for choice in getattr(one.type, "choices", ()):
+            yield f"choice {path} {name} {choice}", {}
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            yield from commands(command.get_command(context, name), f"{path} {name}")
+
+
+def is_required_option(parameter: click.Parameter) -> bool:
+    return isinstance(parameter, click.Option) and parameter.required
+
+
+def settings() -> Facts:
+    for field in dataclasses.fields(module("node.config").NodeConfig):
+        yield f"setting {field.name}", {"default": plain(field.default), "least": field.metadata.get("least")}
+        for choice in field.metadata.get("choices") or ():
+            yield f"setting {field.name}={choice}", {}
+
+
+def routes() -> Facts:
+    for route in getattr(module("registry.api"), "ROUTES", ()):
+        yield f"route {route.method} {route.path}", {}
+
+
+def names() -> Facts:
+    for found in filter(None, map(module, PUBLIC_MODULES)):
+        own = [name for name, one in vars(found).items() if getattr(one, "__module__", "") == found.__name__]
+        documented = ["Operation", "Outcome", "Send"] if found.__name__.endswith("checker.history") else []
+        for name in getattr(found, "__all__", [*own, *documented]):
+            if not name.startswith("_"):
+                yield from described(f"{found.__name__}.{name}", getattr(found, name))
+    for name, one in vars(module("testing.plugin")).items():
+        if name.startswith("quorumlog") and not isinstance(one, ModuleType):
+            yield f"fixture {name}", {}
+
+
+def described(path: str, thing: Any) -> Facts:
+    yield f"name {path}", {}
+    if inspect.isfunction(thing) or inspect.ismethod(thing):
+        yield from parameters(path, thing)
+    elif inspect.isclass(thing):
+        ours = [base for base in thing.__mro__ if base.__module__.startswith("quorumlog")]
+        for name in {name for base in ours for name in (*vars(base), *getattr(base, "__annotations__", ()))}:
+            if not name.startswith("_") or (name in ("__init__", "__enter__", "__iter__") and not issubclass(thing, enum.Enum)):
+                member = getattr(thing, name, None)
+                yield from described(f"{path}.{name}", None if inspect.isclass(member) else member)
+
+
+def parameters(path: str, function: Any) -> Facts:
+    found = list(inspect.signature(function).parameters.values())
+    named = [one for one in found if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
+    yield f"call {path}", {"required": sorted(one.name for one in named if one.default is one.empty)}
+    for index, one in enumerate(found):
+        name = one.name if one in named else one.kind.description
+        yield f"parameter {path}({name})", {"default": plain(one.default)}
+        if one.kind is one.POSITIONAL_OR_KEYWORD:
+            yield f"parameter {path}({name}) at {index}", {}
+
+
+def extras() -> Facts:
+    for name in metadata.metadata("quorumlog").get_all("Provides-Extra"):
+        yield f"extra {name}", {}
+
+
+if __name__ == "__main__":
+    found = [*commands(module("cli.main").quorumlog, "quorumlog"), *commands(module("node.__main__").main, "quorumlog.node")]
+    print(json.dumps(dict([*found, *settings(), *routes(), *names(), *extras()])))

@@ -1,0 +1,84 @@
+"""What a released version has stored opens with the working tree: data directories with their settings, and back-ups."""
+
+import json
+import signal
+import time
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Producer
+
+from quorumlog.local.cluster import LocalProcesses
+from quorumlog.local.layout import LocalClusterError
+
+from .released import RELEASES, WORKING_TREE, Program, install, running
+
+pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.timeout(600)]
+
+VALUES = ("--format", "{value}")
+
+
+def listen_everywhere(cluster: LocalProcesses) -> None:
+    """Stop the node, and change its file of settings."""
+    cluster.signal(1, signal.SIGTERM)
+    [node] = cluster.nodes
+    lines = [line for line in node.config_file.read_text().splitlines() if not line.startswith("kafka_")]
+    node.config_file.write_text("\n".join([*lines, f'kafka_listen = "0.0.0.0:{node.kafka.rpartition(":")[2]}"\n']))
+
+
+def test_a_node_of_the_first_version_still_listens_on_all_addresses(tmp_path: Path) -> None:
+    first = install(RELEASES[0], tmp_path / "released")
+    with running(first, tmp_path / "cluster") as old:
+        at = ("--bootstrap-server", old.bootstrap_servers)
+        first.run("topics", "create", "orders", *at)
+        first.run("produce", "orders", *at, text="order 1\n")
+        listen_everywhere(old)
+        new = LocalProcesses(tmp_path / "cluster", die_with_parent=True)
+        try:
+            new.start(1, timeout_s=180)
+            assert read(WORKING_TREE, "orders", at) == "order 1\n"
+        finally:
+            new.kill_all()
+    warnings = [line for line in new.nodes[0].log_file.read_text().splitlines() if "UNSAFE SETTING" in line]
+    assert any("kafka_listen" in line and "allow_anonymous_network_access" in line for line in warnings)
+
+
+def test_a_new_directory_is_refused_with_that_setting(tmp_path: Path) -> None:
+    with running(WORKING_TREE, tmp_path) as cluster:
+        listen_everywhere(cluster)
+        with pytest.raises(LocalClusterError, match="set kafka_advertised"):
+            cluster.start(1, timeout_s=180)
+
+
+@pytest.mark.parametrize("release", RELEASES[1:], ids=lambda release: release.version)  # the first one has no back-ups
+def test_backups_are_continued_and_restored_by_either_version(release, tmp_path: Path) -> None:
+    released, directory = install(release, tmp_path / "released"), tmp_path / "backup"
+    with running(released, tmp_path / "origin") as origin:
+        at = ("--bootstrap-server", origin.bootstrap_servers)
+        released.run("configs", "alter", "broker", "--all-brokers", "--set", "log.retention.ms=-1", *at)
+        released.run("topics", "create", "ledger", "--partitions", 1, *at)
+        producer = Producer({"bootstrap.servers": origin.bootstrap_servers, "log_level": 0})
+        for value in (b"a", b"b"):
+            producer.produce("ledger", value, timestamp=round(1000 * time.time()) - 30 * 86_400_000)
+        assert producer.flush(60) == 0
+        released.run("groups", "reset", "billing", "--topic", "ledger", "--to", 1, "--create", "--execute", *at)
+        released.run("backup", "create", directory, *at)
+
+        with running(WORKING_TREE, tmp_path / "target") as target:
+            to = ("--bootstrap-server", target.bootstrap_servers)
+            assert "valid: 1 topics, 2 records" in WORKING_TREE.run("backup", "verify", directory).stdout
+            assert "lacks the settings of brokers" in WORKING_TREE.run("backup", "restore", directory, "--rules", *to).stderr
+            described = json.loads(WORKING_TREE.run("topics", "describe", "ledger", "--output", "json", *to).stdout)
+            assert described["config"] == {"retention.ms": "-1"}
+            assert read(WORKING_TREE, "ledger", to) == "a\nb\n"
+            assert WORKING_TREE.run("consume", "ledger", "--group", "billing", "--max", 1, *VALUES, *to).stdout == "b\n"
+
+        released.run("produce", "ledger", *at, text="c\n")
+        WORKING_TREE.run("backup", "create", directory, *at)
+        assert [path for path in directory.rglob("*") if path.stat().st_mode & 0o077] == []
+        released.run("backup", "restore", directory, "--prefix", "again-", *at)
+        assert read(released, "again-ledger", at) == "a\nb\nc\n"
+
+
+def read(program: Program, topic: str, at: tuple[str, str]) -> str:
+    return program.run("consume", topic, "--from", "beginning", "--until-end", *VALUES, *at).stdout
