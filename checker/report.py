@@ -84,6 +84,7 @@ def write_report(
     if Path(path).suffix.lower() == ".png":
         Path(path).write_bytes(Plot(run, bands, marks, title=f"{title}: {_headline(verdict)}").png())
     else:
+        Path(path).touch(0o600)  # the page shows values of records
         Path(path).write_text(_page(run, bands, verdict, title, Plot(run, bands, marks).svg()), encoding="utf-8")
 
 
