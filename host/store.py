@@ -28,7 +28,7 @@ class RocksStore:
         self._witness = Witness(path)
         self._witness.check_manifest()
         try:
-            self._db = rocksdict.Rdict(path, _options())
+            self._db = self._open(path)
         except Exception as error:  # rocksdict has no class of its own for RocksDB's errors
             raise StorageError(f"cannot open the store {path}: {error}") from error
         self._open_witness()
@@ -109,6 +109,14 @@ class RocksStore:
             finally:
                 self._witness.close()
 
+    def _open(self, path: str) -> rocksdict.Rdict:
+        try:
+            return rocksdict.Rdict(path, _options())
+        except Exception as error:
+            if "Corruption" not in str(error) or not self._witness.truncate_torn_manifest():
+                raise
+        return rocksdict.Rdict(path, _options())
+
     def _open_witness(self) -> None:
         try:
             self._witness.check_sequence(self._db.latest_sequence_number())
@@ -171,8 +179,9 @@ def _options() -> rocksdict.Options:
     """A small store beside a large page cache: about 30 MiB of memory, two background threads, and logs that stay short."""
     options = rocksdict.Options(raw_mode=True)
     options.create_if_missing(True)
-    # A crash may tear the last records of the write-ahead log; they were never synced, so nobody was promised them.
-    options.set_wal_recovery_mode(rocksdict.DBRecoveryMode.tolerate_corrupted_tail_records())
+    # A power cut may tear any unsynced page of the write-ahead log. Recovery stops at the first damaged record, and the witness
+    # refuses the store if that is before the last sync.
+    options.set_wal_recovery_mode(rocksdict.DBRecoveryMode.point_in_time())
     options.set_paranoid_checks(True)
     options.set_write_buffer_size(8 * _MIB)
     options.set_max_write_buffer_number(2)

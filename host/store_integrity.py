@@ -56,6 +56,22 @@ class Witness:
                 f"{_MANIFEST}{last.manifest_number:06} had {last.manifest_bytes} at the last sync"
             )
 
+    def truncate_torn_manifest(self) -> bool:
+        """Remove the zeros that a power cut has left behind the manifest's synced bytes. Returns whether there were any.
+
+        RocksDB accepts a last record that ends early, but not one whose last page was never written. Call this only if RocksDB
+        has refused the store: a sound record may end with a zero, too.
+        """
+        last, name = self._read(), self._current_manifest()
+        synced = last.manifest_bytes if last is not None and last.manifest_number == _number_of(name) else 0
+        with open(os.path.join(self._store_path, name), "r+b") as file:
+            content = file.read()
+            written = len(content.rstrip(b"\0"))
+            if not synced <= written < len(content):
+                return False
+            file.truncate(written)
+        return True
+
     def check_sequence(self, sequence: int) -> None:
         """When RocksDB has opened the store and says what its last write was. Raises StorageError."""
         last = self._read()
@@ -102,7 +118,8 @@ class Witness:
         """The name of the manifest in use; empty if nothing says so."""
         try:
             with open(os.path.join(self._store_path, "CURRENT"), "rb") as file:
-                return file.read(100).decode(errors="replace").strip()
+                name = file.read(100).decode(errors="replace").strip()
+                return name if _number_of(name) >= 0 else ""
         except FileNotFoundError:
             return ""
 

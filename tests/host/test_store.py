@@ -272,6 +272,55 @@ def test_a_store_that_lost_what_was_synced_is_refused(synced: Path, name: str, s
         reopened(synced, name, cut_to=int(size_of(synced, name) * share))
 
 
+def with_zeros(store: Path, name: str, start: int, end: int) -> Path:
+    """A copy in which these bytes of the last file of that kind never reached the disk."""
+    copy = shutil.copytree(store, Path(tempfile.mkdtemp(dir=store.parent)) / "store")
+    with max(copy.glob(name)).open("r+b") as file:
+        file.seek(start)
+        file.write(bytes(end - start))
+    return copy
+
+
+def test_any_unsynced_page_of_the_log_may_be_torn_and_no_synced_one(tmp_path):
+    """The store opens with the writes before the page, and without any behind it."""
+    path, page = tmp_path / "store", 4096
+    store = RocksStore(str(path))
+    pairs = [(b"k%02d" % number, b"v" * 1000) for number in range(80)]
+    for number, pair in enumerate(pairs):
+        store.write(put(pair))
+        if number == 9:
+            store.sync()
+            synced_bytes = size_of(path, "*.log")
+    size = size_of(path, "*.log")
+    for start in range(synced_bytes // page * page, size, page):
+        found = read_once(with_zeros(path, "*.log", max(start, synced_bytes), min(start + page, size)))
+        assert 10 <= len(found) < len(pairs)
+        assert found == pairs[: len(found)]
+    rotten = with_zeros(path, "*.log", page, 2 * page)
+    for _ in range(2):  # the first refusal must not hide the damage from the next start
+        with pytest.raises(StorageError, match="damaged"):
+            read_once(rotten)
+    store.close()
+
+
+def test_an_unsynced_record_of_the_manifest_may_be_torn_and_no_synced_one(synced):
+    size = size_of(synced, "MANIFEST-*")
+    torn = with_zeros(synced, "MANIFEST-*", size, size + 71)
+    with max(torn.glob("MANIFEST-*")).open("r+b") as file:
+        file.seek(size)
+        file.write(b"crc!\x40\x00\x01abc")  # the header of a record of 64 bytes, and its first three
+    assert len(read_once(torn)) == SYNCED_COUNT + 1
+    rotten = with_zeros(synced, "MANIFEST-*", size - 20, size)
+    with pytest.raises(StorageError):
+        read_once(rotten)
+    assert size_of(rotten, "MANIFEST-*") == size
+
+
+def test_a_store_that_cannot_name_its_manifest_is_refused(synced):
+    with pytest.raises(StorageError, match="damaged"):
+        read_once(with_zeros(synced, "CURRENT", 0, size_of(synced, "CURRENT")))
+
+
 def test_a_store_without_its_manifest_is_refused(synced: Path, tmp_path: Path) -> None:
     """RocksDB alone would begin an empty one."""
     shutil.copytree(synced, tmp_path / "store")
