@@ -1,7 +1,8 @@
 """One client's connection: its frames, and responses in the order of the requests.
 
-A connection goes on reading while earlier requests are handled (pipelining), up to a limit. The response to a fetch may be
-large, so the next request is started only when the client has read it. What a client does can close only its own connection.
+Requests take effect in the order in which they were sent, so a request is started when the previous response is written. Only
+a Produce is started while other Produce requests wait, because they have appended their batches already. No request is started
+while the client does not read its responses. A client can make only its own connection close.
 """
 
 import asyncio
@@ -13,7 +14,7 @@ from typing import cast
 from quorumlog.host.ports import Buffer, StorageError
 from quorumlog.security.client import Client, host_of
 from quorumlog.security.sasl.session import SaslSession
-from quorumlog.wire.catalogue import FETCH
+from quorumlog.wire.catalogue import PRODUCE
 from quorumlog.wire.cursor import DecodeError
 from quorumlog.wire.frames import FrameError, FrameReader, divided, framed
 
@@ -47,7 +48,7 @@ class Slot:
     __slots__ = ("answered", "api_key", "dispatched", "received", "response", "returned", "started")
 
     def __init__(self, api_key: int, received: float, dispatched: float, returned: float) -> None:
-        """`returned`: when the handler did."""
+        """The times at which the request was received, its handler was called, and the handler returned."""
         self.api_key = api_key
         self.received, self.dispatched, self.returned = received, dispatched, returned
         self.answered = returned
@@ -77,7 +78,7 @@ class KafkaConnection(asyncio.Protocol):
         self._frames: deque[tuple[memoryview, float]] = deque()  # with the time when each was received
         self._queued_bytes = 0  # of _frames
         self._accounted_bytes = 0  # of requests, at the last check
-        self._slots: deque[Slot] = deque()
+        self._slots: deque[Slot] = deque()  # several Produce requests, or one of another API
         self._ready_bytes = 0  # of answers in _slots
         self._pieces: deque[list[Buffer]] = deque()  # of a large response over TLS, of which the client has read the beginning
         self._unsent_bytes = 0  # of answers, at the last check
@@ -210,8 +211,10 @@ class KafkaConnection(asyncio.Protocol):
             self.refuse("internal error")
 
     def _may_start(self) -> bool:
-        is_free = self._writable and not self._is_alone and not self.client.throttled_until
-        return is_free and len(self._slots) < self._pipelined_max
+        """Whether the first queued request may be started now."""
+        if not self._writable or self._is_alone or self.client.throttled_until or len(self._slots) >= self._pipelined_max:
+            return False
+        return not self._slots or self._slots[-1].api_key == api_key_of(self._frames[0][0]) == PRODUCE
 
     def _start(self, frame: memoryview, received: float) -> None:
         api_key = api_key_of(frame)
@@ -220,7 +223,6 @@ class KafkaConnection(asyncio.Protocol):
         slot = Slot(api_key, received, dispatched, self._now())
         (self._quick_apis.add if slot.returned - dispatched < QUICK_S else self._quick_apis.discard)(api_key)
         self._slots.append(slot)
-        self._is_alone = api_key == FETCH
         if isinstance(result, Alone) or self.client.is_alone:
             self._is_alone, self._alone_bytes = True, len(frame)
             self.client.is_alone = False

@@ -36,15 +36,14 @@ class Gate:
             return Alone(self._answer_bare(frame, client))
         api_key = int.from_bytes(frame[:2], "big")
         if api_key not in OPEN_TO_ALL:
-            self._check(session, api_key)
-            return self._dispatcher.dispatch(frame, client)
-        result = self._dispatcher.dispatch(frame, client)
-        return result if isinstance(result, Response | Alone) else Alone(result)
+            self._check(session, api_key, client.received_at)
+        return self._dispatcher.dispatch(frame, client)
 
-    def _check(self, session: SaslSession, api_key: int) -> None:
+    def _check(self, session: SaslSession, api_key: int, received_at: float) -> None:
+        """The time of arrival counts: a request may have waited behind others until its session has ended."""
         if session.authenticated is None:
             raise BadRequest(f"{api_name(api_key)} before the client has authenticated")
-        if self._authenticator.clock.now() >= session.ends_at:
+        if received_at >= session.ends_at:
             raise BadRequest(f"{api_name(api_key)} after the session has ended: the client has not authenticated again")
         if not self._authenticator.is_in_force(session.authenticated):
             raise BadRequest(f"{api_name(api_key)} after the user, or its delegation token, was deleted")

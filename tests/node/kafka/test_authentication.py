@@ -176,6 +176,26 @@ def test_a_session_ends_unless_the_client_authenticates_again() -> None:
     on_stage(play)
 
 
+def test_a_request_that_arrived_in_time_is_served_after_the_end_of_the_session():
+    """It has waited behind a fetch, which is not the client's fault."""
+
+    async def play(stage):
+        await stage.ask(19, 7, {"topics": [{"name": "t", "num_partitions": 1, "replication_factor": 1}], "timeout_ms": 1000})
+        client = Dialogue(stage)
+        await client.log_in()
+        await asyncio.sleep(50)
+        topics = [{"topic": "t", "partitions": [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}]}]
+        assert await client.ask(1, 4, max_wait_ms=20_000, min_bytes=1, max_bytes=1000, topics=topics) is None
+        assert await client.ask(METADATA, 1, topics=None) is None
+        answered = len(client.transport.answers)
+        await asyncio.sleep(20)
+        assert (len(client.transport.answers), client.transport.closed) == (answered + 2, False)
+        assert await client.ask(METADATA, 1, topics=None) is None
+        assert client.transport.closed
+
+    on_stage(play)
+
+
 def test_all_nodes_invent_the_same_salt_for_an_unknown_user() -> None:
     """Otherwise a client could compare their first messages, and learn which users exist."""
 

@@ -3,12 +3,14 @@
 import asyncio
 import struct
 from collections.abc import Awaitable, Callable
+from itertools import product
 from typing import Any
 
 import pytest
 
 from quorumlog.host.ports import StorageError
 from quorumlog.metadata.image import Image
+from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.config import NodeConfig
 from quorumlog.node.kafka.authentication import Authenticator
 from quorumlog.node.kafka.clients import Clients
@@ -160,8 +162,31 @@ def test_answers_leave_in_the_order_of_the_requests() -> None:
     asyncio.run(run())
 
 
+def test_only_a_produce_is_started_while_another_request_waits_and_only_behind_a_produce():
+    async def is_overtaken(first_key, second_key):
+        first, started = asyncio.get_running_loop().create_future(), []
+
+        def dispatch(frame):
+            started.append(frame[1])
+            return first if len(started) == 1 else echo(frame)
+
+        connection, transport = Scene(dispatch).connect()
+        connection.data_received(request(first_key) + request(second_key))
+        await asyncio.sleep(1)
+        overtaken = len(started) == 2
+        first.set_result(Response((b"answer",)))
+        await asyncio.sleep(1)
+        assert (started, len(transport.answers)) == ([first_key, second_key], 2)
+        return overtaken
+
+    async def run():
+        assert [pair for pair in product(API_TABLE, repeat=2) if await is_overtaken(*pair)] == [(PRODUCE, PRODUCE)]
+
+    virtual_time.run(run())
+
+
 def test_the_time_of_a_request_is_counted_by_phase() -> None:
-    """The second request is received with the first, is handled at once, and its response waits for the first one's."""
+    """The second Produce is handled at once, and its response waits. Metadata waits before it is handled."""
 
     async def run() -> None:
         now = 0.0
@@ -174,15 +199,15 @@ def test_the_time_of_a_request_is_counted_by_phase() -> None:
         first: asyncio.Future[Response] = asyncio.get_running_loop().create_future()
         scene = Scene(dispatch, now=lambda: now)
         connection, _ = scene.connect()
-        connection.data_received(request(PRODUCE, b"first") + request(METADATA, b"second"))
+        connection.data_received(request(PRODUCE, b"first") + request(PRODUCE, b"second") + request(METADATA))
         await turns()
         now += 20.0
         first.set_result(Response((b"answer",)))
         await turns()
         times = scene.clients.times.by_api
-        assert [phase.sum_s for phase in times[PRODUCE].phases] == [0.0, 3.0, 23.0, 0.0]
-        assert [phase.sum_s for phase in times[METADATA].phases] == [3.0, 3.0, 0.0, 20.0]
-        assert (times[PRODUCE].total.sum_s, times[METADATA].total.sum_s) == (26.0, 26.0)
+        assert [phase.sum_s for phase in times[PRODUCE].phases] == [0.0 + 3.0, 3.0 + 3.0, 23.0 + 0.0, 0.0 + 20.0]
+        assert [phase.sum_s for phase in times[METADATA].phases] == [26.0, 3.0, 0.0, 0.0]
+        assert (times[PRODUCE].total.sum_s, times[METADATA].total.sum_s) == (52.0, 29.0)
 
     asyncio.run(run())
 
@@ -211,7 +236,7 @@ def test_so_many_requests_are_in_work_at_once() -> None:
 
         scene = Scene(dispatch, pipelined_requests_max=3)
         connection, transport = scene.connect()
-        connection.data_received(request() * 10)
+        connection.data_received(request(PRODUCE) * 10)
         await turns()
         assert (len(waiting), transport.reading) == (3, False)
         waiting[1].set_result(Response((b"1",)))
@@ -231,7 +256,7 @@ def test_responses_that_are_ready_in_one_turn_leave_in_one_write() -> None:
         waiting = [asyncio.get_running_loop().create_future() for _ in range(4)]
         results = iter(waiting)
         connection, transport = Scene(lambda _frame: next(results)).connect()
-        connection.data_received(request() * 4)
+        connection.data_received(request(PRODUCE) * 4)
         await turns()
         for number, future in enumerate(waiting[:3]):
             future.set_result(Response((b"%d" % number,)))
@@ -255,12 +280,12 @@ def test_after_a_fetch_nothing_is_started_until_it_has_been_taken() -> None:
         connection, transport = Scene(dispatch).connect()
         connection.data_received(request(PRODUCE) + request(FETCH) * 5)
         await turns()
-        assert started == [PRODUCE, FETCH]
+        assert started == [PRODUCE]
         transport.stuck = True
         transport.high = 1
         first.set_result(Response((b"x" * 10,)))
         await turns()
-        assert started == [PRODUCE, FETCH]
+        assert started == [PRODUCE]
         transport.take()
         await turns()
         assert started == [PRODUCE] + [FETCH] * 5
