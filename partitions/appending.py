@@ -41,6 +41,7 @@ class Appender:
         guard: Guard | None = None,
         by_coordinator: bool = False,
         has_room: bool = True,
+        is_pipelined: bool = False,
         at_once_bytes_max: int = sys.maxsize,
         inspection: LongInspection | None = None,
     ) -> Appended:
@@ -57,8 +58,8 @@ class Appender:
         header = admit(context.tp, records, config, by_coordinator=by_coordinator)
         known = None
         if header.producer_id >= 0:
-            # Without room, a gap is only the batch before, which was refused. librdkafka would take it for lost records.
-            known = log.producers.check(header, wall_ms, checks_sequence=has_room and not by_coordinator)
+            checks_sequence = has_room and not by_coordinator  # a full disk is the reason for every new batch
+            known = log.producers.check(header, wall_ms, checks_sequence=checks_sequence, is_pipelined=is_pipelined)
         if known is not None:
             return self._repeated(records, header, known, wall_ms)
         if not has_room:

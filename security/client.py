@@ -1,7 +1,9 @@
 """The other end of one connection."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
+
+from quorumlog.partitions.producers.unacknowledged import Unacknowledged
 
 from .principal import ANONYMOUS, Principal
 from .sasl.session import SaslSession
@@ -21,6 +23,7 @@ class Client:
     software: tuple[str, str] = ("", "")  # name and version, as it says itself (KIP-511)
     is_alone: bool = False  # the handler continues its present request later, and no other one may overtake it
     received_at: float = 0.0  # when the request was received that is dispatched now, by the node's clock
+    unacknowledged: Unacknowledged = field(default_factory=Unacknowledged)  # its batches, if it is an idempotent producer
 
 
 def host_of(place: Any) -> str:

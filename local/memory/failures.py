@@ -48,8 +48,17 @@ async def failed(api: Api, services: Services, call: Call, code: ErrorCode, *, t
     chosen, others = _divided(call, services.image, topic)
     if takes_effect:
         await handled(api, services, chosen)
+    elif api.name == "produce" and code.retriable:
+        _note_refused(chosen)
     rest = None if others is None else await handled(api, services, others)
     return _with_error(api, services, chosen, ClusterError(code, MESSAGE), rest)
+
+
+def _note_refused(call: Call) -> None:
+    """The batches that the producer has sent behind these are treated as after a real refusal."""
+    for topic in call.message.topics:
+        for one in topic.partitions:
+            call.client.unacknowledged.on_batch((topic.name or topic.topic_id, one.index), one.records)
 
 
 def _divided(call: Call, image: Image, topic: str | None) -> tuple[Call, Call | None]:

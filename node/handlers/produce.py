@@ -22,13 +22,16 @@ from quorumlog.host.ports import StorageError
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.partitions.inspection import LongInspection
 from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.producers.unacknowledged import Successor
 from quorumlog.partitions.topic_rules import RecordsRefused
 from quorumlog.partitions.verification import Guard
+from quorumlog.security.client import Client
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.batches import COMPRESSION_MASK, MAGIC, TRANSACTIONAL, BatchHeader, Buffer
 from quorumlog.wire.catalogue import PRODUCE
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, TopicPartition
+from quorumlog.wire.leader_hints import CurrentLeader
 from quorumlog.wire.produce import (
     PARTITIONS_AT_ONCE_MAX,
     VERSIONS,
@@ -66,11 +69,14 @@ class Outcome:
 
     index: int
     tp: TopicPartition
+    is_pipelined: bool
+    """The batch directly follows one of the same connection that is not acknowledged."""
+    successor: Successor | None
     produced: ProducedPartition | None = None
     error: ClusterError | None = None
     stored: asyncio.Future[None] | None = None
     verified: Verdict | None = None
-    """Resolved when the batch was appended, or refused, by what the coordinator of its transaction said."""
+    """Resolved when the coordinator of the transaction has responded, and the batch was appended or refused."""
 
 
 @dataclass(slots=True)
@@ -79,7 +85,7 @@ class Terms:
 
     acks: int
     timeout_ms: int
-    listener: str
+    client: Client
 
 
 @dataclass(slots=True)
@@ -89,7 +95,7 @@ class TopicOutcomes:
     partitions: list[Outcome]
 
 
-Append = Callable[[Services, Call, ProduceTopic, ProducePartition, LongInspection | None], Outcome | LongInspection]
+Append = Callable[[Services, Call, ProduceTopic, ProducePartition, Outcome, LongInspection | None], LongInspection | None]
 
 
 def handle_produce(services: Services, call: Call) -> Body | Awaitable[Body]:
@@ -118,10 +124,12 @@ def _append_each(
     """
     for topic in call.message.topics:
         topics.append(TopicOutcomes(topic.name, topic.topic_id, []))
+        name = _name_of(services, topic) or ""
         for one in topic.partitions:
-            inspection = None
-            while isinstance(outcome := append(services, call, topic, one, inspection), LongInspection):
-                yield (inspection := outcome)
+            is_pipelined, successor = call.client.unacknowledged.on_batch((topic.name or topic.topic_id, one.index), one.records)
+            outcome, inspection = Outcome(one.index, TopicPartition(name, one.index), is_pipelined, successor), None
+            while (inspection := append(services, call, topic, one, outcome, inspection)) is not None:
+                yield inspection
             topics[-1].partitions.append(outcome)
             yield None
 
@@ -156,7 +164,7 @@ def _outcomes(topics: list[TopicOutcomes]) -> list[Outcome]:
 
 def _answer_appended(services: Services, call: Call, topics: list[TopicOutcomes]) -> Body | Awaitable[Body]:
     request: ProduceRequest = call.message
-    terms = Terms(request.acks, request.timeout_ms, call.client.listener)
+    terms = Terms(request.acks, request.timeout_ms, call.client)
     if request.transactional_id is not None:
         verdicts = [outcome.verified for outcome in _outcomes(topics) if outcome.verified is not None]
         if verdicts:
@@ -181,21 +189,25 @@ def _answer(services: Services, terms: Terms, topics: list[TopicOutcomes]) -> Bo
         if refused is not None:  # the only way to notify a producer that expects no response
             raise BadRequest(f"produce with acks=0: {refused}")
         return None
-    # Also where a wait is over: behind a coordinator's word it may have ended already, and with the leadership.
+    # Include finished waits: one may have failed during the verification.
     waiting = [outcome for topic in topics for outcome in topic.partitions if outcome.stored is not None]
     if waiting:
         return _answer_when_stored(services, terms, topics, waiting)
-    return _respond(services, terms.listener, topics)
+    return _respond(services, terms.client, topics)
 
 
 def _append(
-    services: Services, call: Call, topic: ProduceTopic, wanted: ProducePartition, inspection: LongInspection | None
-) -> Outcome | LongInspection:
+    services: Services,
+    call: Call,
+    topic: ProduceTopic,
+    wanted: ProducePartition,
+    outcome: Outcome,
+    inspection: LongInspection | None,
+) -> LongInspection | None:
+    """Fill in the outcome, or return the inspection that has to run first."""
     request: ProduceRequest = call.message
-    name = _name_of(services, topic)
-    outcome = Outcome(wanted.index, TopicPartition(name or "", wanted.index))
     try:
-        _check(services, call, topic, name, wanted)
+        _check(services, call, topic, outcome.tp.topic, wanted)
         partition = services.replicas.get(outcome.tp, services.image)
         assert wanted.records is not None
         if call.version < ZSTD_FROM:
@@ -213,7 +225,7 @@ def _append(
         return long.with_traceback(None)
     except ClusterError as error:
         outcome.error = _bare(error)
-    return outcome
+    return None
 
 
 def _bare(error: ClusterError) -> ClusterError:
@@ -281,6 +293,7 @@ def _append_to(
         wall_ms=clock.wall_ms(),
         guard=guard,
         has_room=has_room,
+        is_pipelined=outcome.is_pipelined,
         at_once_bytes_max=at_once_max,
         inspection=inspection,
     )
@@ -326,15 +339,14 @@ def _may_be_transactional(services: Services, call: Call) -> bool:
 
 
 def _refuse_transactional(
-    services: Services, call: Call, topic: ProduceTopic, wanted: ProducePartition, _inspection: LongInspection | None
-) -> Outcome:
+    _services: Services, call: Call, _topic: ProduceTopic, _wanted: ProducePartition, outcome: Outcome, _: LongInspection | None
+) -> None:
     """A producer must name the transaction to which it writes, and have permission to write to it."""
     if call.message.transactional_id is None:
         reason = "a transactional batch in a request without transactional id"
     else:
         reason = f"{call.client.principal} may not write in this transaction"
-    error = ClusterError(ErrorCode.transactional_id_authorization_failed, reason)
-    return Outcome(wanted.index, TopicPartition(topic.name or "", wanted.index), error=error)
+    outcome.error = ClusterError(ErrorCode.transactional_id_authorization_failed, reason)
 
 
 def _check_no_zstd(tp: TopicPartition, records: Buffer) -> None:
@@ -348,9 +360,9 @@ def _name_of(services: Services, topic: ProduceTopic) -> str | None:
     return topic.name if topic.name is not None else services.image.topic_names.get(topic.topic_id)
 
 
-def _check(services: Services, call: Call, topic: ProduceTopic, name: str | None, wanted: ProducePartition) -> None:
+def _check(services: Services, call: Call, topic: ProduceTopic, name: str, wanted: ProducePartition) -> None:
     request: ProduceRequest = call.message
-    if name is None:
+    if topic.name is None and not name:
         raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {topic.topic_id}")
     if services.authorizer.is_enforced and services.authorizer.refuses(call.client, Operation.WRITE, ResourceType.TOPIC, name):
         raise not_permitted(call.client, Operation.WRITE, ResourceType.TOPIC)
@@ -393,7 +405,7 @@ async def _answer_when_stored(services: Services, terms: Terms, topics: list[Top
         expiry.cancel()
     if terms.acks == LEADER:
         _recheck_fresh(services, waiting)
-    answer = _respond(services, terms.listener, topics)
+    answer = _respond(services, terms.client, topics)
     return await answer if isinstance(answer, CoroutineType) else answer
 
 
@@ -427,10 +439,14 @@ def _drop(outcome: Outcome) -> None:
         outcome.stored.exception()
 
 
-def _respond(services: Services, listener: str, topics: list[TopicOutcomes]) -> Body | Coroutine[Any, Any, Body]:
+def _respond(services: Services, client: Client, topics: list[TopicOutcomes]) -> Body | Coroutine[Any, Any, Body]:
+    for topic in topics:
+        for outcome in topic.partitions:
+            if outcome.error is None or not outcome.error.code.retriable:
+                client.unacknowledged.on_settled((topic.name or topic.topic_id, outcome.index), outcome.successor)
     if len(topics) > TOPICS_AT_ONCE_MAX:
-        return services.wide.run(lambda: _response(services, listener, topics))
-    return _response(services, listener, topics)
+        return services.wide.run(lambda: _response(services, client.listener, topics))
+    return _response(services, client.listener, topics)
 
 
 def _response(services: Services, listener: str, topics: list[TopicOutcomes]) -> ProduceResponse:
@@ -456,10 +472,16 @@ def _produced(services: Services, outcome: Outcome) -> ProducedPartition:
             error_code=code,
             error_message=outcome.error.message,
             record_errors=record_errors,
-            current_leader=leader_hint(services.image, outcome.tp, code),
+            current_leader=_other_leader(services, outcome.tp, code),
         )
     assert outcome.produced is not None
     return outcome.produced
+
+
+def _other_leader(services: Services, tp: TopicPartition, code: ErrorCode) -> CurrentLeader | None:
+    """A node never names itself. If librdkafka is sent away and back by two responses in a row, it stays at the wrong node."""
+    hint = leader_hint(services.image, tp, code)
+    return None if hint is None or hint.leader_id == services.config.node_id else hint
 
 
 API = Api(

@@ -85,20 +85,25 @@ class ProducerStates:
 
     # --- before an append
 
-    def check(self, header: BatchHeader, wall_ms: int, *, checks_sequence: bool = True) -> ProducerBatch | None:
+    def check(
+        self, header: BatchHeader, wall_ms: int, *, checks_sequence: bool = True, is_pipelined: bool = False
+    ) -> ProducerBatch | None:
         """None if the batch may be appended, or the batch it repeats.
 
         Raises INVALID_PRODUCER_EPOCH for one of an older epoch, OUT_OF_ORDER_SEQUENCE_NUMBER for a gap. A producer that is not
         known may begin with any sequence, as in Kafka: its state may have expired, or gone with its records or with a deleted
         topic of the same name. Unless this log has forgotten producers, the batch may also have overtaken the producer's first
         one, and is sent back once. What a coordinator writes for a producer has no sequence to be checked.
+
+        `is_pipelined`: the previous batch of the producer is not acknowledged. If the log lacks it, the producer will send it
+        again, and this one gets NOT_LEADER_OR_FOLLOWER (see `Unacknowledged`).
         """
         state = self._producers.get(header.producer_id)
-        if state is None:
-            if checks_sequence and not self._has_forgotten and header.base_sequence != 0:
+        if state is None or self._is_expired(header.producer_id, state, wall_ms):
+            if checks_sequence and is_pipelined:
+                raise _previous_is_missing(header)
+            if checks_sequence and state is None and not self._has_forgotten and header.base_sequence != 0:
                 self._send_back_once(header)
-            return None
-        if self._is_expired(header.producer_id, state, wall_ms):
             return None
         _check_not_older(header.producer_id, header.producer_epoch, state)
         if header.producer_epoch == state.epoch:
@@ -108,7 +113,8 @@ class ProducerStates:
         if header.producer_id in self.transactions:
             _check_open_transaction(header.producer_id, header.producer_epoch, state, header.is_transactional)
         if checks_sequence:
-            _check_sequence(header, state.last_sequence if header.producer_epoch == state.epoch else NO_SEQUENCE)
+            last_sequence = state.last_sequence if header.producer_epoch == state.epoch else NO_SEQUENCE
+            _check_sequence(header, last_sequence, is_pipelined=is_pipelined)
         return None
 
     def check_epoch(self, producer_id: int, producer_epoch: ProducerEpoch) -> None:
@@ -305,10 +311,19 @@ def _is_before(sequence: int, other: int) -> bool:
     return 0 < (other - sequence) % SEQUENCE_LIMIT < SEQUENCE_LIMIT // 2
 
 
-def _check_sequence(header: BatchHeader, last_sequence: int) -> None:
+def _previous_is_missing(header: BatchHeader) -> ClusterError:
+    return ClusterError(
+        ErrorCode.not_leader_or_follower,
+        f"producer {header.producer_id} sent sequence {header.base_sequence} behind a batch that is not stored; send both again",
+    )
+
+
+def _check_sequence(header: BatchHeader, last_sequence: int, *, is_pipelined: bool) -> None:
     # A new epoch begins at 0, and so does what follows the last possible sequence.
     expected = (last_sequence + 1) % SEQUENCE_LIMIT
     if header.base_sequence != expected:
+        if is_pipelined:
+            raise _previous_is_missing(header)
         raise ClusterError(
             ErrorCode.out_of_order_sequence_number,
             f"producer {header.producer_id} of epoch {header.producer_epoch} sent sequence {header.base_sequence}, "

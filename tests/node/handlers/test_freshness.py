@@ -160,9 +160,9 @@ def test_acks_1_is_not_said_by_a_node_that_slept_while_it_synced() -> None:
             authorizer=UNCHECKED, session=session, config=SimpleNamespace(node_id=1), image=image_with_broker()
         )
         produced = ProducedPartition(0, base_offset=3)
-        outcome = produce.Outcome(0, tp, produced, stored=waits.reached(tp, 4))
+        outcome = produce.Outcome(0, tp, False, None, produced, stored=waits.reached(tp, 4))
         topics = [produce.TopicOutcomes("orders", NO_TOPIC_ID, [outcome])]
-        terms = produce.Terms(produce.LEADER, timeout_ms=1_000, listener="PLAINTEXT")
+        terms = produce.Terms(produce.LEADER, timeout_ms=1_000, client=Client("10.0.0.1", "PLAINTEXT"))
         answer = asyncio.create_task(produce._answer_when_stored(services, terms, topics, [outcome]))
         await turns()
         session.is_fresh = False

@@ -29,7 +29,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{PRODUCE}:_append_to",
-                "5ea90b8cd32f",
+                "6d916ebbc76c",
                 ("request.acks, appended.last_offset + 1", "request.acks, appended.last_offset"),
             ),
         ),
@@ -43,11 +43,19 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{PRODUCE}:_append_to",
-                "5ea90b8cd32f",
+                "6d916ebbc76c",
                 ("outcome.stored = _stored(", "outcome.stored = None if appended.duplicate else _stored("),
             ),
         ),
         seeds=40,
+    ),
+    Mutant(
+        name="reports-a-gap-behind-a-refused-batch",
+        breaks="A batch behind one that was refused for now gets a retriable error, and not OUT_OF_ORDER_SEQUENCE_NUMBER.",
+        needs="A leader that refuses a batch and leads again before the producer's next one, while a batch of another partition "
+        "is stored but not acknowledged.",
+        edits=(edit(f"{PRODUCE}:_append_to", "6d916ebbc76c", ("is_pipelined=outcome.is_pipelined", "is_pipelined=False")),),
+        seeds=80,
     ),
     Mutant(
         name="reads-above-the-mark",
@@ -114,7 +122,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{CONNECTION}._start",
-                "f195ce34120f",
+                "b34219296b6c",
                 ("self._is_alone, self._alone_bytes = True, len(frame)", "self._alone_bytes = len(frame)"),
             ),
         ),

@@ -338,8 +338,8 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "4b7b85822d95",
-                ("self._send_back_once(header)", "_check_sequence(header, NO_SEQUENCE)"),
+                "429d5f34e64e",
+                ("self._send_back_once(header)", "_check_sequence(header, NO_SEQUENCE, is_pipelined=False)"),
             ),
         ),
         seeds=40,
@@ -351,7 +351,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "4b7b85822d95",
+                "429d5f34e64e",
                 ("header.base_sequence != 0", "header.base_sequence == 0"),
             ),
         ),
@@ -364,7 +364,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "4b7b85822d95",
+                "429d5f34e64e",
                 (
                     "if batch.first_sequence == header.base_sequence and batch.last_sequence == header.last_sequence:\n"
                     "                return batch\n",

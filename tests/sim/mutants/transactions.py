@@ -115,7 +115,7 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.appending:Appender.append",
-                "ae2e67477600",
+                "a6af55316b0e",
                 ("if header.is_transactional and not self._is_in_transaction(header):", "if False:"),
             ),
         ),
@@ -129,7 +129,7 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.handlers.produce:_answer",
-                "1daf7e6e03ec",
+                "250e7572022c",
                 ("outcome.stored is not None]", "outcome.stored is not None and not outcome.stored.done()]"),
             ),
         ),
