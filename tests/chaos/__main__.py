@@ -24,7 +24,7 @@ from quorumlog.checker.report import Band, ensure_possible, write_report
 from tests.chaos import schedule
 from tests.chaos.faults import FAULTS
 from tests.chaos.replicas import compare
-from tests.chaos.result import ROOT, Result, append_row, described_version
+from tests.chaos.result import ROOT, Result, described_version
 from tests.chaos.round import Course, Round
 from tests.chaos.schedule import Planned
 from tests.chaos.screen import Screen
@@ -67,7 +67,6 @@ def node_settings(_context: click.Context, _parameter: click.Parameter, words: S
     "--set", "settings", multiple=True, metavar="NAME=VALUE", callback=node_settings, help="A setting of the local nodes."
 )
 @click.option("--report", type=click.Path(dir_okay=False, path_type=Path), help="Plot of the run, .html or .png.")
-@click.option("--record", is_flag=True, help="Append a row to the table in docs/chaos.md.")
 @click.option("--output", type=click.Choice(["table", "json"]), default="table")
 def main(
     minutes: float,
@@ -77,7 +76,6 @@ def main(
     workloads: Sequence[str],
     settings: Mapping[str, str],
     report: Path | None,
-    record: bool,
     output: str,
 ) -> None:
     """Break nodes for a while; nothing that was acknowledged may be missing."""
@@ -94,8 +92,6 @@ def main(
         result = run(target, seed=seed, minutes=minutes, faults=faults, workloads=workloads, report=report)
     finally:
         target.close()
-    if record:
-        append_row(result)
     show(result, output)
     if not result.is_clean:
         raise SystemExit(1)

@@ -1,4 +1,4 @@
-"""What a round found: as text, as JSON, as a row of the table in docs/chaos.md."""
+"""What a round found: as text and as JSON."""
 
 import subprocess
 from collections import Counter
@@ -14,7 +14,6 @@ from tests.chaos.workloads import Counts
 from tests.chaos.workloads.group_watch import GroupCounts
 
 ROOT = Path(__file__).resolve().parents[2]
-TABLE = ROOT / "docs" / "chaos.md"
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,21 +79,6 @@ class Result:
             "not_made": list(self.shortcomings),
             "made": [asdict(made) for made in course.made],
         }
-
-    def row(self) -> str:
-        """As docs/chaos.md has it."""
-        faults = ", ".join(f"{count} {name}" for name, count in self.faults.items())
-        in_sync = "not" if self.course.in_sync_s is None else f"{self.course.in_sync_s:.1f} s"
-        silences = f"{self.others_silence_s:.1f} s | {self.longest_silence_s:.1f} s"
-        outcome = "0" if self.is_clean else f"**{len(self.wrong)}**"
-        counts = f"{self.operations:,} | {self.counts.acknowledged:,} | {self.counts.read:,}"
-        run = f"{self.target} | {self.seed} | {self.minutes:g}"
-        return f"| {self.date} | {self.version} | {run} | {faults} | {counts} | {silences} | {in_sync} | {outcome} |"
-
-
-def append_row(result: Result) -> None:
-    with TABLE.open("a", encoding="utf-8") as file:
-        file.write(result.row() + "\n")
 
 
 def described_version() -> str:

@@ -4,6 +4,7 @@ from tests.chaos.faults.damage import DamagedSegment, DamagedSnapshot, DamagedSt
 from tests.chaos.faults.disks import DiskFull, PowerLoss, ReplaceDiskOfVoter
 from tests.chaos.faults.fault import Fault, Struck
 from tests.chaos.faults.links import Bridge, CutBothWays, CutOneWay, Deaf, Isolate, LeaderAlone, Mute
+from tests.chaos.faults.maintenance import Drain, Reassign
 from tests.chaos.faults.processes import Kill, KillAll, KillBoth, KillInStart, KillTwice, Pause, Restart
 from tests.chaos.faults.rolling import Move, RollingRestart, RollingUpgrade
 from tests.chaos.faults.topics import Topics
@@ -14,7 +15,7 @@ FAULTS: dict[str, type[Fault]] = {
     fault.name: fault
     for fault in (
         *(Kill, KillBoth, KillAll, KillTwice, KillInStart, Pause, Restart),
-        *(RollingRestart, RollingUpgrade, Move, Topics),
+        *(RollingRestart, RollingUpgrade, Move, Drain, Reassign, Topics),
         *(CutOneWay, CutBothWays, Bridge, Mute, Deaf, LeaderAlone, Isolate),
         *(DiskFull, PowerLoss, ReplaceDiskOfVoter),
         *(DamagedSegment, DamagedStore, DamagedSnapshot),

@@ -57,7 +57,7 @@ class RollingUpgrade(Fault):
 @dataclass
 class Move(Fault):
     """Leadership goes away and comes back while nobody dies: the busiest leader hands over and stops, and once it has started
-    `leader_rebalance_interval_s` gives it back what it is preferred for. There is no request that moves leaders yet."""
+    `leader_rebalance_interval_s` gives it back what it is preferred for."""
 
     name: ClassVar[str] = "move"
 

@@ -104,7 +104,7 @@ def test_a_forgotten_commit(watch: GroupWatch) -> None:
 
 
 def test_a_commit_that_was_sent_twice_may_come_again(watch: GroupWatch) -> None:
-    """Its first copy lay in a connection that was cut. (Chaos, seed 685196452: commit 19 was in the log once more behind 23.)"""
+    """Its first copy lay in a connection that was cut."""
     watch.told("a", [KEY])
     read(watch, "a", 0, 1, 2)
     asked_at = watch.committing("a.1", {KEY: 1})
