@@ -170,6 +170,12 @@ class SimDisk:
         assert 0 <= offset < len(content), (path, offset, len(content))
         content[offset] ^= self._rng.randint(1, 255)
 
+    def is_settled(self, path: str) -> bool:
+        """Whether no read of the file is about to fail, and no power cut can bring back bytes that it had before."""
+        content = self._files.get(_normal(path))
+        is_durable = self._durable_files.get(_normal(path)) is content and (content is None or not content.lost_to_truncation)
+        return is_durable and "read" not in self._fail_next
+
     def files(self, path: str) -> Sequence[str]:
         """The paths of all files below a directory, sorted."""
         return sorted(name for name in self._files if _is_within(name, _normal(path)))

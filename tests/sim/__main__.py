@@ -82,6 +82,8 @@ def main(
         with planted(plant):
             result = run_seed(seed, workload)
         tell_one(result, DRAWINGS[workload](seed), output)
+    elif plant is not None:
+        raise click.UsageError("--plant needs --seed N; `python -m tests.sim.mutants --names NAME` tries many seeds")
     elif seeds is not None:
         tell_many(parse_seeds(seeds), partial(run_seed, workload=workload), output, jobs=jobs)
     else:
@@ -168,7 +170,8 @@ def tell_one(result: Result, plan: Plan, output: str) -> None:
             f"{result.operations} operations, {result.messages} messages, {result.simulated_s:.1f} s simulated in "
             f"{result.cpu_s:.2f} s of CPU, in sync {result.in_sync_after_s:.1f} s after the healing, trace {result.trace}"
         )
-        for event in result.events:
+        click.echo(f"{len(result.excused)} of {result.partitions} partitions excused, {result.excused_at_the_end} at the end")
+        for event in (*result.excused, *result.events):
             click.echo(f"  {event}")
         if result.failure is not None:
             click.echo(f"{result.detail}FAILED  {result.failure}\n  again: {result.again}")
@@ -202,6 +205,9 @@ def _sums(results: list[Result]) -> dict[str, float]:
     return {
         "operations": sum(result.operations for result in results),
         "messages": sum(result.messages for result in results),
+        "partitions": sum(result.partitions for result in results),
+        "partitions_excused_from_invariants": sum(len(result.excused) for result in results),
+        "partitions_excused_at_the_end": sum(result.excused_at_the_end for result in results),
         "simulated_s": round(simulated, 1),
         "simulated_s_per_core_second": round(simulated / cpu, 1) if cpu else 0.0,
         "worst_in_sync_after_s": round(max((result.in_sync_after_s for result in results), default=0.0), 2),

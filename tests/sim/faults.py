@@ -9,6 +9,7 @@ from quorumlog.metadata.features import SUPPORTED
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY
 from quorumlog.wire.batches import HEADER, HEADER_SIZE, BatchHeader
 from tests.sim.machine import Machine
+from tests.sim.pipe import Direction
 from tests.sim.plan import (
     BALANCE,
     BUSY,
@@ -16,6 +17,7 @@ from tests.sim.plan import (
     CHANGE_VOTERS,
     DECOMMISSION,
     DRAIN,
+    HANDOVER,
     MOVE_NODE,
     NEW_VERSION,
     OLD_ROT,
@@ -155,6 +157,19 @@ def _drain(world: "World", victim: Machine, _other: Machine, fault: Fault) -> En
     if int(fault.chance * 1e5) % 2:
         return lambda: None
     return lambda: world.operate(lambda operator: operator.take_back(victim.node_id))
+
+
+def _hand_over(world: "World", victim: Machine, other: Machine, fault: Fault) -> End:
+    """The leader leaves with records that a slow follower lacks, and leads again while its responses are delayed."""
+    end_slow_disk = _slow_disk(world, other, victim, fault)
+    world.wire.cut(victim.node_id, Direction.FROM_NODE)
+    world.operate(lambda operator: operator.hand_over(victim.node_id, through=other.node_id, step_s=fault.lasts_s / 5))
+
+    def end() -> None:
+        end_slow_disk()
+        world.wire.heal(victim.node_id)
+
+    return end
 
 
 def _decommission(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
@@ -417,6 +432,7 @@ STRIKES: dict[str, Callable[["World", Machine, Machine, Fault], End]] = {
     "read error": _unreadable,
     WIPE: _wipe,
     DRAIN: _drain,
+    HANDOVER: _hand_over,
     DECOMMISSION: _decommission,
     BALANCE: _balance,
     CHANGE_VOTERS: _change_voters,

@@ -106,6 +106,7 @@ WIPE = "wipe"
 REPLACE_VOTER_DISK = "replace disk of voter"
 OLDER_COPY = "older copy"
 DRAIN, DECOMMISSION, BALANCE = "drain", "decommission", "balance"  # by an operator
+HANDOVER = "handover"  # an operator moves the leaderships of a node away, and back at once
 CHANGE_VOTERS = "change of the voters"  # by an operator
 NEW_VERSION, CHANGE_LEVEL = "new version", "change of the level"  # by an operator
 MOVE_NODE = "move of a node"  # to another port
@@ -210,6 +211,14 @@ def draw_maintenance(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     if rng.random() >= 1 / 6:
         return ()
     return tuple(_draw_fault(rng, rng.choice((DRAIN, DRAIN, DECOMMISSION)), heal_at_s) for _ in range(rng.randint(1, 3)))
+
+
+def draw_handovers(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
+    """In one run of four, leaders leave and return before their clients receive a response."""
+    if rng.random() >= 1 / 4:
+        return ()
+    drawn = [_draw_fault(rng, HANDOVER, heal_at_s) for _ in range(rng.randint(2, 4))]
+    return tuple(replace(fault, victim="leader", lasts_s=round(min(1.2, heal_at_s - fault.at_s), 4)) for fault in drawn)
 
 
 def draw_balance(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:

@@ -26,6 +26,7 @@ from tests.sim.plan import (
     draw_busy_nodes,
     draw_falls,
     draw_faults,
+    draw_handovers,
     draw_lost_disks,
     draw_maintenance,
     draw_old_rot,
@@ -51,6 +52,9 @@ class Result:
     messages: int
     in_sync_after_s: float
     struck: dict[str, int] = field(default_factory=dict)
+    partitions: int = 0
+    excused: tuple[str, ...] = ()  # partitions that were exempt from some invariants for a time, and why
+    excused_at_the_end: int = 0
     events: tuple[str, ...] = ()
     detail: str = ""
     again: str = ""  # the command that shows it
@@ -78,7 +82,8 @@ def _draw_faults(rng: random.Random, seed: int, kind: str, options: Options, hea
     maintenance = draw_maintenance(random.Random(f"{seed} nodes that leave with {kind}"), heal_at_s) if kind != "access" else ()
     balance = draw_balance(random.Random(f"{seed} balance with {kind}"), heal_at_s) if kind != "access" else ()
     busy = draw_busy_nodes(random.Random(f"{seed} busy nodes with {kind}"), heal_at_s)
-    return tuple(sorted((*faults, *lost, *maintenance, *balance, *busy), key=lambda fault: fault.at_s))
+    handovers = draw_handovers(random.Random(f"{seed} handovers with {kind}"), heal_at_s) if kind != "access" else ()
+    return tuple(sorted((*faults, *lost, *maintenance, *balance, *busy, *handovers), key=lambda fault: fault.at_s))
 
 
 def _draw_apart(seed: int, kind: str, draw_settings: Callable[[random.Random], dict[str, int]]) -> tuple[random.Random, Plan]:
@@ -196,6 +201,9 @@ def run_plan(plan: Plan) -> Result:
         world.messages,
         world.in_sync_after_s,
         dict(world.struck),
+        len(world.watch.model.ledgers),
+        tuple(world.watch.model.excused.values()),
+        len(world.watch.excuses),
         tuple(world.events) if failure else (),
         detail,
     )

@@ -7,7 +7,13 @@ from contextlib import suppress
 from typing import Any
 
 from quorumlog.metadata.configs.balance import DATA_ENABLE, GOAL_WEIGHTS, MOVES_MAX, MOVING, RUN, THRESHOLD
-from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES, NODE_LISTS, decommissioned_nodes, drained_nodes
+from quorumlog.metadata.configs.maintenance import (
+    DECOMMISSIONED_NODES,
+    DRAINED_NODES,
+    NODE_LISTS,
+    decommissioned_nodes,
+    drained_nodes,
+)
 from quorumlog.metadata.features import FEATURE
 from quorumlog.metadata.image import CLUSTER_DEFAULT, Image
 from quorumlog.metadata.requests import ConfigOperation
@@ -17,9 +23,9 @@ from tests.sim.wire import SimWire
 
 from .admin import Admin
 from .client import Client
-from .connection import ADD_RAFT_VOTER, INCREMENTAL_ALTER_CONFIGS, REMOVE_RAFT_VOTER, UPDATE_FEATURES
+from .connection import ADD_RAFT_VOTER, ELECT_LEADERS, INCREMENTAL_ALTER_CONFIGS, REMOVE_RAFT_VOTER, UPDATE_FEATURES
 
-BROKER, ALL = 4, ""
+BROKER, ALL, PREFERRED = 4, "", 0
 EMPTIED_WITHIN_S = 1.5  # usually
 LEVEL_TRIES, LEVEL_TIMEOUT_MS, LEVEL_PAUSE_S = 20, 1_000, 0.3
 VOTER_TRIES, VOTER_TIMEOUT_MS, VOTER_EXTRA_S = 4, 2_000, 16.0
@@ -38,6 +44,20 @@ class Operator:
 
     async def take_back(self, node_id: int) -> None:
         await self._change(dict.fromkeys(NODE_LISTS, ConfigOperation.SUBTRACT), node_id)
+
+    async def hand_over(self, node_id: int, *, through: int, step_s: float) -> None:
+        """Drain a node, undrain it, and elect the preferred leaders. If a step fails, the node may stay drained."""
+        requests = (
+            (INCREMENTAL_ALTER_CONFIGS, _alteration([(DRAINED_NODES, ConfigOperation.APPEND, str(node_id))])),
+            (INCREMENTAL_ALTER_CONFIGS, _alteration([(DRAINED_NODES, ConfigOperation.SUBTRACT, str(node_id))])),
+            (ELECT_LEADERS, {"election_type": PREFERRED, "topic_partitions": None, "timeout_ms": LEVEL_TIMEOUT_MS}),
+        )
+        async with self._busy:
+            with suppress(ConnectionError):
+                connection = await self._admin.client.reach(through)
+                for (api_key, body), pause_s in zip(requests, (step_s, step_s, 0.0), strict=True):
+                    await asyncio.sleep(pause_s)
+                    await connection.ask(api_key, body)
 
     async def balance(self, moves_max: int, empty: int) -> None:
         """Let replicas move by themselves, at the smallest difference that is allowed. They fill a node that was emptied before.
@@ -94,12 +114,15 @@ class Operator:
         await self._alter([(key, how, str(node_id)) for key, how in operations.items()])
 
     async def _alter(self, settings: Sequence[tuple[str, ConfigOperation, str | None]]) -> None:
-        changes = [{"name": key, "config_operation": how, "value": value} for key, how, value in settings]
-        body = {"resources": [{"resource_type": BROKER, "resource_name": ALL, "configs": changes}], "validate_only": False}
         async with self._busy:
             await self._admin._until_clear(
-                INCREMENTAL_ALTER_CONFIGS, body, lambda answer: answer.responses[0], ErrorCode.policy_violation
+                INCREMENTAL_ALTER_CONFIGS, _alteration(settings), lambda answer: answer.responses[0], ErrorCode.policy_violation
             )
+
+
+def _alteration(settings: Sequence[tuple[str, ConfigOperation, str | None]]) -> dict[str, Any]:
+    changes = [{"name": key, "config_operation": how, "value": value} for key, how, value in settings]
+    return {"resources": [{"resource_type": BROKER, "resource_name": ALL, "configs": changes}], "validate_only": False}
 
 
 def still_used(image: Image) -> str | None:

@@ -2,9 +2,14 @@
 
     send -> Queue of its partition -> _transmit -> _on_answer -> settled: ok, fail (certainly not stored), unknown
 
-Idempotent: a batch keeps producer id and sequence over all attempts. One that is given up after it had a sequence leaves a gap:
-then everything that has a sequence is brought to its end first, and a new producer id begins at 0 again (as librdkafka drains and
-asks). A batch of which some attempt may have been stored is never sent under another id: it could be stored twice.
+All partitions of a leader share one connection. After a failure, a partition waits for all of its responses before it resends.
+
+Idempotent: a batch keeps its sequence over all attempts, and an acknowledgment also counts for the batches before it. If the
+cluster reports a gap behind a batch that is only waiting for its retry, the producer bumps its epoch and renumbers the batches of
+all partitions, as librdkafka does. Those that were stored are then stored twice, which the checker finds.
+
+A batch that is given up leaves a real gap. Here the producer is more careful than librdkafka, so that a duplicate is always the
+cluster's fault: it ends every batch that has a sequence, and continues with a new producer id.
 
 Not idempotent: one attempt. With acks=1 an acknowledgment promises little, so it is written down as unknown.
 """
@@ -72,9 +77,9 @@ class Queue:
     partition: int
     batches: list[Batch] = field(default_factory=list)
     next_sequence: int = 0
-    acknowledged: int = -1  # the greatest first sequence of a batch that was
     has_gap: bool = False  # a batch with a sequence was given up
     in_flight: int = 0
+    is_draining: bool = False  # an attempt failed, and others are still in flight
     connection: Connection | None = None  # that of what is in flight
     not_before: float = 0.0  # after an attempt that failed
     timer: asyncio.TimerHandle | None = None
@@ -117,6 +122,8 @@ class Producer:
         self._queues: dict[tuple[str, int], Queue] = {}
         self._unsettled = 0
         self._producer_id: int | None = None
+        self._epoch = 0
+        self._must_bump = False  # when nothing is in flight
         self._is_asking = False
         self._has_gap = False
         self._settled = asyncio.Event()
@@ -191,6 +198,8 @@ class Producer:
         """The connection that the queue's next batch may take now."""
         if len(queue.batches) == queue.in_flight or self.client.now() < queue.not_before or not self._has_id():
             return None
+        if queue.is_draining:
+            return None
         leader = self.client.leader(queue.topic, queue.partition)
         if leader is None:
             return None
@@ -239,7 +248,7 @@ class Producer:
             records,
             compression=self._compression,
             producer_id=self._producer_id,
-            producer_epoch=0,
+            producer_epoch=self._epoch,
             base_sequence=batch.sequence,
         )
         return _careless(built, batch)
@@ -255,12 +264,13 @@ class Producer:
             produced = answer.responses[0].partition_responses[0]
             assert (answer.responses[0].name, produced.index) == (queue.topic, queue.partition), (answer, queue)
             self._on_produced(queue, batch, produced)
+        queue.is_draining = queue.in_flight > 0 and (queue.is_draining or batch in queue.batches)
         self._serve_all()
 
     def _on_produced(self, queue: Queue, batch: Batch, produced: Any) -> None:
         match produced.error_code:
             case ErrorCode.none:
-                queue.acknowledged = max(queue.acknowledged, batch.sequence or 0)
+                self._settle_earlier(queue, batch)
                 self._settle(queue, batch, Outcome.OK, produced.base_offset if produced.base_offset >= 0 else None)
             case ErrorCode.duplicate_sequence_number:  # stored by an earlier attempt, too long ago to know where
                 self._settle(queue, batch, Outcome.OK, None)
@@ -283,13 +293,8 @@ class Producer:
             raise Violation("client: produce", f"{queue.key} answered {batch.values[0]!r} with error {code}")
 
     def _on_bad_sequence(self, queue: Queue, batch: Batch, produced: Any) -> None:
-        """Of a batch that others are before, this was to be expected: they come first. With a gap before it, it will never do."""
         if next(one for one in queue.batches if one.sequence is not None) is not batch:
-            return
-        if batch.sequence is not None and queue.acknowledged > batch.sequence:
-            # Later ones were stored and acknowledged since, more than a broker remembers (as Kafka's): it is there, or is not.
-            batch.is_doubtful = True
-            self._give_up(queue, batch)
+            self._must_bump |= not queue.has_gap and self._promises(queue.topic)
             return
         # A topic that was made anew may have got a late request for the one before: until Produce v13, requests have names only.
         if not queue.has_gap and self._promises(queue.topic):
@@ -305,6 +310,12 @@ class Producer:
             batch.sequence = None  # certainly not stored: it may go under the next producer id
 
     # --- ends
+
+    def _settle_earlier(self, queue: Queue, acknowledged: Batch) -> None:
+        """A leader appends in the order of the sequences, so the batches before an acknowledged one are stored, too."""
+        for batch in queue.batches[: queue.batches.index(acknowledged)]:
+            if batch.sequence is not None and not batch.is_in_flight:
+                self._settle(queue, batch, Outcome.OK, None)
 
     def _give_up_overdue(self, queue: Queue) -> None:
         now = self.client.now()
@@ -346,15 +357,24 @@ class Producer:
         """Whether batches can be sent as far as the id goes; sees to it otherwise."""
         if not self._is_idempotent:
             return True
+        if self._must_bump:
+            if any(queue.in_flight for queue in self._queues.values()):
+                return False
+            self._renumber(self._producer_id, self._epoch + 1)
         if self._has_gap and self._is_drained():
-            self._has_gap = False
-            self._producer_id = None
-            for queue in self._queues.values():
-                queue.next_sequence, queue.acknowledged, queue.has_gap = 0, -1, False
+            self._renumber(None, 0)
         if self._producer_id is None and not self._is_asking:
             self._is_asking = True
             self.client.spawn(self._ask_for_id(), "asks for a producer id")
         return self._producer_id is not None
+
+    def _renumber(self, producer_id: int | None, epoch: int) -> None:
+        self._producer_id, self._epoch = producer_id, epoch
+        self._must_bump = self._has_gap = False
+        for queue in self._queues.values():
+            queue.next_sequence, queue.has_gap = 0, False
+            for batch in queue.batches:
+                batch.sequence = None
 
     def _is_drained(self) -> bool:
         return all(batch.sequence is None for queue in self._queues.values() for batch in queue.batches)

@@ -97,7 +97,7 @@ def test_what_was_stored_without_an_answer_is_not_stored_twice() -> None:
 
 
 def test_order_is_kept_when_the_first_of_several_is_refused() -> None:
-    """Those behind it are out of order then, and all go again."""
+    """The fake broker reports those behind it as out of order, as Kafka does. All are sent again, in a new epoch."""
 
     async def main(scene: Scene) -> None:
         (partition,) = scene.cluster.create("t").partitions
@@ -111,6 +111,7 @@ def test_order_is_kept_when_the_first_of_several_is_refused() -> None:
         await producer.close()
         assert stored(partition) == values(range(8))
         assert scene.cluster.producer_ids == 1
+        assert [header.producer_epoch for header, _ in partition.batches] == [0] + [1] * 7
 
     run(main)
 

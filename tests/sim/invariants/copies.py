@@ -150,6 +150,12 @@ class Copy:
         self._begin()
         self._read()
 
+    def is_sound_on_disk(self) -> bool:
+        """Whether all of its files can be read now. What this copy has read before stays as it is."""
+        anew = Copy(self.node_id, self.life, self.partition, self._disk, self.ledger)
+        anew.reread()
+        return anew.fault is None
+
     def _read(self) -> None:
         log = self._log
         if self.is_cut or (self.headers and log.end_offset < self.headers[-1].next_offset):

@@ -43,9 +43,10 @@ class Model:
         self.copies: dict[PartitionKey, dict[int, Copy]] = {}  # the last known of each node that was not wiped
         self.ids_of_topic: dict[str, list[UUID]] = {}  # a name may come back with another id
         self.wiped: dict[int, UUID | None] = {}  # node -> the storage id it had, until another is registered
+        self.excused: dict[PartitionKey, str] = {}  # the first excuse of each partition that had one
         self.moved = 0  # replicas that have left a node
         self._tracks: dict[int, NodeTrack] = {}
-        self._rotten: dict[tuple[int, PartitionKey | None], None] = {}
+        self._rotten: dict[tuple[int, PartitionKey | None], list[str]] = {}  # the files, until the replica is repaired
         self._unclean_topics: dict[str, None] = {}
         self._lost_power: set[int] = set()
         self._news = News()
@@ -129,9 +130,13 @@ class Model:
         # What belongs to a deleted topic proves nothing any more.
         news.copies = [copy for copy in news.copies if copy.key in self.states]
         for copy in news.copies:
-            has_grown = copy.ledger.excuse is None and copy.commit()
-            if has_grown or copy.is_anew:
+            if copy.commit() or copy.is_anew:
                 news.keys[copy.key] = None
+            self._end_rot(copy)
+        for key in {**news.keys, **{copy.key: None for copy in news.copies}}:
+            if self.ledgers[key].excuse is not None and self._is_whole(key):
+                self.ledgers[key].excuse = None
+                news.keys[key] = None
 
     def _take_newest(self, image: Image, news: News) -> None:
         old, self.newest = self.newest, image
@@ -162,14 +167,14 @@ class Model:
         self.states[key] = state
         news.states.append((before, state))
         news.keys[key] = None
-        ledger = self.ledgers.setdefault(key, Ledger(key))
+        self.ledgers.setdefault(key, Ledger(key))
         held = self.copies.get(key, {})
         for node_id in [node_id for node_id in held if node_id not in state.replicas]:
             del held[node_id]
             self.moved += 1
         is_incomplete = before is not None and state.leader not in {before.leader, -1, *before.isr, *before.elr}
         if is_incomplete and self._may_be_unclean(name):
-            ledger.excuse = f"node {state.leader} was elected uncleanly in epoch {state.leader_epoch}"
+            self._excuse(key, f"node {state.leader} was elected uncleanly in epoch {state.leader_epoch}")
 
     def _may_be_unclean(self, topic: str) -> bool:
         if topic in self._unclean_topics:
@@ -195,7 +200,7 @@ class Model:
         for copy in dying.copies.values():
             state = self.states.get(copy.key)
             if power and not copy.vouches_by_sync and state is not None and node_id in {*state.isr, *state.elr}:
-                copy.ledger.excuse = f"node {node_id} lost power, and flush.policy is os"
+                self._excuse(copy.key, f"node {node_id} lost power, and flush.policy is os")
         return news
 
     @staticmethod
@@ -228,7 +233,7 @@ class Model:
             if owner is None:
                 return  # no partition's file
             key = (owner[1], owner[0].partition)
-        self._rotten[node_id, key] = None
+        self._rotten.setdefault((node_id, key), []).append(path or "")
         self._excuse_lost()
 
     def on_unclean_election(self, topic: str) -> None:
@@ -251,7 +256,7 @@ class Model:
         for key, state in self.states.items():
             holders = {*state.isr, *state.elr}
             if holders and all(node in self.wiped or self.is_rotten(node, key) for node in holders):
-                self.ledgers[key].excuse = f"all complete replicas, {sorted(holders)}, lost a disk"
+                self._excuse(key, f"all complete replicas, {sorted(holders)}, lost a disk")
 
     def _excuse_last(self, copy: Copy) -> None:
         """A replica rotted while others were complete, too, and finds out when it alone is: what has rotted is lost."""
@@ -259,7 +264,36 @@ class Model:
         if copy.stand.damage is None or state is None or {*state.isr, *state.elr} != {copy.node_id}:
             return
         if self.is_rotten(copy.node_id, copy.key):
-            copy.ledger.excuse = f"node {copy.node_id}, the only complete replica, is damaged"
+            self._excuse(copy.key, f"node {copy.node_id}, the only complete replica, is damaged")
+
+    def _excuse(self, key: PartitionKey, reason: str) -> None:
+        self.ledgers[key].excuse = reason
+        self.excused.setdefault(key, f"{self.newest.topic_names.get(key[0])}-{key[1]}: {reason}")
+
+    def _is_whole(self, key: PartitionKey) -> bool:
+        """Whether every replica is in sync, sound, and has all that was committed. Records that were lost stay lost."""
+        state, copies = self.states[key], self.copies.get(key, {})
+        for node_id in state.replicas:
+            copy = copies.get(node_id)
+            if node_id not in state.isr or node_id in self.wiped or self.is_rotten(node_id, key):
+                return False
+            if copy is None or copy.is_frozen or copy.stand.damage is not None or copy.stand.leader_epoch != state.leader_epoch:
+                return False
+            if copy.matched_end() < max(copy.ledger.end, copy.stand.high_watermark):
+                return False
+        return True
+
+    def _end_rot(self, copy: Copy) -> None:
+        """A replica is repaired when it is in sync again, and no rotten byte is left or can return with a power cut."""
+        paths = self._rotten.get((copy.node_id, copy.key))
+        stand, before = copy.stand, copy.before
+        if paths is None or stand.damage is not None or copy.fault is not None or copy.node_id not in stand.isr:
+            return
+        if before is not None and (before.isr, before.damage) == (stand.isr, stand.damage):
+            return  # reading all files at every step would take too long
+        disk = self._tracks[copy.node_id].disk
+        if all(disk.is_settled(path) for path in paths) and copy.is_sound_on_disk():
+            del self._rotten[copy.node_id, copy.key]
 
     # --- the end
 

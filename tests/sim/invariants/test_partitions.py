@@ -163,7 +163,7 @@ def test_records_deleted_below_the_high_watermark_are_allowed() -> None:
 
 
 def test_segments_that_go_in_the_instant_in_which_they_are_committed() -> None:
-    """A paused node comes back and does much at once: what was read before it was committed still counts (seed 172)."""
+    """A paused node comes back and does much at once: what was read before it was committed still counts."""
     scene = Scene()
     scene.produce(1, "a" * 900)
     scene.produce(1, "b" * 900)
@@ -400,6 +400,41 @@ def test_without_fsync_having_it_is_enough() -> None:
     scene.start(3)
     scene.learn(3)
     scene.look()
+
+
+def test_an_excuse_ends_when_every_replica_has_all_records_again():
+    scene = Scene(settings=PartitionSettings(fsync=False))
+    scene.commit()
+    scene.look()
+    scene.crash(3, power=True)
+    scene.look()
+    assert len(scene.watch.excuses) == 1
+    scene.start(3)
+    scene.learn(3)
+    scene.look()
+    assert (scene.watch.excuses, len(scene.watch.model.excused)) == ([], 1)
+    scene.partitions[3].damage = Damage(0, "the leader ends below the high watermark")
+    fires("damage-has-a-cause", scene)
+
+
+@pytest.mark.parametrize("is_repaired", [True, False])
+def test_a_replica_counts_as_rotten_until_its_files_are_sound_and_it_is_in_sync(is_repaired):
+    scene = Scene()
+    scene.commit()
+    scene.look()
+    path = scene.partitions[3].log.active.path
+    scene.watch.on_rot(3, path)
+    scene.disks[3]._files[path].live[-1] ^= 1
+    scene.decide(isr=(1, 2))
+    scene.learn()
+    scene.look()
+    if is_repaired:
+        scene.disks[3]._files[path].live[-1] ^= 1
+    assert scene.watch.model.is_rotten(3, KEY)
+    scene.decide(isr=(1, 2, 3))
+    scene.learn()
+    scene.look()
+    assert scene.watch.model.is_rotten(3, KEY) is not is_repaired
 
 
 def test_a_member_that_is_down_counts_by_its_disk() -> None:

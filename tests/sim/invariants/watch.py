@@ -130,7 +130,7 @@ class Watch:
 
     @property
     def excuses(self) -> list[str]:
-        """Partitions that may have lost records by no fault of the cluster's, and why."""
+        """Partitions that are excused now: they may have lost records by no fault of the cluster's, for this reason."""
         return [
             f"{self.model.newest.topic_names.get(key[0], key[0])}-{key[1]}: {ledger.excuse}"
             for key, ledger in sorted(self.model.ledgers.items(), key=lambda item: (item[0][0].int, item[0][1]))
