@@ -84,7 +84,9 @@ million: $(INSTALLED) ## a million rows through change capture and the outbox wh
 	$(BIN)/python -m tests.streams --engine cdc,outbox --rows 1000000
 	$(BIN)/python -m tests.streams.pipelines.measure
 
-nightly: $(INSTALLED) ## what is too long for CI: all engines and connectors, then `make chaos million reactions foreign-suites tutorials pages`; a missing program is a failure
+nightly: $(INSTALLED) ## what is too long for CI: fresh seeds, planted bugs, all engines and connectors, then `make chaos million reactions foreign-suites tutorials pages`; a missing program is a failure
+	$(BIN)/python -m tests.sim fresh --count 100
+	$(BIN)/python -m tests.sim.mutants
 	CI=true $(BIN)/python -m tests.streams --engine all
 	CI=true $(MAKE) chaos MINUTES=10
 	CI=true $(MAKE) million

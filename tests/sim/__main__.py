@@ -2,6 +2,7 @@
 
 python -m tests.sim --seed 7              one run, and what happened if it failed
 python -m tests.sim --seeds 1..5000       many, on all cores
+python -m tests.sim fresh --count 100     random seeds, as many for each workload
 python -m tests.sim meta --seeds 1..100   each twice: the traces must be equal
 python -m tests.sim speed                 simulated seconds for each second of processor time
 python -m tests.sim --workload groups --seeds 1..200
@@ -15,12 +16,14 @@ python -m tests.sim again [NAME ...]      run what was kept
 
 import json
 import os
+import random
 import sys
 from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, replace
 from functools import partial
+from itertools import product
 from typing import TypeVar
 
 import click
@@ -32,7 +35,7 @@ from tests.sim import kept
 from tests.sim.many import run_many, run_twice
 from tests.sim.mutants import find
 from tests.sim.plan import Plan
-from tests.sim.run import DRAWINGS, Result, again, healthy_plan, run_plan, run_seed
+from tests.sim.run import DRAWINGS, Result, again, healthy_plan, run_plan, run_seed, run_workload
 from tests.sim.shrink import Shrinker
 
 FAILURES_SHOWN = 20
@@ -88,6 +91,17 @@ def main(
         tell_many(parse_seeds(seeds), partial(run_seed, workload=workload), output, jobs=jobs)
     else:
         raise click.UsageError("give --seed N or --seeds A..B")
+
+
+@main.command()
+@click.option("--count", type=click.IntRange(min=1), default=100, show_default=True, help="Seeds for each workload.")
+@click.option("--jobs", type=click.IntRange(min=1), help="How many at a time; by default one a core.")
+@click.option("--output", type=click.Choice(["table", "json"]), default="table")
+def fresh(count: int, jobs: int | None, output: str) -> None:
+    """Run every workload with seeds that begin at a random number."""
+    first = random.randrange(1 << 20, 1 << 30)
+    console.print(f"seeds {first}..{first + count - 1} of {', '.join(DRAWINGS)}", highlight=False)
+    tell_many(list(product(range(first, first + count), DRAWINGS)), run_workload, output, jobs=jobs)
 
 
 @main.command()

@@ -175,6 +175,10 @@ def run_seed(seed: int, workload: str = "records") -> Result:
     return replace(run_plan(DRAWINGS[workload](seed)), again=again(seed, workload))
 
 
+def run_workload(seed_and_workload: tuple[int, str]) -> Result:
+    return run_seed(*seed_and_workload)
+
+
 def again(seed: int, workload: str) -> str:
     """The command that runs this seed."""
     return f"python -m tests.sim{'' if workload == 'records' else f' --workload {workload}'} --seed {seed}"
