@@ -28,6 +28,7 @@ from .compaction.process_cleaner import ProcessCleaner
 from .config import ConfigError, NodeConfig, parse_address
 from .config.risks import check_risks
 from .controller.ignored_rules import IgnoredRules
+from .controller.second_node import SecondNodeCheck
 from .http.listener import HttpListener, read_users
 from .http.login import LoginRules
 from .http.schemas import SchemaRoutes
@@ -91,8 +92,13 @@ async def _serve(
 ) -> None:
     peers = _make_peers(config, certificates)
     node: Node | None = None
+    credentials = None if certificates.of_node is None else certificates.of_node.value
+    own_peers = GrpcPeers(cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials)
+    second_node = SecondNodeCheck(config, own_peers)
     try:
+        await second_node.check()
         node = Node(config, _make_host(disk, store, peers), on_fatal=_stop_at_once)
+        second_node.serve(peers, node.cluster)
         ignored_rules, is_open = IgnoredRules(config, store, identity.generation), asyncio.Event()
         node.cluster.subscribe(ignored_rules.on_image)
         schema_routes = _make_schema_routes(node, is_open)
@@ -116,7 +122,9 @@ async def _serve(
         logger.info("node %d of cluster %s is up after %.2f s", config.node_id, config.cluster_id, time.monotonic() - started)
         # Clients may connect when the image is current. With an empty image they would learn that their topics are gone.
         refusal = None
-        if await _first_of(node.registered(), stop.wait()) and (refusal := ignored_rules.check(node.cluster.image)) is None:
+        async with beside(second_node.watch(_end_refused), "check the node id"):
+            is_registered = await _first_of(node.registered(), stop.wait())
+        if is_registered and (refusal := ignored_rules.check(node.cluster.image)) is None:
             await _open_to_clients(config, node, certificates)
             is_open.set()
             await stop.wait()
@@ -225,6 +233,13 @@ def _make_peers(config: NodeConfig, certificates: Certificates) -> GrpcPeers:
     if own is not None:
         own.on_new = peers.renew
     return peers
+
+
+def _end_refused(error: StorageRefused) -> None:
+    """For a node that is not registered, and has nothing to hand over."""
+    logger.error("%s", error)
+    logging.shutdown()
+    os._exit(EXIT_REFUSED)
 
 
 def _stop_at_once(error: BaseException) -> None:
