@@ -2,6 +2,7 @@
 
 import importlib.metadata
 import json
+import os
 import platform
 import time
 import zipfile
@@ -41,7 +42,10 @@ def support_bundle(file: Path | None, bootstrap_servers: Servers) -> None:
     """
     path = file or Path(time.strftime("quorumlog-%Y%m%d-%H%M%S.zip"))
     missing = []
-    with zipfile.ZipFile(path, "x", zipfile.ZIP_DEFLATED) as archive:
+    with (
+        open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as target,
+        zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED) as archive,
+    ):
         for name, read in _parts(bootstrap_servers).items():
             content = _read(read)
             archive.writestr(f"{name}.json", json.dumps(content, indent=2, ensure_ascii=False))

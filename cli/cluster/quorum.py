@@ -6,6 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from quorumlog.cli.connection.reach import split_address
 from quorumlog.cli.connection.request import send
@@ -14,9 +15,10 @@ from quorumlog.cli.options import bootstrap_option, connection_option
 from quorumlog.cli.output import output_option, print_data, print_rows, watch_option
 from quorumlog.cli.python_client import with_retries
 
-COLUMNS = ("id", "role", "entries_behind", "address", "storage_id")
+COLUMNS = ("id", "role", "state", "entries_behind", "address", "storage_id")
 ATTEMPT_S = 3.0  # within the time that a node has to respond
 PAUSE_S = 0.5
+START_S = 20.0  # for a node that was just started to begin copying the log
 
 node_argument = click.argument("node_id", type=click.IntRange(min=0), metavar="ID")
 yes_option = click.option("--yes", is_flag=True, help="Change the voters without confirmation.")
@@ -26,7 +28,7 @@ timeout_option = click.option(
     default=300.0,
     show_default=True,
     metavar="SECONDS",
-    help="Time to copy the log.",
+    help="Time to copy the log. Without this option, a node that has not begun within 20 seconds is given up.",
 )
 
 
@@ -51,16 +53,17 @@ def status(bootstrap_servers: Servers, output: str) -> None:
     voter       it elects the controller, and a majority of the voters must have each change
     uncounted   a voter whose disk was replaced; it counts when it has copied the metadata log
     learner     it keeps the metadata log, and can become a voter
-    observer    it only follows the metadata
+    observer    it only follows the metadata, or it is no voter and is down
+
+    The state is down for a node that has stopped, that the controller cannot reach, or that is still starting.
     """
-    description = _described(bootstrap_servers)
-    rows = rows_of(description)
+    rows = read_rows(bootstrap_servers)
     if output != "table":
         print_data(output, rows)
         return
     voters = voters_of(rows)
     print_rows(rows, "table", columns=COLUMNS)
-    click.echo(f"{len(voters)} voters; {tolerance(len(voters))}")
+    click.echo(f"{len(voters)} voters; {present_tolerance(rows)}")
 
 
 @quorum.command()
@@ -70,11 +73,11 @@ def status(bootstrap_servers: Servers, output: str) -> None:
 @connection_option
 def add(node_id: int, yes: bool, timeout: float, bootstrap_servers: Servers) -> None:
     """Make a running node a voter, as soon as it has the metadata log. Example: quorumlog quorum add 4"""
-    rows = rows_of(_described(bootstrap_servers))
-    voters = voters_of(rows)
+    voters = voters_of(read_rows(bootstrap_servers))
+    if node_id in voters:
+        raise click.ClickException(f"node {node_id} is a voter already; the voters are {_listed(voters)}")
     _confirm(voters, sorted({*voters, node_id}), yes=yes)
-    _say_if_no_learner(rows, node_id)
-    _add(bootstrap_servers, node_id, timeout, is_new=node_id not in voters)
+    _add(bootstrap_servers, node_id, timeout)
     _say_voters(bootstrap_servers)
 
 
@@ -84,7 +87,7 @@ def add(node_id: int, yes: bool, timeout: float, bootstrap_servers: Servers) -> 
 @bootstrap_option
 def remove(node_id: int, yes: bool, bootstrap_servers: Servers) -> None:
     """Take a node out of the voters. It can be down. It stays in the cluster as a broker. Example: quorumlog quorum remove 4"""
-    voters = voters_of(rows_of(_described(bootstrap_servers)))
+    voters = voters_of(read_rows(bootstrap_servers))
     _refuse_no_voter(node_id, voters)
     _confirm(voters, [voter for voter in voters if voter != node_id], yes=yes)
     _remove(bootstrap_servers, node_id)
@@ -102,15 +105,13 @@ def replace(old: int, new: int, yes: bool, timeout: float, bootstrap_servers: Se
 
     If the command is interrupted in between, run it again.
     """
-    rows = rows_of(_described(bootstrap_servers))
-    voters = voters_of(rows)
+    voters = voters_of(read_rows(bootstrap_servers))
     if old == new:
         raise click.UsageError("OLD and NEW are the same node. A voter that returns with an empty disk needs no command")
     _refuse_no_voter(old, voters)
     _confirm(voters, sorted({*voters, new} - {old}), yes=yes)
     if new not in voters:
-        _say_if_no_learner(rows, new)
-        _add(bootstrap_servers, new, timeout, is_new=True)
+        _add(bootstrap_servers, new, timeout)
     _remove(bootstrap_servers, old)
     _say_voters(bootstrap_servers)
 
@@ -127,7 +128,7 @@ def update(node_id: int, address: str, bootstrap_servers: Servers) -> None:
     place = split_address(address)
     if place is None:
         raise click.UsageError(f"the address is {address!r}; expected HOST:PORT")
-    _refuse_no_voter(node_id, voters_of(rows_of(_described(bootstrap_servers))))
+    _refuse_no_voter(node_id, voters_of(read_rows(bootstrap_servers)))
     _update(bootstrap_servers, node_id, *place)
     click.echo(f"all nodes reach voter {node_id} at {address} from now on")
     click.echo(f"Write this into the configuration of node {node_id}, for later starts: peer_advertised = {address}")
@@ -176,9 +177,26 @@ def tolerance(count: int) -> str:
     return sentence if count % 2 else f"{sentence}, as with {count - 1}: use an odd number"
 
 
-def _described(servers: Servers) -> Mapping[str, Any]:
-    description: Mapping[str, Any] = with_retries(servers, lambda client: client.describe_metadata_quorum())
-    return description
+def present_tolerance(rows: Sequence[Mapping[str, Any]]) -> str:
+    """How many of the voters can fail, after those that are down or do not count."""
+    voters = voters_of(rows)
+    missing = [row["id"] for row in rows if row["id"] in voters and (row["state"] != "up" or row["role"] == "uncounted")]
+    if not missing:
+        return tolerance(len(voters))
+    more = max(0, (len(voters) - 1) // 2 - len(missing))
+    return f"down or uncounted: {_listed(missing)}; {more or 'no'} more can fail"
+
+
+def read_rows(servers: Servers) -> list[dict[str, Any]]:
+    """Those of `rows_of`, with the state of each node. Raises ClickException."""
+    description, cluster = with_retries(servers, lambda client: (client.describe_metadata_quorum(), client.describe_cluster()))
+    up = {broker["broker_id"] for broker in cluster["brokers"] if not broker.get("is_fenced")}
+    return [row | {"state": "up" if row["id"] in up or row["role"] == "leader" else "down"} for row in rows_of(description)]
+
+
+def has_own_timeout() -> bool:
+    """Whether the user has given --timeout to the running command."""
+    return click.get_current_context().get_parameter_source("timeout") is ParameterSource.COMMANDLINE
 
 
 def _refuse_no_voter(node_id: int, voters: Sequence[int]) -> None:
@@ -197,13 +215,31 @@ def _listed(nodes: Sequence[int]) -> str:
     return ", ".join(map(str, nodes)) or "none"
 
 
-def _say_if_no_learner(rows: Sequence[Mapping[str, Any]], node_id: int) -> None:
-    """It may have just started: then it is a learner soon."""
-    if node_id not in [row["id"] for row in rows if row["role"] != "observer"]:
-        click.echo(f"node {node_id} does not keep the metadata log yet. It must run, with quorum_learner = true", err=True)
+def why_no_learner(rows: Sequence[Mapping[str, Any]], node_id: int) -> str | None:
+    """Why the node cannot become a voter. None if it copies the metadata log, or has it."""
+    row = next((row for row in rows if row["id"] == node_id), None)
+    if row is None:
+        return f"there is no node {node_id}; there are {_listed([row['id'] for row in rows])}"
+    if row["role"] != "observer":
+        return None
+    if row["state"] != "up":
+        return f"node {node_id} is down"
+    return f"node {node_id} does not keep the metadata log; restart it with quorum_learner = true"
 
 
-def _add(servers: Servers, node_id: int, timeout_s: float, *, is_new: bool) -> None:
+def _wait_for_learner(servers: Servers, node_id: int, deadline: float) -> None:
+    """It may have just started. A request to add it would block other changes of the voters meanwhile."""
+    said = ""
+    while (reason := why_no_learner(read_rows(servers), node_id)) is not None:
+        if time.monotonic() > deadline:
+            raise click.ClickException(f"{reason}. The voters have not changed")
+        if reason != said:
+            click.echo(f"waiting up to {deadline - time.monotonic():.0f} s: {reason}", err=True)
+        said = reason
+        time.sleep(PAUSE_S)
+
+
+def _add(servers: Servers, node_id: int, timeout_s: float) -> None:
     """Repeat the request while the node copies the log, and show the progress."""
     from kio.schema.add_raft_voter.v0.request import AddRaftVoterRequest
     from kio.schema.add_raft_voter.v0.response import AddRaftVoterResponse
@@ -219,14 +255,15 @@ def _add(servers: Servers, node_id: int, timeout_s: float, *, is_new: bool) -> N
     )
     deadline, said = time.monotonic() + timeout_s, ""
     while True:
+        _wait_for_learner(servers, node_id, deadline if has_own_timeout() else min(deadline, time.monotonic() + START_S))
         answer = send(servers, request, AddRaftVoterResponse)
-        if not answer.error_code:
+        if not answer.error_code or answer.error_code is ErrorCode.duplicate_voter:  # an earlier attempt has succeeded late
             return
         message = answer.error_message or answer.error_code.name
-        if answer.error_code is ErrorCode.duplicate_voter and is_new:
-            return  # an attempt before has succeeded after its time
-        if answer.error_code is not ErrorCode.request_timed_out or time.monotonic() > deadline:
+        if answer.error_code is not ErrorCode.request_timed_out:
             raise click.ClickException(message)
+        if time.monotonic() > deadline:
+            raise click.ClickException(f"no result within {timeout_s:g} s: {message}")
         if message != said:
             click.echo(message, err=True)
         said = message
@@ -240,7 +277,8 @@ def _remove(servers: Servers, node_id: int) -> None:
 
     request = RemoveRaftVoterRequest(cluster_id=None, voter_id=i32(node_id), voter_directory_id=None)
     answer = send(servers, request, RemoveRaftVoterResponse)
-    if answer.error_code:
+    # If the leader changed meanwhile, the response can be an error although the change is committed.
+    if answer.error_code and node_id in voters_of(read_rows(servers)):
         raise click.ClickException(answer.error_message or answer.error_code.name)
 
 
@@ -261,17 +299,19 @@ def _update(servers: Servers, node_id: int, host: str, port: int) -> None:
     answer = send(servers, request, UpdateRaftVoterResponse, begins_with_code=False)
     if answer.error_code is ErrorCode.invalid_request:
         raise click.ClickException(f"voter {node_id} does not respond at {host}:{port}: its address stays as it is")
+    if answer.error_code is ErrorCode.unsupported_version:
+        raise click.ClickException("at the cluster's level the metadata log has no addresses; first: quorumlog features upgrade")
     if answer.error_code is ErrorCode.request_timed_out:
-        raise click.ClickException("the change is not committed: another one is under way, or there is no leader. Try again")
+        raise click.ClickException("the change is not confirmed: another one is under way, or the leader has changed. Try again")
     if answer.error_code:
         raise click.ClickException(answer.error_code.name)
 
 
 def _say_voters(servers: Servers) -> None:
     """A node that starts needs the address of some voter, and a voter with an empty disk must know all of them."""
-    rows = rows_of(_described(servers))
+    rows = read_rows(servers)
     voters = voters_of(rows)
-    click.echo(f"the voters are {_listed(voters)}; {tolerance(len(voters))}")
+    click.echo(f"the voters are {_listed(voters)}; {present_tolerance(rows)}")
     addresses = {row["id"]: row["address"] for row in rows if row["address"] is not None}
     if len(voters) % 2 and set(voters) <= addresses.keys():
         setting = ",".join(f"{voter}@{addresses[voter]}" for voter in voters)

@@ -715,6 +715,7 @@ def test_a_support_bundle_is_whole_and_has_no_secrets(run: Run, cluster: LocalCl
     assert run("configs", "alter", "broker", 1, "--set", "some.password=hunter2", *at).exit_code == 0
     written = run("support-bundle", path, *at)
     assert written.exit_code == 0 and "not available" not in written.output, written.output
+    assert path.stat().st_mode & 0o777 == 0o600
     with zipfile.ZipFile(path) as archive:
         content = {name: archive.read(name).decode() for name in archive.namelist()}
     assert json.loads(content["health.json"])["quorum"] and len(json.loads(content["disks.json"])["nodes"]) == 3

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorumlog.cli.cluster.quorum import rows_of, tolerance, voters_of
+from quorumlog.cli.cluster.quorum import present_tolerance, rows_of, tolerance, voters_of, why_no_learner
 from quorumlog.testing import LocalCluster
 from tests.cli.conftest import Run
 from tests.cluster.raw import eventually
@@ -38,6 +38,26 @@ def test_an_even_number_of_voters_is_no_better() -> None:
         "1 can fail",
         "1 can fail, as with 3: use an odd number",
         "2 can fail",
+    ]
+
+
+def rows(*nodes: str) -> list[dict[str, Any]]:
+    return [{"id": number, "role": one.split()[0], "state": one.split()[1]} for number, one in enumerate(nodes, start=1)]
+
+
+def test_a_voter_that_is_missing_lowers_the_number_that_can_fail() -> None:
+    assert present_tolerance(rows("leader up", "voter up", "voter up", "observer down")) == "1 can fail"
+    assert present_tolerance(rows("leader up", "voter up", "voter down")) == "down or uncounted: 3; no more can fail"
+    assert present_tolerance(rows("uncounted up", "leader up", *["voter up"] * 3)) == "down or uncounted: 1; 1 more can fail"
+
+
+def test_a_node_that_cannot_become_a_voter_has_its_own_reason() -> None:
+    known = rows("leader up", "learner up", "observer down", "observer up")
+    assert [why_no_learner(known, node_id) for node_id in (2, 3, 4, 9)] == [
+        None,
+        "node 3 is down",
+        "node 4 does not keep the metadata log; restart it with quorum_learner = true",
+        "there is no node 9; there are 1, 2, 3, 4",
     ]
 
 
@@ -74,6 +94,7 @@ def test_a_dead_voter_is_replaced_and_returns_as_a_learner(run: Run, cluster: Lo
     eventually(lambda: sorted(command.column("role").values()) == ["leader", "learner", "voter", "voter"])
     assert "node 1 is a voter already" in command("add", 1, "--yes", status=1)
     assert "node 4 is no voter" in command("remove", 4, "--yes", status=1)
+    assert "there is no node 9" in command("add", 9, "--yes", "--timeout", 1, status=1)
     assert "Aborted" in command("add", 4, status=1)
     dead, up = (node_id for node_id, role in command.column("role").items() if role == "voter")
     cluster.kill(dead)

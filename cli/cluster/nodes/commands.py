@@ -1,6 +1,5 @@
 """`quorumlog nodes`: take nodes out of service, for a while or for good."""
 
-import sys
 import time
 from collections.abc import Callable
 from typing import Any
@@ -8,9 +7,11 @@ from typing import Any
 import click
 
 from quorumlog.cli.clients import admin_client, cluster_at, metadata
+from quorumlog.cli.cluster.nodes.evacuation import Reading, wait_until_empty, without_leader
 from quorumlog.cli.cluster.nodes.facts import Facts, read_facts, warnings
 from quorumlog.cli.cluster.nodes.safe_to_stop import require_known
 from quorumlog.cli.cluster.nodes.service import DECOMMISSIONED, DRAINED, read_service, take_back, take_out, throttle
+from quorumlog.cli.cluster.quorum import has_own_timeout, read_rows, voters_of
 from quorumlog.cli.cluster.state import State, read_state
 from quorumlog.cli.connection.request import send
 from quorumlog.cli.connection.servers import Servers
@@ -24,8 +25,6 @@ IN_SERVICE = "in service"
 CHECK_S = 0.5
 HANDED_OVER_WITHIN_S = 5.0  # the node that answers may receive the change late
 FENCED_WITHIN_S = 15.0  # a node that has just stopped is in service until its session ends
-STALLED_AFTER_S = 60.0
-STALLED_HINT = "`quorumlog topics moves` shows what is copied, and `quorumlog cluster health` what is missing"
 
 node_argument = click.argument("node_id", type=click.IntRange(min=0), metavar="ID")
 
@@ -75,7 +74,7 @@ def drain(node_id: int, bootstrap_servers: Servers) -> None:
     deadline = time.monotonic() + HANDED_OVER_WITHIN_S
     while (row := _row(bootstrap_servers, node_id))["leads"] and time.monotonic() < deadline:
         time.sleep(CHECK_S)
-    rest = f"; it still leads {row['leads']} partitions of which no other replica is in sync" if row["leads"] else ""
+    rest = f"; it still leads {row['leads']} partitions: their other replicas are drained or not in sync" if row["leads"] else ""
     click.echo(f"node {node_id} is drained{rest}")
 
 
@@ -89,7 +88,8 @@ def undrain(node_id: int, bootstrap_servers: Servers) -> None:
     that have begun are finished. Example: quorumlog nodes undrain 2
     """
     _change(bootstrap_servers, node_id, lambda client: take_back(client, node_id))
-    click.echo(f"node {node_id} is in service")
+    state = _row(bootstrap_servers, node_id)["state"]
+    click.echo(f"node {node_id} is in service" + ("" if state == "up" else f" when it returns; its state is: {state}"))
 
 
 @nodes.command()
@@ -104,6 +104,9 @@ def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, boo
     A partition always keeps its number of replicas. The controller does the work, also after this command has ended:
     `quorumlog nodes list` shows how many replicas are left. `undrain` stops it.
 
+    --wait ends with status 1 if no replica can be copied for 45 seconds, or if none arrives for six hours. With --timeout it
+    waits for that time instead.
+
     Without --wait, a throttle applies until `quorumlog topics moves --lift-throttles` removes it.
 
     \b
@@ -113,15 +116,19 @@ def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, boo
         quorumlog nodes remove 4
     """
     topics = _topics_on(bootstrap_servers, node_id) if speed and not dry_run else []
-    if topics:
+    if topics:  # a decommission that is refused must leave no throttle
+        _change(bootstrap_servers, node_id, lambda client: take_out(client, DECOMMISSIONED, node_id, validate_only=True))
         _change(bootstrap_servers, node_id, lambda client: throttle(client, topics, speed))
     _change(bootstrap_servers, node_id, lambda client: take_out(client, DECOMMISSIONED, node_id, validate_only=dry_run))
-    held = _row(bootstrap_servers, node_id)["replicas"]
+    state = read_state(bootstrap_servers)
+    held = _row(bootstrap_servers, node_id, state)["replicas"]
+    if leaderless := without_leader(state, node_id):
+        click.echo(f"warning: {leaderless}", err=True)
     if dry_run:
         click.echo(f"{held} replicas would move from node {node_id} to others")
         return
     if wait:
-        _wait(bootstrap_servers, node_id, held)
+        wait_until_empty(lambda: _evacuation(bootstrap_servers, node_id), node_id, held, is_patient=has_own_timeout())
         if topics:
             with_retries(bootstrap_servers, lambda client: throttle(client, topics, None))
         click.echo(f"node {node_id} has no replicas. Stop it, then: quorumlog nodes remove {node_id}")
@@ -134,19 +141,24 @@ def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, boo
 @bootstrap_option
 def remove(node_id: int, bootstrap_servers: Servers) -> None:
     """Forget a node that has stopped for good and has no replicas. Example: quorumlog nodes remove 4"""
-    row = _row(bootstrap_servers, node_id)
+    state = read_state(bootstrap_servers)
+    row = _row(bootstrap_servers, node_id, state)
     if row["replicas"]:
-        raise click.ClickException(
-            f"node {node_id} has {row['replicas']} replicas; move them first: quorumlog nodes decommission {node_id} --wait"
-        )
+        step = without_leader(state, node_id) or f"move them first: quorumlog nodes decommission {node_id} --wait"
+        raise click.ClickException(f"node {node_id} has {row['replicas']} replicas; {step}")
     deadline = time.monotonic() + FENCED_WITHIN_S
     while row["state"] == "no answer" and time.monotonic() < deadline:
         time.sleep(CHECK_S)
         row = _row(bootstrap_servers, node_id)
+    if row["state"] == "no answer":
+        raise click.ClickException(f"node {node_id} does not answer this command, but the controller counts it as running")
     if row["state"] != "down":
         raise click.ClickException(f"node {node_id} is still running ({row['state']}); stop it first")
+    is_voter = node_id in voters_of(read_rows(bootstrap_servers))
     _unregister(bootstrap_servers, node_id)
     click.echo(f"node {node_id} is removed")
+    if is_voter:
+        click.echo(f"warning: it is still a voter, and counts as a failed one. Run: quorumlog quorum remove {node_id}", err=True)
 
 
 def _topics_on(servers: Servers, node_id: int) -> list[str]:
@@ -161,8 +173,8 @@ def _change(servers: Servers, node_id: int, change: Callable[[Any], None]) -> No
         with_retries(servers, change)  # it can be repeated
 
 
-def _rows(servers: Servers) -> list[dict[str, Any]]:
-    state = read_state(servers)
+def _rows(servers: Servers, state: State | None = None) -> list[dict[str, Any]]:
+    state = state or read_state(servers)
     if state.complaint:
         raise click.ClickException(state.complaint)
     found = with_retries(servers, read_service)
@@ -176,28 +188,20 @@ def _service(word: str, node: dict[str, Any]) -> str:
     return "decommissioning" if word == "decommissioned" and node["replicas"] else word
 
 
-def _row(servers: Servers, node_id: int) -> dict[str, Any]:
+def _row(servers: Servers, node_id: int, state: State | None = None) -> dict[str, Any]:
     """Raises ClickException for an unknown node."""
-    rows = _rows(servers)
+    rows = _rows(servers, state)
     require_known(State({"nodes": rows}), node_id)
     return next(row for row in rows if row["id"] == node_id)
 
 
-def _wait(servers: Servers, node_id: int, held: int) -> None:
-    """Raises ClickException if somebody has returned the node to service."""
-    left, hint_at = held, time.monotonic() + STALLED_AFTER_S
-    with click.progressbar(length=max(held, 1), label=f"moving {held} replicas", show_eta=False, file=sys.stderr) as bar:
-        while (row := _row(servers, node_id))["replicas"]:
-            if row["service"] != "decommissioning":
-                raise click.ClickException(f"node {node_id} was returned to service; {row['replicas']} replicas are left")
-            bar.update(max(0, held - row["replicas"] - bar.pos))
-            if row["replicas"] != left:
-                left, hint_at = row["replicas"], time.monotonic() + STALLED_AFTER_S
-            elif time.monotonic() > hint_at:
-                click.echo(f"\nno replica has arrived for {STALLED_AFTER_S:.0f} s; {STALLED_HINT}", err=True)
-                hint_at = float("inf")
-            time.sleep(CHECK_S)
-        bar.update(bar.length - bar.pos if bar.length else 0)
+def _evacuation(servers: Servers, node_id: int) -> Reading:
+    """Raises ClickException if the node was returned to service."""
+    state = read_state(servers)
+    row = _row(servers, node_id, state)
+    if row["replicas"] and row["service"] != "decommissioning":
+        raise click.ClickException(f"node {node_id} was returned to service; {row['replicas']} replicas are left")
+    return state, row["replicas"]
 
 
 def _unregister(servers: Servers, node_id: int) -> None:

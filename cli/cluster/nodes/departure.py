@@ -15,19 +15,22 @@ def reasons_against(
 
     A partition that refuses acks=all already does so whether the node stops or not.
     """
-    lost, refusing = [], []
+    waiting, lost, refusing = [], [], []
     for name, topic in sorted(topics.items()):
         least = min_in_sync.get(name, 1)
         for number, partition in sorted(topic.partitions.items()):
             if node_id not in partition.isrs:
                 continue
             left, needed = len(partition.isrs) - 1, min(least, len(partition.replicas))
-            if left == 0:
+            if left == 0 and node_id not in up:
+                waiting.append(f"{name}-{number}")
+            elif left == 0:
                 lost.append(f"{name}-{number}")
             elif left < needed <= len(partition.isrs):
                 refusing.append(f"{name}-{number}")
     return [
         *_quorum(node_id, voters, up),
+        *_sentence(waiting, "can have a leader only when this node is up"),
         *_sentence(lost, "would have no leader: no other replica is in sync"),
         *_sentence(refusing, "would refuse acks=all: fewer in-sync replicas than min.insync.replicas"),
     ]

@@ -2,7 +2,8 @@
 
 from typing import Any
 
-from quorumlog.raft.ports import VoterChange
+from quorumlog.metadata.features import ADDRESSES
+from quorumlog.raft.ports import UpdateVoter, VoterChange
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
 
@@ -22,6 +23,8 @@ async def change_voters(services: Services, message: Any, change: VoterChange, *
     if message.cluster_id not in (None, cluster_id):
         sentence = f"this is cluster {cluster_id!r}, not {message.cluster_id!r}"
         return {"error_code": ErrorCode.inconsistent_cluster_id, "error_message": sentence}
+    if isinstance(change, UpdateVoter) and services.image.level < ADDRESSES:  # its response has a code, and no message
+        return {"error_code": ErrorCode.unsupported_version, "error_message": None}
     try:
         await services.quorum.change(change, timeout_s=min(max(timeout_ms, 0), TIMEOUT_MS_MAX) / 1000)
     except ClusterError as error:
