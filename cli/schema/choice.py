@@ -68,8 +68,8 @@ def _of_nodes(servers: Servers) -> Iterator[str]:
     """Where the nodes may have it: first the usual port, which needs no request to the node."""
     addresses = [address for address in map(split_address, servers.addresses.split(",")) if address is not None]
     schemes = ("https", "http") if servers.security.uses_tls else ("http",)  # a node with TLS for Kafka accepts it for HTTP, too
-    for host, port in addresses:
-        for scheme in schemes:
+    for scheme in schemes:  # a node that is just starting must not be taken for one without TLS
+        for host, port in addresses:
             yield _url(scheme, host, port + HTTP_PORT_OFFSET)
     from quorumlog.cli.cluster.nodes.facts import read_facts
 
