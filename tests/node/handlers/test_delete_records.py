@@ -14,9 +14,9 @@ from quorumlog.wire.errors import ErrorCode
 from tests.node.replication.test_streams import FOLLOWER, LEADER, Node, Stage, image_of, play
 
 
-def delete(stage: Stage, *offsets: int, timeout_ms: int = 5000, partition: int = 0) -> asyncio.Task[Any]:
+def delete(stage: Stage, *offsets: int, timeout_ms: int = 5000, partition: int = 0, audit_topic: str = "") -> asyncio.Task[Any]:
     """Ask the leader's node; the answer is a list of (error code, low watermark)."""
-    config = SimpleNamespace(broker_defaults={})
+    config = SimpleNamespace(broker_defaults={"quorumlog.audit.topic": audit_topic})
     services = SimpleNamespace(replicas=stage.leader.replicas, image=stage.leader.replicas.image, config=config)
     wanted = [SimpleNamespace(partition_index=partition, offset=offset) for offset in offsets]
     message = SimpleNamespace(topics=[SimpleNamespace(name="orders", partitions=wanted)], timeout_ms=timeout_ms)
@@ -85,6 +85,15 @@ def test_a_deletion_ends_with_the_leadership() -> None:
         await asyncio.sleep(0.05)
         stage.show(image_of(leader=FOLLOWER, epoch=1), LEADER)
         assert await answer == [(ErrorCode.not_leader_or_follower, -1)]
+
+    play(script)
+
+
+def test_the_records_of_the_audit_topic_are_protected() -> None:
+    async def script(stage: Stage) -> None:
+        await filled(stage)
+        assert await delete(stage, 5, audit_topic="orders") == [(ErrorCode.policy_violation, -1)]
+        assert after_power_cut(stage.leader) == 0
 
     play(script)
 
