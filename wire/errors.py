@@ -1,11 +1,10 @@
 """Kafka's error codes, and the one exception that carries them to a client.
 
-The numbers come from kio's table, which is generated from Apache Kafka's protocol definition; nothing else in the house
-decides one. `ClusterError` is for what the world does to us (a stale epoch, an unknown topic, a bad request) and becomes an
-answer; any other exception is a bug of ours and is reported as one by the dispatcher.
+`ClusterError` is for expected failures (a stale epoch, an unknown topic, a bad request) and becomes a response. Any other
+exception is a bug, and the dispatcher reports it as one.
 """
 
-from kio.schema.errors import ErrorCode
+from .codes import ErrorCode
 
 __all__ = ["ClusterError", "ErrorCode"]
 

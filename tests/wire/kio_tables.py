@@ -1,4 +1,4 @@
-"""Writes wire/messages.txt from kio's classes, which are generated from Apache Kafka's protocol definition: `make proto`."""
+"""Writes wire/messages.txt and wire/codes.py from kio, which is generated from Kafka's protocol definition: `make proto`."""
 
 import dataclasses
 import json
@@ -8,27 +8,70 @@ from types import EllipsisType, NoneType, UnionType
 from typing import Any, get_args, get_origin
 
 from kio.index import load_entity_schema
+from kio.schema.errors import ErrorCode
+from kio.schema.index import api_key_map, schema_name_map
 from kio.static.constants import EntityType
 
-from quorumlog.wire.catalogue import api_name, known_apis, known_versions
-from quorumlog.wire.schema import STRUCT, TABLE, Direction, message_title
+from quorumlog.wire.schema import STRUCT, TABLE, Direction
 
 HEAD = "# Generated from kio by `make proto`. Do not edit. wire/schema.py describes the format."
 TIMES = ("timedelta_i32", "timedelta_i64", "datetime_i64")
 NO_TIMESTAMP = -1
+CODES = TABLE.with_name("codes.py")
+CODES_MODULE = '''"""Kafka's API keys, their versions, and its error codes. Generated from kio by `make proto`. Do not edit."""
+
+from enum import IntEnum
+from typing import TYPE_CHECKING
+
+
+class ApiKey(IntEnum):
+{keys}
+
+VERSIONS = {{
+{versions}}}
+
+
+class ErrorCode(IntEnum):
+    """`retriable` says whether the same request may succeed later."""
+
+    retriable: bool
+
+    if not TYPE_CHECKING:  # a type checker would demand both arguments for ErrorCode(number)
+
+        def __new__(cls, number, retriable):
+            code = int.__new__(cls, number)
+            code._value_, code.retriable = number, retriable
+            return code
+
+{errors}'''
 
 
 def table_text() -> str:
     return "\n".join([HEAD, *_lines(), ""])
 
 
+def codes_text() -> str:
+    apis = sorted(api_key_map.items())
+    return CODES_MODULE.format(
+        keys="".join(f"    {name.upper()} = {key}\n" for key, name in apis),
+        versions="".join(f"    ApiKey.{name.upper()}: {_versions(name)},\n" for _, name in apis),
+        errors="".join(f"    {code.name} = {code.value}, {code.retriable}\n" for code in ErrorCode),
+    )
+
+
+def _versions(name: str) -> range:
+    versions = sorted(version for version, types in schema_name_map[name].items() if EntityType.request in types)
+    assert versions == list(range(versions[0], versions[-1] + 1)), (name, versions)
+    return range(versions[0], versions[-1] + 1)
+
+
 def _lines() -> Iterator[str]:
-    for api_key in known_apis():
-        for version in known_versions(api_key):
+    for _, name in sorted(api_key_map.items()):
+        for version in _versions(name):
             for direction in Direction:
                 kind: Any = EntityType[direction.value]
-                entity = load_entity_schema(api_name(api_key), version, kind)
-                yield f"{message_title(api_key, version, direction)}\t{json.dumps(_struct(entity), separators=(',', ':'))}"
+                entity = load_entity_schema(name, version, kind)
+                yield f"{name} v{version} {direction.value}\t{json.dumps(_struct(entity), separators=(',', ':'))}"
 
 
 def _struct(entity: type[Any]) -> list[Any]:
@@ -85,3 +128,4 @@ def _default(default: Any, kind: str) -> Any:
 
 if __name__ == "__main__":
     TABLE.write_text(table_text(), encoding="ascii")
+    CODES.write_text(codes_text())
