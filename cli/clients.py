@@ -9,9 +9,9 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 from confluent_kafka.admin import AdminClient
 from tenacity import Retrying, retry_if_exception, retry_if_result, stop_after_delay, wait_fixed, wait_random_exponential
 
+from quorumlog.admin.settings.servers import Servers, librdkafka_settings
+from quorumlog.admin.suggest import unknown
 from quorumlog.cli.connection import reach
-from quorumlog.cli.connection.servers import Servers, librdkafka_settings
-from quorumlog.cli.suggest import unknown
 
 REQUEST_TIMEOUT_S = 10.0
 RETRY_S = 15.0  # longer than a fail-over and the election of a controller take

@@ -10,6 +10,7 @@ from typing import Any, NoReturn
 
 import click
 
+from quorumlog.cli.output import printable
 from quorumlog.cli.stopping import TimeIsUp
 from quorumlog.local.layout import LocalClusterError
 
@@ -79,11 +80,17 @@ class LazyGroup(click.Group):
     """A group that imports a command when it is called for, not to list it."""
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Raises ClickException at the end of --timeout, too."""
+        """Raises ClickException for an AdminError and at the end of --timeout, too."""
         try:
             return super().invoke(ctx)
         except TimeIsUp as error:
             raise click.ClickException(str(error)) from None
+        except Exception as error:
+            from quorumlog.admin import AdminError  # not needed by --help
+
+            if isinstance(error, AdminError):
+                raise click.ClickException(printable(str(error))) from error
+            raise
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted([*super().list_commands(ctx), *COMMANDS])

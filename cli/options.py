@@ -7,9 +7,10 @@ from typing import Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from quorumlog.cli.connection.choice import Source, choose
-from quorumlog.cli.connection.reach import split_address
-from quorumlog.cli.connection.servers import Servers
+from quorumlog.admin import Admin
+from quorumlog.admin.connection import split_address
+from quorumlog.admin.settings.choice import Source, choose
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.stopping import limit_time
 
 UNITS = {"b": 1, "kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
@@ -35,6 +36,11 @@ def connection_option(command: Command) -> Command:
     for option in (_bootstrap_server, _command_config, _profile):
         command = option(command)
     return command
+
+
+def admin_of(servers: Servers, *, needs_quorum: bool = True) -> Admin:
+    """A client that is closed when the command ends."""
+    return click.get_current_context().with_resource(Admin(servers, needs_quorum=needs_quorum, client_id="quorumlog-cli"))
 
 
 def _on_time_limit(context: click.Context, _option: click.Parameter, seconds: float | None) -> None:

@@ -57,12 +57,16 @@ def watch_option(command: Callable[..., None]) -> Callable[..., None]:
 
 def _print_again(command: Callable[[], None]) -> None:
     """A terminal shows only the newest result. What fails now may work the next time."""
+    from quorumlog.admin import AdminError  # not needed by --help
+
     screen = Screen() if sys.stdout.isatty() else None
     with contextlib.redirect_stdout(screen) if screen else contextlib.nullcontext():
         try:
             command()
         except click.ClickException as error:
             click.echo(f"Error: {error.format_message()}")
+        except AdminError as error:
+            click.echo(f"Error: {printable(str(error))}")
     if screen:
         click.clear()
         click.echo(screen.getvalue(), nl=False)

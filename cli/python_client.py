@@ -12,9 +12,9 @@ from typing import Any, TypeVar
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import REQUEST_TIMEOUT_S, RETRY_S
 from quorumlog.cli.connection import reach
-from quorumlog.cli.connection.servers import Servers, python_settings
 
 PAUSE_S = 0.2
 
@@ -62,7 +62,7 @@ def _connect(bootstrap_servers: Servers) -> Any:
         client_id="quorumlog-cli",
         bootstrap_timeout_ms=timeout_ms,
         request_timeout_ms=timeout_ms,
-        **python_settings(bootstrap_servers.security),
+        **reach.python_settings(bootstrap_servers.security),
     )
 
 

@@ -13,8 +13,8 @@ from kio.schema.describe_acls.v3.response import DescribeAclsResponse
 from kio.schema.errors import ErrorCode
 from kio.static.primitive import i8
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.connection.request import send
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.security.vocabulary import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 
 AT_ONCE_MAX = 500  # ACLs of one request

@@ -7,14 +7,14 @@ from typing import Any
 import click
 from confluent_kafka import KafkaError, KafkaException
 
+from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.suggest import unknown
 from quorumlog.cli.access import spelling
 from quorumlog.cli.access.acl_requests import create, delete, described
 from quorumlog.cli.clients import admin_client, cluster_at, metadata
 from quorumlog.cli.configs.described import broker_settings
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows, printable
-from quorumlog.cli.suggest import unknown
 from quorumlog.security.authorizer import AccessPolicy, Decision, Question, allows_any, decide
 from quorumlog.security.vocabulary import (
     CLUSTER_NAME,

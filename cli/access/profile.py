@@ -4,10 +4,10 @@ from pathlib import Path
 
 import click
 
-from quorumlog.cli.connection.choice import read_file
-from quorumlog.cli.connection.profiles import Profiles
-from quorumlog.cli.connection.properties import PropertyError
-from quorumlog.cli.connection.servers import ADDRESSES, SECRETS, canonical, read_security
+from quorumlog.admin.settings.choice import read_file
+from quorumlog.admin.settings.profiles import Profiles
+from quorumlog.admin.settings.properties import PropertyError
+from quorumlog.admin.settings.servers import ADDRESSES, SECRETS, canonical, read_security
 from quorumlog.cli.options import assignment
 from quorumlog.cli.output import output_option, print_data, print_rows
 

@@ -9,13 +9,13 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.suggest import unknown
 from quorumlog.cli.access import spelling
 from quorumlog.cli.clients import cluster_at
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import assignment, bootstrap_option, rate
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.python_client import check, python_client, send
-from quorumlog.cli.suggest import unknown
 from quorumlog.security.authorizer import address_of
 
 BYTE_RATES = ("producer_byte_rate", "consumer_byte_rate")

@@ -15,13 +15,13 @@ from kio.schema.expire_delegation_token.v2.response import ExpireDelegationToken
 from kio.schema.renew_delegation_token.v2.request import RenewDelegationTokenRequest
 from kio.schema.renew_delegation_token.v2.response import RenewDelegationTokenResponse
 
+from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.suggest import unknown
 from quorumlog.cli.clients import cluster_at
 from quorumlog.cli.connection.request import RequestRefused, send
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.resets import AGO, UNITS_S
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows
-from quorumlog.cli.suggest import unknown
 from quorumlog.cli.topics.compaction import utc_text
 
 Answer = TypeVar("Answer")

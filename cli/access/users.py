@@ -15,11 +15,11 @@ from confluent_kafka.admin import (
     UserScramCredentialUpsertion,
 )
 
+from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.suggest import unknown
 from quorumlog.cli.clients import REQUEST_TIMEOUT_S, admin_client, cluster_at, patiently
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_rows, printable
-from quorumlog.cli.suggest import unknown
 
 MECHANISMS = {"SCRAM-SHA-512": ScramMechanism.SCRAM_SHA_512, "SCRAM-SHA-256": ScramMechanism.SCRAM_SHA_256}
 NAMES = {mechanism: name for name, mechanism in MECHANISMS.items()}

@@ -10,10 +10,10 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.cluster.large_state import state_in
 from quorumlog.cli.cluster.nodes.service import throttle
 from quorumlog.cli.configs.every_broker import DELETE, SET, alter_all, settings_of_all
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option, rate
 from quorumlog.cli.output import output_option, print_data, print_rows, size_text
 from quorumlog.cli.python_client import with_retries

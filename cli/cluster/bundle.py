@@ -13,12 +13,12 @@ from typing import Any
 import click
 from confluent_kafka import KafkaException
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, cluster_at, metadata
 from quorumlog.cli.cluster.disk import disk_report
 from quorumlog.cli.cluster.health import check_health
 from quorumlog.cli.cluster.state import read_state
 from quorumlog.cli.configs.commands import resource_rows
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.listing import group_rows
 from quorumlog.cli.groups.lookup import list_all
 from quorumlog.cli.options import bootstrap_option

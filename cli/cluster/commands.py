@@ -4,13 +4,13 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.cluster.events import events
 from quorumlog.cli.cluster.explain import explain
 from quorumlog.cli.cluster.health import health
 from quorumlog.cli.cluster.nodes.safe_to_stop import safe_to_stop
 from quorumlog.cli.cluster.state import read_state
 from quorumlog.cli.cluster.top import top
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows
 

@@ -9,10 +9,10 @@ from typing import Any
 import click
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, cluster_at, consumer, metadata
 from quorumlog.cli.cluster.growth import DAY_S, Log, days_until, growth
 from quorumlog.cli.configs.described import topic_settings
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.lags import ONE_RECORD, Place, first_unread, read_logs
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows, size_text

@@ -7,8 +7,8 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.configs.every_broker import settings_of_all
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.resets import Ago, At, Goal, goal
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_item, printable

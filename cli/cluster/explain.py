@@ -7,11 +7,11 @@ from typing import Any
 import click
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, chosen_partitions, cluster_at, topic_metadata
 from quorumlog.cli.cluster.causes import Facts, Replica, causes
 from quorumlog.cli.cluster.state import State, read_state
 from quorumlog.cli.configs.described import broker_settings, topic_settings
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, printable
 from quorumlog.cli.python_client import with_retries

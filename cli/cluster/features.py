@@ -6,8 +6,8 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.connection.request import send
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows
 from quorumlog.cli.python_client import with_retries

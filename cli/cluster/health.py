@@ -6,10 +6,10 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import REQUEST_TIMEOUT_S, admin_client, cluster_at
 from quorumlog.cli.cluster.diagnosis import assess, topics_in, unreachable
 from quorumlog.cli.cluster.state import read_state
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_item, printable
 

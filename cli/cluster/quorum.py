@@ -8,9 +8,9 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.connection.reach import split_address
 from quorumlog.cli.connection.request import send
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option, connection_option
 from quorumlog.cli.output import output_option, print_data, print_rows, watch_option
 from quorumlog.cli.python_client import with_retries

@@ -6,12 +6,12 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, cluster_at, metadata
 from quorumlog.cli.cluster.overview import Broker, summarize
 from quorumlog.cli.cluster.uncounted import uncounted_in
 from quorumlog.cli.connection import reach
 from quorumlog.cli.connection.reach import Answer, Finding
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.python_client import with_retries
 
 

@@ -9,9 +9,9 @@ import click
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, cluster_at, metadata
 from quorumlog.cli.cluster.rates import Snapshot, rates
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.findings import age
 from quorumlog.cli.groups.lags import LATEST, offsets
 from quorumlog.cli.groups.listing import group_rows

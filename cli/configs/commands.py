@@ -13,6 +13,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import (
     REQUEST_TIMEOUT_S,
     admin_client,
@@ -25,7 +26,6 @@ from quorumlog.cli.clients import (
 from quorumlog.cli.configs.described import RESULT_TIMEOUT_S, settings_of
 from quorumlog.cli.configs.every_broker import DELETE, EVERY, SET, alter_all, settings_of_all
 from quorumlog.cli.configs.setting_names import no_such, refuse_unknown
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import assignment, bootstrap_option
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.python_client import with_retries

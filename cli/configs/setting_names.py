@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 import click
 
-from quorumlog.cli.connection.servers import Servers
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.python_client import with_retries
 
 KNOWN = "known are "  # after it the server lists all names

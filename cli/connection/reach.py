@@ -21,9 +21,10 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from enum import Enum
+from typing import Any
 
-from quorumlog.cli.connection.oauth import TokenError
-from quorumlog.cli.connection.servers import OPEN, Security, Servers, python_settings
+from quorumlog.admin.settings.oauth import TokenError
+from quorumlog.admin.settings.servers import OAUTHBEARER, OPEN, Security, Servers, token_source
 
 CONNECT_TIMEOUT_S = 3.0
 ANSWER_TIMEOUT_S = 8.0  # longer than a node searches for a leader before it says that there is none
@@ -250,3 +251,29 @@ def _read_apis(answer: bytes) -> dict[int, int]:
     if code or len(answer) < 6 + count * API.size:
         raise ValueError("no answer to ApiVersions")
     return {key: newest for key, _, newest in API.iter_unpack(answer[6 : 6 + count * API.size])}
+
+
+def python_settings(security: Security) -> dict[str, Any]:
+    """For the clients of kafka-python."""
+    settings: dict[str, Any] = {"security_protocol": security.protocol}
+    if security.uses_tls:
+        settings |= {"ssl_context": security.tls_context(), "ssl_check_hostname": security.verifies_host}
+    if security.uses_sasl and security.mechanism == OAUTHBEARER:
+        settings |= {"sasl_mechanism": OAUTHBEARER, "sasl_oauth_token_provider": _token_provider(security)}
+    elif security.uses_sasl:
+        settings |= {
+            "sasl_mechanism": security.mechanism,
+            "sasl_plain_username": security.user,
+            "sasl_plain_password": security.password,
+        }
+    return settings
+
+
+def _token_provider(security: Security) -> Any:
+    from kafka.net.sasl.oauth import AbstractTokenProvider
+
+    class Provider(AbstractTokenProvider):  # type: ignore[misc]
+        def token(self) -> str:
+            return token_source(security).token().text
+
+    return Provider()

@@ -8,6 +8,7 @@ import click
 from kio.schema.errors import ErrorCode
 from kio.serial import entity_reader, entity_writer
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.connection.reach import (
     ANSWER_TIMEOUT_S,
     CONNECT_TIMEOUT_S,
@@ -17,7 +18,6 @@ from quorumlog.cli.connection.reach import (
     exchange,
     split_address,
 )
-from quorumlog.cli.connection.servers import Servers
 
 NO_TAGS = b"\0"  # of a flexible header
 CODE = struct.Struct(">xh")

@@ -17,8 +17,8 @@ from rich.padding import Padding
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 from rich.table import Table
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.demo.check import ReadBackError, Verdict, read_back
 from quorumlog.cli.demo.orders import OrdersError, count_orders_in, made_up_orders, orders_in
 from quorumlog.cli.demo.stream import PRODUCER_COUNT, OrderStream

@@ -10,8 +10,8 @@ from functools import partial
 
 from confluent_kafka import KafkaError, Message
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.demo.orders import Order
 
 PRODUCER_COUNT = 3

@@ -10,8 +10,8 @@ from confluent_kafka.admin import (
     OffsetSpec,
 )
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import REQUEST_TIMEOUT_S, admin_client, chosen_partitions, cluster_at, metadata, patiently
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.description import describe_group
 from quorumlog.cli.groups.explain import explain
 from quorumlog.cli.groups.findings import age

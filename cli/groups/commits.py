@@ -12,8 +12,8 @@ from typing import Any
 import click
 from confluent_kafka import KafkaException, TopicPartition
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.partitions.sample import SETTINGS, Range, read_ranges
 
 TOPIC = "__consumer_offsets"

@@ -7,8 +7,8 @@ from typing import Any
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import metadata
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.lags import Logs, Place, partition_row, places_read, read_logs
 from quorumlog.cli.groups.lookup import find_group
 from quorumlog.cli.groups.offsets import committed_offsets

@@ -7,8 +7,8 @@ from typing import Any
 import click
 from confluent_kafka import IsolationLevel
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, cluster_at, consumer
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.commits import last_commits
 from quorumlog.cli.groups.description import Description, describe_group
 from quorumlog.cli.groups.findings import age, findings

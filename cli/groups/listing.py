@@ -8,8 +8,8 @@ from typing import Any
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import REQUEST_TIMEOUT_S, consumer, metadata
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.description import owners_in
 from quorumlog.cli.groups.lags import (
     ONE_RECORD,

@@ -7,8 +7,8 @@ import click
 from confluent_kafka import ConsumerGroupState, KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.suggest import unknown
 from quorumlog.cli.clients import REQUEST_TIMEOUT_S, patiently
-from quorumlog.cli.suggest import unknown
 
 RESULT_TIMEOUT_S = 2 * REQUEST_TIMEOUT_S
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from quorumlog.cli.connection.servers import Servers
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.python_client import with_retries
 
 Offsets = Mapping[tuple[str, int], int]  # of partitions

@@ -8,8 +8,8 @@ from typing import Any
 import click
 from confluent_kafka import Message
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.resets import Goal, goal
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data

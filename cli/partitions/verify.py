@@ -11,9 +11,9 @@ from typing import Any
 import click
 from confluent_kafka.admin import ConfigResource, ResourceType
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, cluster_at, topic_metadata
 from quorumlog.cli.configs.commands import alter_settings
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows
 from quorumlog.cli.topics.compaction import states_of

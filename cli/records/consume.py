@@ -7,8 +7,8 @@ from typing import Any
 import click
 from confluent_kafka import Message
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.reading import GroupReading
 from quorumlog.cli.groups.resets import Earliest, Goal, Latest, goal
 from quorumlog.cli.options import connection_option

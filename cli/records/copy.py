@@ -8,9 +8,9 @@ from typing import Any
 import click
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.settings.choice import Source, choose
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.choice import Source, choose
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.resets import Earliest, Goal, goal
 from quorumlog.cli.options import addresses, bootstrap_option
 from quorumlog.cli.partitions.sample import ranges

@@ -12,10 +12,10 @@ from typing import Any, BinaryIO
 import click
 from confluent_kafka import KafkaError, KafkaException, Producer
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
 from quorumlog.cli.configs.described import topic_settings
 from quorumlog.cli.connection import reach
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import assignment, bootstrap_option
 from quorumlog.cli.output import output_option, print_data
 from quorumlog.cli.records.delivery import Delivery

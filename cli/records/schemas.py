@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from confluent_kafka import Message
 
-from quorumlog.cli.connection.servers import Servers
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.records.filters import Accepts
 from quorumlog.cli.records.lines import LineError, Record
 from quorumlog.cli.records.sources import Reader

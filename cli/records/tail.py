@@ -5,8 +5,8 @@ from collections.abc import Sequence
 import click
 from confluent_kafka import Consumer, Message, TopicPartition
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.resets import Latest
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option

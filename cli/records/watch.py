@@ -7,8 +7,8 @@ from typing import Self
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.connection import reach
-from quorumlog.cli.connection.servers import Servers
 
 QUIET_S = 5.0
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorumlog.cli.connection.servers import Servers
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.schema.choice import registry_of, url_option
 from quorumlog.cli.schema.directory import Directory, Files, files_in, read_directory

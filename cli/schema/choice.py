@@ -17,8 +17,8 @@ from urllib.parse import urlsplit
 
 import click
 
+from quorumlog.admin.settings.servers import LOOPBACK, OAUTHBEARER, Servers, token_source
 from quorumlog.cli.connection.reach import split_address
-from quorumlog.cli.connection.servers import LOOPBACK, OAUTHBEARER, Servers, token_source
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.schema.registry import Refusal, Registry, Unreachable
 

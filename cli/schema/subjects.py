@@ -7,8 +7,8 @@ from typing import Any, TypeVar
 import click
 from click.shell_completion import CompletionItem
 
+from quorumlog.admin.suggest import unknown
 from quorumlog.cli.schema.registry import Registry
-from quorumlog.cli.suggest import unknown
 
 COMPLETION_TIMEOUT_S = 2.0
 Command = TypeVar("Command", bound=Callable[..., Any])

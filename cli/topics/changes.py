@@ -12,6 +12,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import (
     REQUEST_TIMEOUT_S,
     admin_client,
@@ -22,7 +23,6 @@ from quorumlog.cli.clients import (
     wait_for_leaders,
 )
 from quorumlog.cli.configs.commands import alter_settings
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.lags import EARLIEST, LATEST, offsets
 from quorumlog.cli.options import assignment, bootstrap_option, may_remove, removal_options
 from quorumlog.cli.output import output_option, print_rows

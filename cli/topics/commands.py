@@ -11,6 +11,7 @@ from confluent_kafka.admin import (
     NewTopic,
 )
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import (
     REQUEST_TIMEOUT_S,
     admin_client,
@@ -22,7 +23,6 @@ from quorumlog.cli.clients import (
 )
 from quorumlog.cli.configs.described import topic_settings
 from quorumlog.cli.configs.setting_names import names_for_new_topic, refuse_unknown
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import assignment, bootstrap_option, may_remove, removal_options
 from quorumlog.cli.output import output_option, print_data, print_rows, size_text, watch_option
 from quorumlog.cli.topics.changes import add_partitions, alter, delete_records, record_count

@@ -18,6 +18,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import (
     REQUEST_TIMEOUT_S,
     admin_client,
@@ -28,7 +29,6 @@ from quorumlog.cli.clients import (
     require_brokers,
     topic_metadata,
 )
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option, node_ids, rate
 from quorumlog.cli.output import output_option, print_rows, watch_option
 from quorumlog.cli.python_client import python_client

@@ -5,7 +5,7 @@ from typing import Any
 
 from confluent_kafka.admin import AdminClient
 
-from quorumlog.cli.connection.servers import Servers
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.groups.lags import read_logs
 from quorumlog.cli.python_client import python_client
 

@@ -10,8 +10,8 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import cluster_at
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows
 from quorumlog.cli.python_client import python_client

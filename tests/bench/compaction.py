@@ -18,8 +18,8 @@ import psutil
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.configs.commands import alter_settings
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.topics.compaction import REQUEST, states_of
 from quorumlog.testing import LocalCluster
 from tests.bench.cores import Cores

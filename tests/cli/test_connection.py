@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from quorumlog.cli.connection.choice import Source, choose, combined, read_file
-from quorumlog.cli.connection.profiles import Profiles, default_path
-from quorumlog.cli.connection.properties import PropertyError, parse_login, parse_properties
-from quorumlog.cli.connection.servers import Security, canonical, librdkafka_settings, python_settings, read_security
+from quorumlog.admin.settings.choice import Source, choose, combined, read_file
+from quorumlog.admin.settings.profiles import Profiles, default_path
+from quorumlog.admin.settings.properties import PropertyError, parse_login, parse_properties
+from quorumlog.admin.settings.servers import Security, canonical, librdkafka_settings, python_settings, read_security
 from tests.cli.conftest import Run
 
 JAVA = r"""

@@ -12,9 +12,9 @@ import pytest
 from joserfc import jwt
 from joserfc.jwk import KeySet, RSAKey
 
-from quorumlog.cli.connection.oauth import TokenError, TokenSource
-from quorumlog.cli.connection.properties import PropertyError
-from quorumlog.cli.connection.servers import canonical, read_security
+from quorumlog.admin.settings.oauth import TokenError, TokenSource
+from quorumlog.admin.settings.properties import PropertyError
+from quorumlog.admin.settings.servers import canonical, read_security
 from tests.cli.conftest import Run
 from tests.cluster.listeners import cluster_with
 

@@ -27,8 +27,8 @@ import psutil
 import pytest
 from confluent_kafka import Consumer, Producer
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.demo.orders import made_up_orders
 from quorumlog.cli.groups.offsets import committed_offsets
 from quorumlog.cli.records.backup.blocks import Block

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator, Sequence
 
 import pytest
 
+from quorumlog.admin.settings.servers import Security, Servers
 from quorumlog.cli.connection.reach import Answer, Finding, complaint, query_node, split_address
-from quorumlog.cli.connection.servers import Security, Servers
 from tests.cli.conftest import Run
 
 Serve = Callable[[Sequence[bytes]], str]

@@ -6,7 +6,7 @@ from dataclasses import replace
 import click
 import pytest
 
-from quorumlog.cli.connection.servers import Security, Servers
+from quorumlog.admin.settings.servers import Security, Servers
 from quorumlog.cli.schema import choice
 from quorumlog.cli.schema.choice import registry_of
 from quorumlog.cli.schema.registry import Refusal, Registry, Unreachable

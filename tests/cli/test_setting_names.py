@@ -3,8 +3,8 @@
 import pytest
 from click import ClickException
 
+from quorumlog.admin.suggest import unknown
 from quorumlog.cli.configs.setting_names import refuse_unknown
-from quorumlog.cli.suggest import unknown
 
 KNOWN = {"retention.ms", "segment.ms", "cleanup.policy"}
 

@@ -6,6 +6,7 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, cluster_at, metadata
 from quorumlog.cli.cluster.nodes.evacuation import Reading, wait_until_empty, without_leader
 from quorumlog.cli.cluster.nodes.facts import Facts, read_facts, warnings
@@ -14,7 +15,6 @@ from quorumlog.cli.cluster.nodes.service import DECOMMISSIONED, DRAINED, read_se
 from quorumlog.cli.cluster.quorum import has_own_timeout, read_rows, voters_of
 from quorumlog.cli.cluster.state import State, read_state
 from quorumlog.cli.connection.request import send
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option, rate
 from quorumlog.cli.output import output_option, print_rows, watch_option
 from quorumlog.cli.python_client import with_retries

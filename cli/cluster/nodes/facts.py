@@ -9,8 +9,8 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.connection.request import send
-from quorumlog.cli.connection.servers import Servers
 
 FACTS = "quorumlog.node.facts"
 BROKER = 4  # a kind of resource

@@ -4,11 +4,11 @@ import time
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, cluster_at, metadata
 from quorumlog.cli.cluster.health import min_in_sync
 from quorumlog.cli.cluster.nodes.departure import reasons_against
 from quorumlog.cli.cluster.state import State, read_state
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_data, printable
 from quorumlog.cli.python_client import with_retries

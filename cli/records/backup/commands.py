@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import cluster_at
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.resets import Ago, At, goal
 from quorumlog.cli.options import assignment, bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows, size_text

@@ -9,9 +9,9 @@ import click
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
 from quorumlog.cli.configs.described import topic_settings
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.lookup import list_all
 from quorumlog.cli.groups.offsets import commits_of_each
 from quorumlog.cli.records.backup import targets

@@ -15,9 +15,9 @@ import click
 from confluent_kafka import Consumer, IsolationLevel, KafkaError, KafkaException, Message, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
 from quorumlog.cli.connection import reach
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.records.backup.blocks import Block
 
 QUIET_S = 60.0  # longer than a fail-over

@@ -17,8 +17,8 @@ from typing import Any
 import click
 from confluent_kafka.admin import AdminClient
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.lookup import refuse_active
 from quorumlog.cli.groups.offsets import commit_offsets
 from quorumlog.cli.output import size_text

@@ -5,10 +5,10 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.access import acl_requests, quotas
 from quorumlog.cli.access.users import NAMES, described
 from quorumlog.cli.clients import admin_client
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.python_client import python_client
 from quorumlog.cli.records.backup.catalogue import Backup
 from quorumlog.security.vocabulary import Acl, AclFilter, Operation, PatternType, Permission, ResourceType

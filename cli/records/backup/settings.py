@@ -6,8 +6,8 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.configs.every_broker import BROKER, EVERY, SET
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.python_client import check, send, with_retries
 from quorumlog.cli.records.backup.catalogue import Values
 from quorumlog.cli.records.backup.retention import CLUSTER_NAMES

@@ -21,10 +21,10 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
 from quorumlog.cli.configs.described import topic_settings
 from quorumlog.cli.configs.every_broker import TOPIC
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.python_client import send, with_retries
 from quorumlog.cli.records.backup.reading import LATEST, offsets_at
 from quorumlog.cli.topics.commands import create_topic

@@ -14,9 +14,9 @@ from typing import Any, Self
 import click
 from confluent_kafka import KafkaError, KafkaException, Message
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
 from quorumlog.cli.connection import reach
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.records.backup.blocks import Block
 
 STALL_S = 120.0  # longer than the election of a leader, and than a broker needs to start

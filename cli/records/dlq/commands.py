@@ -7,8 +7,8 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.clients import admin_client, cluster_at, metadata
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.resets import Goal, goal
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.output import output_option, print_item, print_rows, printable

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from confluent_kafka import OFFSET_END, Message, TopicPartition
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.groups.resets import Earliest, Goal
 from quorumlog.cli.records.dlq.letters import Letter, letter_of, replayed_offsets
 from quorumlog.cli.records.reading import Reading, start_positions

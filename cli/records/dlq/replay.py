@@ -11,8 +11,8 @@ from typing import Any
 import click
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
+from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli import clients
-from quorumlog.cli.connection.servers import Servers
 from quorumlog.cli.records.dlq.letters import REPLAYED, Letter, is_cause
 from quorumlog.clients.retries.names import retry_topic
 from quorumlog.clients.retries.records import ATTEMPTS, GROUP, OFFSET, PARTITION, TIMESTAMP, TOPIC

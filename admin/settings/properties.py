@@ -3,6 +3,8 @@
 import re
 from collections.abc import Iterator
 
+from quorumlog.admin.errors import InvalidInput
+
 ESCAPED = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 CHARACTERS = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 ENTRY = re.compile(r"((?:\\.|[^\\=:\s])*)\s*[=:]?\s*(.*)", re.DOTALL)  # key and value
@@ -11,7 +13,7 @@ LOGIN_MODULE = re.compile(r"\s*[\w.$]+\s+(?:required|requisite|sufficient|option
 LOGIN_OPTION = re.compile(r'\s*([\w.-]+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|([^\s;"]+))', re.DOTALL)
 
 
-class PropertyError(ValueError):
+class PropertyError(InvalidInput):
     """A property that cannot be used. The message contains no secret."""
 
 

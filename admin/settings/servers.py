@@ -2,7 +2,7 @@
 
 properties    those of Kafka's Java clients, and of librdkafka
 Security      what they say, in one form
-settings      the same for confluent-kafka, for kafka-python, and for a socket of our own
+settings      the same for confluent-kafka
 """
 
 import ssl
@@ -12,8 +12,8 @@ from functools import lru_cache
 from typing import Any
 from urllib.parse import urlsplit
 
-from quorumlog.cli.connection.oauth import TokenSource
-from quorumlog.cli.connection.properties import PropertyError, parse_login
+from quorumlog.admin.settings.oauth import TokenSource
+from quorumlog.admin.settings.properties import PropertyError, parse_login
 
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 OAUTHBEARER = "OAUTHBEARER"
@@ -67,6 +67,7 @@ class Security:
     mechanism: str = MECHANISMS[0]
     user: str = ""
     password: str = field(default="", repr=False)
+    is_token: bool = False  # user and password are those of a delegation token
     token_url: str = ""  # with OAUTHBEARER; user and password are those of the client at the identity provider
     token_scope: str = ""
     token_audience: str = ""
@@ -145,6 +146,17 @@ def read_security(properties: Mapping[str, str]) -> Security:
     return security
 
 
+def servers_of(given: "str | Mapping[str, str] | Servers") -> Servers:
+    """From addresses, or from client properties. Raises PropertyError."""
+    if isinstance(given, Servers):
+        return given
+    properties = canonical({ADDRESSES: given} if isinstance(given, str) else given)
+    if not properties.get(ADDRESSES):
+        raise PropertyError(f"{ADDRESSES} is missing")
+    registry, login = properties.get(REGISTRY, ""), properties.get(REGISTRY_LOGIN, "")
+    return Servers(properties[ADDRESSES], read_security(properties), registry, login)
+
+
 def _one_of(properties: Mapping[str, str], name: str, allowed: Iterable[str], default: str) -> str:
     value = properties.get(name, default).upper()
     if value not in allowed:
@@ -209,29 +221,3 @@ def librdkafka_settings(security: Security) -> dict[str, Any]:
             "sasl.password": security.password,
         }
     return {name: value for name, value in settings.items() if value is not None}
-
-
-def python_settings(security: Security) -> dict[str, Any]:
-    """For the clients of kafka-python."""
-    settings: dict[str, Any] = {"security_protocol": security.protocol}
-    if security.uses_tls:
-        settings |= {"ssl_context": security.tls_context(), "ssl_check_hostname": security.verifies_host}
-    if security.uses_sasl and security.mechanism == OAUTHBEARER:
-        settings |= {"sasl_mechanism": OAUTHBEARER, "sasl_oauth_token_provider": _token_provider(security)}
-    elif security.uses_sasl:
-        settings |= {
-            "sasl_mechanism": security.mechanism,
-            "sasl_plain_username": security.user,
-            "sasl_plain_password": security.password,
-        }
-    return settings
-
-
-def _token_provider(security: Security) -> Any:
-    from kafka.net.sasl.oauth import AbstractTokenProvider
-
-    class Provider(AbstractTokenProvider):  # type: ignore[misc]
-        def token(self) -> str:
-            return token_source(security).token().text
-
-    return Provider()

@@ -12,11 +12,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-import click
-
-from quorumlog.cli.connection.profiles import Profiles
-from quorumlog.cli.connection.properties import PropertyError, parse_properties
-from quorumlog.cli.connection.servers import ADDRESSES, REGISTRY, REGISTRY_LOGIN, Servers, canonical, read_security
+from quorumlog.admin.errors import InvalidInput
+from quorumlog.admin.settings.profiles import Profiles
+from quorumlog.admin.settings.properties import PropertyError, parse_properties
+from quorumlog.admin.settings.servers import ADDRESSES, REGISTRY, REGISTRY_LOGIN, Servers, canonical, read_security
 
 VARIABLES = {
     "QUORUMLOG_SECURITY_PROTOCOL": "security.protocol",
@@ -38,20 +37,20 @@ class Source:
     is_profile: bool = False
 
     def read(self) -> dict[str, str]:
-        """Raises ClickException."""
+        """Raises AdminError."""
         return dict(Profiles.load().get(self.name)) if self.is_profile else read_file(Path(self.name))
 
 
 def read_file(path: Path) -> dict[str, str]:
-    """Raises ClickException for a file that cannot be read, or contains unknown properties."""
+    """Raises AdminError for a file that cannot be read, or contains unknown properties."""
     try:
         return canonical(parse_properties(path.read_text(encoding="utf-8")))
     except (OSError, ValueError) as error:
-        raise click.ClickException(f"{path}: {getattr(error, 'strerror', None) or error}") from error
+        raise InvalidInput(f"{path}: {getattr(error, 'strerror', None) or error}") from error
 
 
 def choose(addresses: str, *, are_given: bool, source: Source | None) -> Servers:
-    """The cluster for a command. Raises ClickException."""
+    """The cluster for a command. Raises AdminError."""
     if source is None and not are_given and (profiles := Profiles.load()).current:
         source = Source(profiles.current, is_option=False, is_profile=True)
     properties = combined(source.read() if source else {}, source is not None and source.is_option, os.environ)
@@ -60,7 +59,7 @@ def choose(addresses: str, *, are_given: bool, source: Source | None) -> Servers
     try:
         security = read_security(properties)
     except PropertyError as error:
-        raise click.ClickException(f"{source.name}: {error}" if source else str(error)) from error
+        raise InvalidInput(f"{source.name}: {error}" if source else str(error)) from error
     return Servers(addresses, security, properties.get(REGISTRY, ""), properties.get(REGISTRY_LOGIN, ""))
 
 

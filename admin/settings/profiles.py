@@ -15,9 +15,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
 
-import click
-
-from quorumlog.cli.suggest import unknown
+from quorumlog.admin.errors import InvalidInput, NotFound
+from quorumlog.admin.suggest import unknown
 
 
 @dataclass(slots=True)
@@ -30,7 +29,7 @@ class Profiles:
 
     @classmethod
     def load(cls, path: Path | None = None) -> Self:
-        """Empty if there is no file. Raises ClickException if it cannot be read."""
+        """Empty if there is no file. Raises InvalidInput if it cannot be read."""
         path = path or default_path()
         try:
             content = tomllib.loads(path.read_text(encoding="utf-8"))
@@ -39,12 +38,12 @@ class Profiles:
         except FileNotFoundError:
             return cls(path)
         except (OSError, ValueError, KeyError, AttributeError) as error:
-            raise click.ClickException(f"cannot read the profiles in {path}: {error}") from error
+            raise InvalidInput(f"cannot read the profiles in {path}: {error}") from error
 
     def get(self, name: str) -> Mapping[str, str]:
-        """Raises ClickException for a profile that does not exist."""
+        """Raises NotFound for a profile that does not exist."""
         if name not in self.by_name:
-            raise click.ClickException(unknown("profile", name, self.by_name))
+            raise NotFound(unknown("profile", name, self.by_name))
         return self.by_name[name]
 
     def save(self) -> None:

@@ -1,0 +1,27 @@
+"""The one way to a cluster: a typed client on `wire/`, and the libraries that are built on it. Nothing here prints.
+
+Admin -> Topics, ... -> Transport (retries, partial failure) -> Connection (TLS, SASL) -> wire.client
+"""
+
+from quorumlog.wire.codes import ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from .client import Admin
+from .errors import AdminError, InvalidInput, NotFound, PartialFailure, Refused, Unavailable, Unsupported, partly
+from .settings.servers import Security, Servers
+
+__all__ = [
+    "Admin",
+    "AdminError",
+    "ErrorCode",
+    "InvalidInput",
+    "NotFound",
+    "PartialFailure",
+    "Refused",
+    "Security",
+    "Servers",
+    "TopicPartition",
+    "Unavailable",
+    "Unsupported",
+    "partly",
+]

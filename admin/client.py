@@ -1,0 +1,54 @@
+"""`Admin`: one client for everything but producing and consuming. It works with any cluster that speaks Kafka's protocol."""
+
+from collections.abc import Iterable, Mapping
+from typing import Self
+
+from .metadata import Metadata, read_metadata
+from .settings.servers import Servers, servers_of
+from .topics import Topics
+from .transport import Transport
+
+TIMEOUT_S = 15.0  # longer than a fail-over and the election of a controller take
+
+
+class Admin:
+    """A client of one cluster. Several threads may use it. Close it, or use it in a `with` statement.
+
+    ```python
+    with Admin("127.0.0.1:19092") as admin:
+        topic = admin.topics.create("orders", partitions=6)
+        print(admin.topics.watermarks(topic.places()))
+    ```
+
+    Args:
+        servers: Addresses, separated by commas; or client properties, as in a file for `--command-config`.
+        timeout_s: How long each call retries errors that may pass. A cluster that has never responded is not waited for.
+        needs_quorum: If false, a cluster without a quorum is used, too. Its metadata may be old.
+        client_id: The name of the client in logs and quotas.
+    """
+
+    def __init__(
+        self,
+        servers: str | Mapping[str, str] | Servers,
+        *,
+        timeout_s: float = TIMEOUT_S,
+        needs_quorum: bool = True,
+        client_id: str = "quorumlog-admin",
+    ) -> None:
+        self.servers = servers_of(servers)
+        self.transport = Transport(self.servers, client_id=client_id, timeout_s=timeout_s, needs_quorum=needs_quorum)
+        self.topics = Topics(self.transport)
+
+    def metadata(self, topics: Iterable[str] | None = None) -> Metadata:
+        """The brokers in service, and these topics or all."""
+        names = None if topics is None else list(topics)
+        return self.transport.persist(lambda: read_metadata(self.transport, names))
+
+    def close(self) -> None:
+        self.transport.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

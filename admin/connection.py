@@ -1,0 +1,182 @@
+"""One blocking connection to one node, with TLS and SASL. What can go wrong with it has a name: a `Finding`."""
+
+import contextlib
+import math
+import re
+import secrets
+import socket
+import ssl
+import time
+from collections.abc import Iterator
+from enum import Enum
+
+from quorumlog.wire.client.conversation import Conversation, Request, UnsupportedVersion
+from quorumlog.wire.client.sasl import BearerLogin, Login, LoginFailed, PlainLogin, ScramLogin
+from quorumlog.wire.codec import DecodeError, EncodeError, Struct
+
+from .errors import InvalidInput, Unavailable, Unsupported
+from .settings.oauth import TokenError
+from .settings.servers import OAUTHBEARER, Security, token_source
+
+ADDRESS = re.compile(r"(\[[0-9a-fA-F:.]+\]|[^\s:,\[\]]+):(\d{1,5})")
+OPENING_BYTES_MAX = 1 << 20  # of a response, until the server is known to speak Kafka's protocol
+RESPONSE_BYTES_MAX = 256 << 20
+SESSION_SHARE = 0.8  # of a SASL session, after which the connection is not used again
+IDLE_MAX_S = 60.0  # the same; servers and firewalls close idle connections
+
+
+class Finding(Enum):
+    """What is wrong with an address."""
+
+    LEADERLESS = "knows no leader of the quorum"
+    FOREIGN = "does not speak Kafka's protocol"
+    SILENT = "does not answer"
+    REFUSING = "refuses this client"
+
+
+class NodeUnavailable(Unavailable):
+    """One address cannot be used."""
+
+    def __init__(self, address: str, finding: Finding, detail: str = "") -> None:
+        self.address, self.finding, self.detail = address, finding, detail
+        self.is_retriable = finding is not Finding.REFUSING
+        super().__init__(f"{address} {finding.value}{f' ({detail})' if detail else ''}")
+
+
+def split_address(address: str) -> tuple[str, int] | None:
+    """Host and port of HOST:PORT or [IPV6]:PORT; None if it is neither."""
+    match = ADDRESS.fullmatch(address)
+    if match is None or not 0 < int(match[2]) < 65_536:
+        return None
+    return match[1].strip("[]"), int(match[2])
+
+
+def join_address(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+class Connection:
+    """Used by one thread at a time, and closed by its owner. After NodeUnavailable it is closed already."""
+
+    def __init__(self, address: str, security: Security, client_id: str, timeout_s: float) -> None:
+        """Connect, learn the server's versions, and log in. Raises NodeUnavailable."""
+        place = split_address(address)
+        if place is None:
+            raise InvalidInput(f"{address!r} is not HOST:PORT, such as 127.0.0.1:19092")
+        self.address = address
+        self.conversation = Conversation(client_id)
+        self.responses = 0
+        self._security = security
+        self._socket: socket.socket | None = None
+        with self._explained():
+            self._socket = socket.create_connection(place, timeout_s)
+            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if security.uses_tls:
+                self._socket = security.tls_context().wrap_socket(self._socket, server_hostname=place[0])
+            self._open(timeout_s)
+        self._used_at = time.monotonic()
+        self._ends_at = self._used_at + (SESSION_SHARE * self.conversation.session_lifetime_ms / 1000 or math.inf)
+
+    @property
+    def is_usable(self) -> bool:
+        return self._socket is not None and time.monotonic() < min(self._ends_at, self._used_at + IDLE_MAX_S)
+
+    def send(self, request: Request, timeout_s: float) -> Struct:
+        """The response, with whatever error codes it has. Raises NodeUnavailable, Unsupported and InvalidInput."""
+        with self._explained():
+            response = self._exchange(request, timeout_s, RESPONSE_BYTES_MAX)
+        self.responses += 1
+        self._used_at = time.monotonic()
+        return response
+
+    def close(self) -> None:
+        if self._socket is not None:
+            self._socket.close()
+            self._socket = None
+
+    def _open(self, timeout_s: float) -> None:
+        opening = self.conversation.opening(_login(self._security))
+        request = next(opening)
+        try:
+            response = self._exchange(request, timeout_s, OPENING_BYTES_MAX)
+        except (ConnectionError, ssl.SSLError) as error:
+            if not self._security.uses_tls:
+                raise NodeUnavailable(self.address, Finding.FOREIGN, _reason(error)) from error
+            # With TLS 1.3 the client learns only now that its certificate is refused.
+            detail = f"it closed the connection after the TLS handshake, {_reason(error)}: it may need a client certificate"
+            raise NodeUnavailable(self.address, Finding.REFUSING, detail) from error
+        with contextlib.suppress(StopIteration):
+            while True:
+                response = self._exchange(opening.send(response), timeout_s, OPENING_BYTES_MAX)
+
+    def _exchange(self, request: Request, timeout_s: float, bytes_max: int) -> Struct:
+        assert self._socket is not None, "the connection is closed"
+        frame, deadline = self.conversation.encode(request), time.monotonic() + timeout_s
+        self._socket.settimeout(timeout_s)
+        self._socket.sendall(len(frame).to_bytes(4) + frame)
+        size = int.from_bytes(_receive(self._socket, 4, deadline))
+        if size > bytes_max:
+            raise DecodeError(f"a response of {size} bytes; allowed are {bytes_max}")
+        return self.conversation.decode(_receive(self._socket, size, deadline))
+
+    @contextlib.contextmanager
+    def _explained(self) -> Iterator[None]:
+        """Close the connection after any failure, because a response may be unread."""
+        try:
+            yield
+        except BaseException as error:
+            self.close()
+            explained = _explanation(self.address, error)
+            if explained is None:
+                raise
+            raise explained from error
+
+
+def _explanation(address: str, error: BaseException) -> Exception | None:
+    match error:
+        case UnsupportedVersion():
+            return Unsupported(f"{address} does not support the request {error}")
+        case EncodeError():
+            return InvalidInput(f"the request cannot be sent: {error}")
+        case LoginFailed() | TokenError():
+            return NodeUnavailable(address, Finding.REFUSING, str(error))
+        case ssl.SSLCertVerificationError():
+            return NodeUnavailable(address, Finding.REFUSING, f"its certificate is not trusted: {error.verify_message}")
+        case ssl.SSLError() if not isinstance(error, ssl.SSLEOFError):
+            return NodeUnavailable(address, Finding.REFUSING, f"no TLS connection: {_reason(error)}")
+        case DecodeError():
+            return NodeUnavailable(address, Finding.FOREIGN)
+        case TimeoutError():
+            return NodeUnavailable(address, Finding.SILENT, "no answer in time")
+        case OSError():
+            return NodeUnavailable(address, Finding.SILENT, _reason(error))
+        case UnicodeError():
+            return NodeUnavailable(address, Finding.SILENT, "not a name of a host")
+    return None
+
+
+def _reason(error: OSError) -> str:
+    return (getattr(error, "reason", None) or error.strerror or str(error)).lower().replace("_", " ")
+
+
+def _receive(connection: socket.socket, size: int, deadline: float) -> bytes:
+    pieces = []
+    while size:
+        connection.settimeout(max(0.001, deadline - time.monotonic()))
+        pieces.append(connection.recv(min(size, 1 << 20)))
+        if not pieces[-1]:
+            raise ConnectionResetError("closed the connection")
+        size -= len(pieces[-1])
+        if size and time.monotonic() > deadline:
+            raise TimeoutError
+    return b"".join(pieces)
+
+
+def _login(security: Security) -> Login | None:
+    if not security.uses_sasl:
+        return None
+    if security.mechanism == OAUTHBEARER:
+        return BearerLogin(token_source(security).token().text)
+    if security.mechanism == "PLAIN":
+        return PlainLogin(security.user, security.password)
+    return ScramLogin(security.mechanism, security.user, security.password, secrets.token_hex(24), security.is_token)

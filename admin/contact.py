@@ -1,0 +1,92 @@
+"""The first contact with a cluster: which address responds, and whether its node knows a leader of the metadata quorum.
+
+A node that is cut off from the quorum still answers, with old metadata. A node that knows a leader is therefore preferred.
+"""
+
+import queue
+import threading
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from quorumlog.wire.client.conversation import Request
+from quorumlog.wire.codes import ApiKey, ErrorCode
+
+from .connection import Connection, Finding, NodeUnavailable
+from .errors import AdminError, Unavailable
+
+QUORUM = {"topics": [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]}
+QUORUM_TIMEOUT_S = 8.0  # longer than a node searches for a leader before it says that there is none
+CONTACT_TIMEOUT_S = 11.0
+HEAD_START_S = 0.1  # of an address, before the next one is tried beside it (RFC 8305)
+
+
+@dataclass(frozen=True, slots=True)
+class Contact:
+    """`controller` is None if the node cannot or may not name it. `complaint` says why the cluster has no quorum."""
+
+    address: str
+    controller: int | None = None
+    complaint: str | None = None
+
+
+def examine(connection: Connection) -> Contact:
+    """Raises NodeUnavailable. A server without a quorum of this kind, or that hides it from the user, counts as healthy."""
+    address, conversation = connection.address, connection.conversation
+    has_quorum = conversation.version_of(ApiKey.DESCRIBE_QUORUM) is not None
+    request = Request(ApiKey.DESCRIBE_QUORUM, QUORUM) if has_quorum else Request(ApiKey.METADATA, {"topics": []}, range(1, 100))
+    try:
+        response = connection.send(request, QUORUM_TIMEOUT_S)
+    except NodeUnavailable as error:
+        if isinstance(error.__cause__, ConnectionError) and not connection.responses:
+            raise NodeUnavailable(address, Finding.REFUSING, "it may need credentials: see --command-config") from error
+        raise
+    if not has_quorum or response.error_code == ErrorCode.cluster_authorization_failed:
+        return Contact(address)
+    if response.error_code or not response.topics:
+        raise NodeUnavailable(address, Finding.LEADERLESS)
+    return Contact(address, response.topics[0].partitions[0].leader_id)
+
+
+def make_contact(addresses: Sequence[str], attempt: Callable[[str], Contact]) -> Contact:
+    """The first node that knows a leader, or else one that does not. Raises Unavailable if no node responds.
+
+    Each address gets a thread for which nobody waits, because the lookup of a name cannot be interrupted.
+    """
+    results: queue.SimpleQueue[Contact | AdminError] = queue.SimpleQueue()
+
+    def run(address: str) -> None:
+        try:
+            results.put(attempt(address))
+        except AdminError as error:
+            results.put(error)
+
+    failures = {address: NodeUnavailable(address, Finding.SILENT, "no answer in time") for address in addresses}
+    waiting, unanswered, deadline = list(failures), len(failures), 0.0
+    while unanswered and (waiting or time.monotonic() < deadline):
+        if waiting:
+            threading.Thread(target=run, args=(waiting.pop(0),), name="contact", daemon=True).start()
+            deadline = time.monotonic() + CONTACT_TIMEOUT_S
+        try:
+            result = results.get(timeout=HEAD_START_S)
+        except queue.Empty:
+            continue
+        if isinstance(result, Contact):
+            return result
+        if not isinstance(result, NodeUnavailable):
+            raise result
+        failures[result.address], unanswered = result, unanswered - 1
+    return _without_quorum(list(failures.values()))
+
+
+def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
+    details = "; ".join(map(str, failures))
+    if leaderless := [one.address for one in failures if one.finding is Finding.LEADERLESS]:
+        complaint = f"the cluster has no quorum: a majority of its voters must be up and reach each other. {details}"
+        return Contact(leaderless[0], complaint=complaint)
+    if refusals := [str(one) for one in failures if one.finding is Finding.REFUSING]:
+        raise AdminError("; ".join(refusals))
+    if all(one.finding is Finding.FOREIGN for one in failures):
+        raise Unavailable(f"{details}: is this the port for Kafka clients, and does it need TLS?")
+    reasons, where = {one.detail for one in failures}, ",".join(one.address for one in failures)
+    raise Unavailable(f"no node answers at {where}: {reasons.pop()}" if len(reasons) == 1 else f"no node answers: {details}")

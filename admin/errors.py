@@ -1,0 +1,99 @@
+"""What `admin` raises. Each message is one sentence for an operator, and contains no secret."""
+
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ErrorCode
+
+Key = TypeVar("Key")
+Value = TypeVar("Value")
+
+NOT_PERMITTED = {
+    ErrorCode.topic_authorization_failed: "topic",
+    ErrorCode.group_authorization_failed: "group",
+    ErrorCode.cluster_authorization_failed: "cluster",
+    ErrorCode.transactional_id_authorization_failed: "transactional id",
+    ErrorCode.delegation_token_authorization_failed: "delegation token",
+}
+FAILURES_SHOWN = 3
+
+
+class AdminError(Exception):
+    """Base of all errors of `admin`. `code` is Kafka's error code, if a node has sent one."""
+
+    code: ErrorCode | None = None
+    is_retriable = False
+
+    @property
+    def is_not_permitted(self) -> bool:
+        return self.code in NOT_PERMITTED
+
+
+class InvalidInput(AdminError, ValueError):
+    """A setting, a file or a value cannot be used."""
+
+
+class NotFound(AdminError, LookupError):
+    """There is no such topic, partition, group, node or profile."""
+
+
+class Unsupported(AdminError):
+    """The cluster lacks an API, or a feature of quorumlog."""
+
+
+class Unavailable(AdminError):
+    """A node does not respond, or the cluster has no quorum. A change that was requested may have taken effect."""
+
+    is_retriable = True
+
+
+class Refused(AdminError):
+    """A node has responded with an error code. `subject` is what the request was about, such as "topic 'orders'"."""
+
+    code: ErrorCode
+
+    def __init__(self, code: int, message: str | None = None, subject: str = "") -> None:
+        try:
+            self.code = ErrorCode(code)
+        except ValueError:  # of a newer version of Kafka
+            self.code, message = ErrorCode.unknown_server_error, message or f"error {code}"
+        self.is_retriable = self.code.retriable or self.code is ErrorCode.broker_not_available
+        if not message:
+            kind = NOT_PERMITTED.get(self.code)
+            message = f"the user lacks a permission for the {kind}" if kind else self.code.name.replace("_", " ")
+            message = f"{subject}: {message}" if subject else message
+        self.message = message
+        super().__init__(f"{message} ({self.code.name.upper()})")
+
+
+class PartialFailure(AdminError):
+    """A request about several things has failed for some or all. `results` has the others. `code` is that of the first error."""
+
+    def __init__(self, results: Mapping[Any, Any], errors: Mapping[Any, AdminError]) -> None:
+        self.results, self.errors = dict(results), dict(errors)
+        self.code = next(iter(errors.values())).code
+        reasons = list(dict.fromkeys(map(str, errors.values())))
+        more = f"; and {len(reasons) - FAILURES_SHOWN} more" if len(reasons) > FAILURES_SHOWN else ""
+        super().__init__("; ".join(reasons[:FAILURES_SHOWN]) + more)
+
+
+def error_in(result: Struct, subject: str = "") -> Refused | None:
+    """The error of a response, or of one of its items."""
+    code = getattr(result, "error_code", 0)
+    return Refused(code, getattr(result, "error_message", None), subject) if code else None
+
+
+def checked(result: Struct, subject: str = "") -> Struct:
+    """A response, or one of its items. Raises Refused if it has an error."""
+    if (error := error_in(result, subject)) is not None:
+        raise error
+    return result
+
+
+def partly(request: Callable[[], Mapping[Key, Value]]) -> tuple[dict[Key, Value], dict[Key, AdminError]]:
+    """The results and the errors of a request about several things, for a caller that can do without some."""
+    try:
+        return dict(request()), {}
+    except PartialFailure as failure:
+        return failure.results, failure.errors

@@ -1,0 +1,115 @@
+"""The brokers, topics and partitions of a cluster, as one node knows them."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from uuid import UUID
+
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from .connection import join_address
+from .errors import AdminError, NotFound, Refused, checked
+from .suggest import unknown
+from .transport import Node, Transport
+
+VERSIONS = range(4, 100)  # older ones create the topics that they name
+
+
+@dataclass(frozen=True, slots=True)
+class Broker:
+    id: int
+    address: str
+    rack: str | None = None
+    is_fenced: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Partition:
+    """`leader` is None if there is none. The first replica is the preferred leader."""
+
+    number: int
+    leader: int | None
+    leader_epoch: int
+    replicas: tuple[int, ...]
+    in_sync: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Topic:
+    """`partitions` are in the order of their numbers."""
+
+    name: str
+    id: UUID
+    partitions: tuple[Partition, ...]
+    is_internal: bool = False
+
+    def places(self, numbers: Iterable[int] = ()) -> list[TopicPartition]:
+        """These partitions in order, or all. Raises NotFound for one that does not exist."""
+        known = range(len(self.partitions))
+        chosen = sorted(set(numbers)) or known
+        if missing := [number for number in chosen if number not in known]:
+            raise NotFound(f"topic {self.name!r} has partitions 0 to {len(known) - 1}, not {missing[0]}")
+        return [TopicPartition(self.name, number) for number in chosen]
+
+
+@dataclass(frozen=True, slots=True)
+class Metadata:
+    """`brokers` are those in service. `errors` has the requested topics that do not exist, or that the user may not describe."""
+
+    cluster_id: str | None
+    brokers: Mapping[int, Broker]
+    topics: Mapping[str, Topic]
+    errors: Mapping[str, Refused]
+
+
+def read_metadata(transport: Transport, topics: Iterable[str] | None = None, *, node: Node = None) -> Metadata:
+    """One attempt, for these topics or all. It creates no topic."""
+    named = None if topics is None else [{"name": name} for name in dict.fromkeys(topics)]
+    body = {"topics": named, "allow_auto_topic_creation": False}
+    response = checked(transport.send(ApiKey.METADATA, body, node=node, versions=VERSIONS))
+    transport.learn(response.brokers)
+    brokers = [Broker(one.node_id, join_address(one.host, one.port), one.rack) for one in response.brokers]
+    found = sorted(response.topics, key=lambda one: one.name or "")
+    return Metadata(
+        response.cluster_id,
+        {broker.id: broker for broker in sorted(brokers, key=lambda broker: broker.id)},
+        {one.name: _topic(one) for one in found if not one.error_code},
+        {one.name: Refused(one.error_code, subject=f"topic {one.name!r}") for one in found if one.error_code},
+    )
+
+
+def leaders(transport: Transport, places: Sequence[TopicPartition]) -> dict[TopicPartition, Node | AdminError]:
+    """The leader of each partition: a `locate` for `Transport.scatter`."""
+    metadata = read_metadata(transport, (place.topic for place in places))
+
+    def leader(place: TopicPartition) -> Node | AdminError:
+        topic, error = metadata.topics.get(place.topic), metadata.errors.get(place.topic)
+        if error is not None and error.code is not ErrorCode.unknown_topic_or_partition:
+            return error
+        if topic is None:
+            return NotFound(unknown("topic", place.topic, ()))
+        if not 0 <= place.partition < len(topic.partitions):
+            return NotFound(f"topic {topic.name!r} has partitions 0 to {len(topic.partitions) - 1}, not {place.partition}")
+        node = topic.partitions[place.partition].leader
+        return node if node in metadata.brokers else Refused(ErrorCode.leader_not_available, f"{place} has no leader")
+
+    return {place: leader(place) for place in places}
+
+
+def by_topic(places: Iterable[TopicPartition]) -> dict[str, list[int]]:
+    """Partitions as most requests list them."""
+    grouped: dict[str, list[int]] = {}
+    for topic, number in places:
+        grouped.setdefault(topic, []).append(number)
+    return grouped
+
+
+def _topic(topic: Struct) -> Topic:
+    partitions = sorted(map(_partition, topic.partitions), key=lambda one: one.number)
+    return Topic(topic.name, topic.topic_id, tuple(partitions), topic.is_internal)
+
+
+def _partition(one: Struct) -> Partition:
+    leader = one.leader_id if one.leader_id >= 0 else None
+    return Partition(one.partition_index, leader, one.leader_epoch, one.replica_nodes, one.isr_nodes)

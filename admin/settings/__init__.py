@@ -1,0 +1,1 @@
+"""Where a cluster is and how to log in: addresses, the environment, profiles and properties files."""

@@ -1,0 +1,155 @@
+"""Topics, and the offsets of their partitions: `Admin.topics`."""
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from typing import NamedTuple
+
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from .errors import AdminError, NotFound, Refused, Unavailable, checked, error_in
+from .metadata import Topic, by_topic, leaders, read_metadata
+from .patience import persist
+from .suggest import unknown
+from .transport import Node, Transport
+
+LATEST, EARLIEST = -1, -2  # in place of a timestamp
+CLUSTER_DEFAULT = -1
+TIMEOUT_MS = 10_000  # of the controller's decision
+METADATA_LAG_S = 1.0  # in which a node may not know what another one has created
+
+
+class Watermarks(NamedTuple):
+    """The first offset of a partition, and the one behind its last."""
+
+    start: int
+    end: int
+
+
+class Topics:
+    """Each method raises AdminError; those about several partitions raise PartialFailure."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def all(self) -> Mapping[str, Topic]:
+        """Those that the user may describe, by name."""
+        return self._transport.persist(lambda: read_metadata(self._transport)).topics
+
+    def find(self, name: str) -> Topic | None:
+        """None if there is no such topic now."""
+        metadata = self._transport.persist(lambda: read_metadata(self._transport, [name]))
+        error = metadata.errors.get(name)
+        if error is not None and not error.is_retriable and error.code is not ErrorCode.invalid_topic_exception:
+            raise error
+        return metadata.topics.get(name)
+
+    def describe(self, name: str) -> Topic:
+        """Raises NotFound, with a similar name if there is one."""
+        if (topic := self._awaited(name, lambda _: True, METADATA_LAG_S)) is None:
+            raise NotFound(unknown("topic", name, self.all()))
+        return topic
+
+    def create(
+        self,
+        name: str,
+        *,
+        partitions: int | None = None,
+        replication_factor: int | None = None,
+        configs: Mapping[str, str] | None = None,
+        exist_ok: bool = False,
+    ) -> Topic:
+        """Create a topic, and wait until each partition has a leader. The cluster has defaults for the numbers.
+
+        With `exist_ok`, a topic that exists is returned as it is, and needs no permission to create it.
+        """
+        if not exist_ok or self.find(name) is None:
+            topic = {
+                "name": name,
+                "num_partitions": partitions or CLUSTER_DEFAULT,
+                "replication_factor": replication_factor or CLUSTER_DEFAULT,
+                "configs": [{"name": key, "value": value} for key, value in (configs or {}).items()],
+            }
+            body = {"topics": [topic], "timeout_ms": TIMEOUT_MS}
+            attempt = partial(self._transport.send, ApiKey.CREATE_TOPICS, body)
+            self._change(lambda: checked(attempt().topics[0], f"topic {name!r}"), ErrorCode.topic_already_exists, exist_ok)
+        return self.wait_for_leaders(name)
+
+    def delete(self, name: str) -> None:
+        """Delete a topic and all its records."""
+        body = {"topic_names": [name], "topics": [{"name": name}], "timeout_ms": TIMEOUT_MS}
+        attempt = partial(self._transport.send, ApiKey.DELETE_TOPICS, body)
+        self._change(lambda: checked(attempt().responses[0], f"topic {name!r}"), ErrorCode.unknown_topic_or_partition, False)
+
+    def wait_for_leaders(self, name: str, partitions: int = 1) -> Topic:
+        """The topic, when it has at least so many partitions and each has a leader."""
+
+        def is_led(topic: Topic) -> bool:
+            return len(topic.partitions) >= partitions and all(one.leader is not None for one in topic.partitions)
+
+        timeout_s = self._transport.timeout_s
+        if (topic := self._awaited(name, is_led, timeout_s)) is None:
+            raise Unavailable(f"topic {name!r} has partitions without a leader after {timeout_s:g} s")
+        return topic
+
+    def offsets(
+        self, places: Iterable[TopicPartition], timestamp_ms: int, *, committed: bool = False
+    ) -> dict[TopicPartition, int | None]:
+        """The offset of the first record with this time or a later one, and None if there is none; or EARLIEST, or LATEST.
+
+        With `committed`, the log ends where the first open transaction begins.
+        """
+
+        def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, int | AdminError | None]:
+            topics = [
+                {"name": name, "partitions": [{"partition_index": number, "timestamp": timestamp_ms} for number in numbers]}
+                for name, numbers in by_topic(some).items()
+            ]
+            body = {"replica_id": -1, "isolation_level": int(committed), "topics": topics}
+            response = self._transport.send(ApiKey.LIST_OFFSETS, body, node=node, versions=range(2, 10))
+            found = {
+                TopicPartition(topic.name, one.partition_index): one for topic in response.topics for one in topic.partitions
+            }
+            return {place: error_in(one, str(place)) or (one.offset if one.offset >= 0 else None) for place, one in found.items()}
+
+        return self._transport.scatter(places, send, partial(leaders, self._transport))
+
+    def watermarks(self, places: Iterable[TopicPartition], *, committed: bool = False) -> dict[TopicPartition, Watermarks]:
+        """Where each partition starts and ends."""
+        starts = self.offsets(places, EARLIEST)
+        ends = self.offsets(starts, LATEST, committed=committed)
+        return {place: Watermarks(start or 0, ends[place] or 0) for place, start in starts.items()}
+
+    def _change(self, attempt: Callable[[], object], done: ErrorCode, is_done_ok: bool) -> None:
+        """`done` is the error of a change that has been made. After a lost response, this client may have made it."""
+        is_doubtful = is_done_ok
+
+        def once() -> None:
+            nonlocal is_doubtful
+            try:
+                attempt()
+            except AdminError as error:
+                if error.code is done and is_doubtful:
+                    return
+                error.is_retriable &= error.code is not done
+                is_doubtful |= not isinstance(error, Refused) or error.code is ErrorCode.request_timed_out
+                raise
+
+        self._transport.persist(once)
+
+    def _awaited(self, name: str, is_ready: Callable[[Topic], bool], timeout_s: float) -> Topic | None:
+        early = Unavailable(name)
+
+        def attempt() -> Topic:
+            topic = self.find(name)
+            if topic is None or not is_ready(topic):
+                raise early
+            return topic
+
+        try:
+            topic = self.find(name)  # with the patience of any request
+            return topic if topic is not None and is_ready(topic) else persist(attempt, timeout_s)
+        except Unavailable as error:
+            if error is not early:
+                raise
+        return None

@@ -1,0 +1,245 @@
+"""How requests reach the nodes of a cluster. It knows their addresses, and keeps connections to them.
+
+request -> persist -> send -> Connection.send          one response
+scatter -> locate, then send to each node at once      a result or an error for each key; only the failed keys are retried
+"""
+
+import threading
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import copy_context
+from typing import TypeVar
+
+from quorumlog.wire.client.conversation import ALL_VERSIONS, Request
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.encoding import Body
+
+from .connection import Connection, NodeUnavailable, join_address
+from .contact import Contact, examine, make_contact
+from .errors import AdminError, NotFound, PartialFailure, Unavailable, checked, error_in
+from .patience import persist
+from .settings.servers import Servers
+
+Key = TypeVar("Key")
+Value = TypeVar("Value")
+Node = int | None  # None: the node of the contact, which passes on to the controller what only that can decide
+
+CONNECT_TIMEOUT_S = 3.0
+REQUEST_TIMEOUT_S = 10.0
+MARGIN_S = 2.0  # beyond the time that a request gives the node
+NODES_AT_ONCE_MAX = 16
+IDLE_CONNECTIONS_MAX = 4  # to each node
+GROUP, TRANSACTION = 0, 1  # kinds of coordinators
+
+
+class Transport:
+    """Owned by an `Admin`. Several threads may use it. Each method raises AdminError."""
+
+    def __init__(self, servers: Servers, *, client_id: str, timeout_s: float, needs_quorum: bool) -> None:
+        self.servers = servers
+        self.timeout_s = timeout_s
+        self._client_id = client_id
+        self._needs_quorum = needs_quorum
+        self._contact: Contact | None = None
+        self._had_contact = False
+        self._addresses: dict[int, str] = {}  # by node id
+        self._idle: defaultdict[str, list[Connection]] = defaultdict(list)
+        self._lock = threading.Lock()  # of _idle and _is_closed
+        self._is_closed = False
+
+    def close(self) -> None:
+        with self._lock:
+            self._is_closed = True
+            for connections in self._idle.values():
+                while connections:
+                    connections.pop().close()
+
+    # --- one node
+
+    def request(self, api: ApiKey, body: Body, *, node: Node = None, versions: range = ALL_VERSIONS, subject: str = "") -> Struct:
+        """A response without an error code of its own, after retries. The caller checks the codes of its items."""
+        return self.persist(lambda: checked(self.send(api, body, node=node, versions=versions), subject))
+
+    def persist(self, attempt: Callable[[], Value]) -> Value:
+        """Repeat an attempt while its error may pass. A cluster that has never responded is not waited for."""
+        if not self._had_contact:
+            self._healthy_contact()
+        return persist(attempt, self.timeout_s)
+
+    def send(
+        self, api: ApiKey, body: Body, *, node: Node = None, versions: range = ALL_VERSIONS, timeout_s: float | None = None
+    ) -> Struct:
+        """One attempt, with whatever error codes its response has. The fields that the chosen version lacks are dropped."""
+        timeout_s = timeout_s or max(REQUEST_TIMEOUT_S, body.get("timeout_ms", 0) / 1000 + MARGIN_S)
+        with self._connection_to(node) as connection:
+            return connection.send(Request(api, body, versions), timeout_s)
+
+    def version_of(self, api: ApiKey, *, node: Node = None) -> int | None:
+        """The version in which a request would be sent; None if the node does not offer the API."""
+        with self._connection_to(node) as connection:
+            return connection.conversation.version_of(api)
+
+    # --- several nodes
+
+    def scatter(
+        self,
+        keys: Iterable[Key],
+        send: Callable[[Node, list[Key]], Mapping[Key, Value | AdminError]],
+        locate: Callable[[list[Key]], Mapping[Key, Node | AdminError]] = dict.fromkeys,
+    ) -> dict[Key, Value]:
+        """A result for each key, in their order. Raises PartialFailure, which has the results that there are.
+
+        `locate` names the node of each key; by default that of the contact. `send` makes one attempt at one node.
+        """
+        ordered = list(dict.fromkeys(keys))
+        results: dict[Key, Value] = {}
+        errors: dict[Key, AdminError] = {}
+
+        def attempt() -> None:
+            pending = [key for key in ordered if key not in results and (key not in errors or errors[key].is_retriable)]
+            for key, outcome in _outcomes(pending, send, locate).items():
+                if isinstance(outcome, AdminError):
+                    errors[key] = outcome
+                else:
+                    results[key] = outcome
+                    errors.pop(key, None)
+            if retriable := [error for error in errors.values() if error.is_retriable]:
+                raise retriable[0]
+
+        try:
+            self.persist(attempt)
+        except AdminError as error:
+            if error not in errors.values():  # `locate` has failed, or there is no contact
+                if not results:
+                    raise
+                errors = {key: errors.get(key, error) for key in ordered if key not in results}
+        found = {key: results[key] for key in ordered if key in results}
+        if errors:
+            raise PartialFailure(found, errors)
+        return found
+
+    def at_each(self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
+        """The result of the same attempt at each of these nodes. Raises PartialFailure."""
+        return self.scatter(nodes, lambda _, keys: {keys[0]: attempt(keys[0])}, lambda keys: {node: node for node in keys})
+
+    def coordinators(self, keys: Sequence[str], kind: int = GROUP) -> dict[str, Node | AdminError]:
+        """The coordinator of each group or transactional id: a `locate` for `scatter`."""
+        if (self.version_of(ApiKey.FIND_COORDINATOR) or 0) >= 4:
+            found = self.send(ApiKey.FIND_COORDINATOR, {"key_type": kind, "coordinator_keys": keys}).coordinators
+            by_key = {one.key: one for one in found}
+        else:
+            by_key = {key: self.send(ApiKey.FIND_COORDINATOR, {"key_type": kind, "key": key}) for key in keys}
+        self.learn(one for one in by_key.values() if not one.error_code)
+        name = "group" if kind == GROUP else "transactional id"
+        return {key: error_in(one, f"{name} {key!r}") or one.node_id for key, one in by_key.items()}
+
+    # --- addresses and connections
+
+    def contact(self) -> Contact:
+        """The node that gets the requests which any node can answer. Another one is chosen when it fails."""
+        contact = self._contact
+        if contact is None:
+            addresses = [address.strip() for address in self.servers.addresses.split(",")]
+            contact = self._contact = make_contact([*addresses, *list(self._addresses.values())], self._examine)
+        return contact
+
+    def learn(self, brokers: Iterable[Struct]) -> None:
+        """Keep the addresses of the brokers that a response names."""
+        self._addresses.update({one.node_id: join_address(one.host, one.port) for one in brokers})
+
+    def responds(self, address: str, timeout_s: float) -> bool:
+        """Whether a node accepts this client at the address now."""
+        try:
+            Connection(address, self.servers.security, self._client_id, timeout_s).close()
+        except AdminError:
+            return False
+        return True
+
+    def _healthy_contact(self) -> Contact:
+        contact = self.contact()
+        if contact.complaint is not None and self._needs_quorum:
+            self._contact = None
+            raise Unavailable(contact.complaint)
+        self._had_contact = True
+        return contact
+
+    def _examine(self, address: str) -> Contact:
+        with self._connection(address) as connection:
+            return examine(connection)
+
+    def _address_of(self, node: int) -> str:
+        if node not in self._addresses:
+            self.learn(self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100)).brokers)
+        if node not in self._addresses:
+            raise NotFound(f"broker {node} is not in service; in service are {', '.join(map(str, sorted(self._addresses)))}")
+        return self._addresses[node]
+
+    @contextmanager
+    def _connection_to(self, node: Node) -> Iterator[Connection]:
+        address = self._healthy_contact().address if node is None else self._address_of(node)
+        try:
+            with self._connection(address) as connection:
+                yield connection
+        except NodeUnavailable:
+            if self._contact is not None and self._contact.address == address:
+                self._contact = None
+            raise
+
+    @contextmanager
+    def _connection(self, address: str) -> Iterator[Connection]:
+        connection = self._take(address) or Connection(address, self.servers.security, self._client_id, CONNECT_TIMEOUT_S)
+        try:
+            yield connection
+        finally:
+            with self._lock:
+                if connection.is_usable and not self._is_closed and len(self._idle[address]) < IDLE_CONNECTIONS_MAX:
+                    self._idle[address].append(connection)
+                else:
+                    connection.close()
+
+    def _take(self, address: str) -> Connection | None:
+        with self._lock:
+            idle = self._idle[address]
+            while idle and not idle[-1].is_usable:
+                idle.pop().close()
+            return idle.pop() if idle else None
+
+
+def _outcomes(
+    keys: list[Key],
+    send: Callable[[Node, list[Key]], Mapping[Key, Value | AdminError]],
+    locate: Callable[[list[Key]], Mapping[Key, Node | AdminError]],
+) -> dict[Key, Value | AdminError]:
+    """One attempt for each key. No key stays without an outcome."""
+    outcomes: dict[Key, Value | AdminError] = {}
+    by_node: defaultdict[Node, list[Key]] = defaultdict(list)
+    for key, node in locate(keys).items() if keys else ():
+        if isinstance(node, AdminError):
+            outcomes[key] = node
+        else:
+            by_node[node].append(key)
+
+    def send_to(node: Node) -> Mapping[Key, Value | AdminError]:
+        try:
+            return send(node, by_node[node])
+        except AdminError as error:
+            return dict.fromkeys(by_node[node], error)
+
+    for some in in_parallel(send_to, list(by_node)):
+        outcomes |= some
+    return {key: outcomes[key] if key in outcomes else AdminError(f"the response lacks {key}") for key in keys}
+
+
+def in_parallel(work: Callable[[Key], Value], items: Sequence[Key]) -> list[Value]:
+    """The results in the order of the items. A slow node does not delay the requests to the others."""
+    if len(items) <= 1:
+        return [work(item) for item in items]
+    from concurrent.futures import ThreadPoolExecutor  # it imports logging, which most commands do not need
+
+    pool = ThreadPoolExecutor(min(len(items), NODES_AT_ONCE_MAX), "admin")
+    try:
+        return [future.result() for future in [pool.submit(copy_context().run, work, item) for item in items]]
+    finally:
+        pool.shutdown(wait=False, cancel_futures=True)

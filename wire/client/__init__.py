@@ -1,0 +1,1 @@
+"""The client's side of Kafka's protocol, without I/O: the choice of versions, and SASL."""

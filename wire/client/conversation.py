@@ -1,0 +1,87 @@
+"""The requests and responses of one connection, as its client sees them.
+
+opening: ApiVersions -> (SaslHandshake -> SaslAuthenticate ...) -> any request
+"""
+
+from collections.abc import Generator
+from dataclasses import dataclass
+
+from quorumlog.wire.catalogue import known_versions
+from quorumlog.wire.codec import DecodeError, Struct, decode_response, encode_request
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.encoding import Body
+from quorumlog.wire.headers import RequestHeader, encode_request_header, read_response_header
+
+from .sasl import Login, LoginFailed
+
+ALL_VERSIONS = range(1 << 15)
+
+
+class UnsupportedVersion(Exception):
+    """The server offers no version of an API that the client can use."""
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """The newest of `versions` that both sides know is sent. The fields that it lacks are dropped from the body."""
+
+    api: ApiKey
+    body: Body
+    versions: range = ALL_VERSIONS
+
+
+class Conversation:
+    """Owned by a connection, which sends one request at a time."""
+
+    def __init__(self, client_id: str) -> None:
+        self.offered: dict[int, range] = {ApiKey.API_VERSIONS: range(1)}
+        self.session_lifetime_ms = 0  # after which the server closes the connection; 0: never
+        self._client_id = client_id
+        self._sent = RequestHeader(ApiKey.API_VERSIONS, 0, 0, client_id)
+
+    def version_of(self, api: ApiKey, versions: range = ALL_VERSIONS) -> int | None:
+        """The version that a request would have; None if there is none."""
+        offered = self.offered.get(api, ())
+        return next((one for one in reversed(known_versions(api)) if one in offered and one in versions), None)
+
+    def encode(self, request: Request) -> bytes:
+        """The frame, without its size. Raises UnsupportedVersion, and EncodeError for a value that its field cannot hold."""
+        version = self.version_of(request.api, request.versions)
+        if version is None:
+            name = request.api.name.title().replace("_", "")
+            raise UnsupportedVersion(f"{name} in version {request.versions[0]} or later" if request.versions[0] else name)
+        body = encode_request(request.api, version, request.body)
+        self._sent = RequestHeader(request.api, version, self._sent.correlation_id + 1, self._client_id)
+        return encode_request_header(self._sent) + body
+
+    def decode(self, frame: bytes) -> Struct:
+        """The response to the last request. Raises DecodeError."""
+        api, version, correlation_id, _ = self._sent
+        received_id, position = read_response_header(frame, api, version)
+        if received_id != correlation_id:
+            raise DecodeError(f"the response to request {received_id}; expected was {correlation_id}")
+        return decode_response(api, version, frame, position)
+
+    def opening(self, login: Login | None) -> Generator[Request, Struct, None]:
+        """The first requests of a connection. Send each one's response into the generator. Raises LoginFailed and DecodeError."""
+        response = yield Request(ApiKey.API_VERSIONS, {})  # every server understands version 0
+        if response.error_code:
+            raise DecodeError(f"ApiVersions failed with error {response.error_code}")
+        self.offered = {one.api_key: range(one.min_version, one.max_version + 1) for one in response.api_keys}
+        if login is not None:
+            yield from self._logging_in(login)
+
+    def _logging_in(self, login: Login) -> Generator[Request, Struct, None]:
+        response = yield Request(ApiKey.SASL_HANDSHAKE, {"mechanism": login.mechanism}, range(1, 2))
+        if response.error_code == ErrorCode.unsupported_sasl_mechanism:
+            others = f"; it supports {', '.join(response.mechanisms)}" if response.mechanisms else ""
+            raise LoginFailed(f"it does not support {login.mechanism}{others}")
+        if response.error_code:
+            raise LoginFailed("this listener does not use SASL")
+        message: bytes | None = login.first()
+        while message is not None:
+            response = yield Request(ApiKey.SASL_AUTHENTICATE, {"auth_bytes": message})
+            if response.error_code:
+                raise LoginFailed(response.error_message or "authentication failed")
+            self.session_lifetime_ms = response.session_lifetime_ms
+            message = login.step(bytes(response.auth_bytes))
