@@ -8,7 +8,7 @@ import pytest
 from quorumlog.admin.settings.choice import Source, choose, combined, read_file
 from quorumlog.admin.settings.profiles import Profiles, default_path
 from quorumlog.admin.settings.properties import PropertyError, parse_login, parse_properties
-from quorumlog.admin.settings.servers import Security, canonical, librdkafka_settings, python_settings, read_security
+from quorumlog.admin.settings.servers import Security, canonical, librdkafka_settings, read_security
 from tests.cli.conftest import Run
 
 JAVA = r"""
@@ -45,7 +45,7 @@ def test_both_kinds_of_names_mean_the_same() -> None:
     expected = Security(protocol="SASL_PLAINTEXT", mechanism="SCRAM-SHA-256", user="alice", password='a"b=c;')
     assert read_security(canonical(parse_properties(JAVA))) == expected
     assert read_security(canonical(LIBRDKAFKA)) == expected
-    assert librdkafka_settings(expected)["sasl.password"] == python_settings(expected)["sasl_plain_password"] == 'a"b=c;'
+    assert librdkafka_settings(expected)["sasl.password"] == 'a"b=c;'
 
 
 @pytest.mark.parametrize(
