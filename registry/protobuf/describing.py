@@ -181,7 +181,8 @@ def _ranges(ranges: Iterable[str], highest: int) -> Iterable[tuple[int, int]]:
 def _set_option(options: Message, option: ast.Option) -> None:
     """One of Protobuf's own."""
     field = options.DESCRIPTOR.fields_by_name.get(option.name)
-    if field is None or field.message_type is not None or field.is_repeated:
+    # Only a repeated field has this default. protobuf 5 lacks `is_repeated`.
+    if field is None or field.message_type is not None or field.default_value == []:
         return
     value = option.value
     if field.enum_type is not None:

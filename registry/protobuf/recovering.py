@@ -111,6 +111,7 @@ def _range(start: int, end: int, highest: int) -> str:
 
 def _options(options: Message) -> Iterator[ast.Option]:
     for field, value in options.ListFields():
-        if field.message_type is None and not field.is_repeated and not field.is_extension and field.name != "map_entry":
+        # Only a repeated field has this default. protobuf 5 lacks `is_repeated`.
+        if field.message_type is None and field.default_value != [] and not field.is_extension and field.name != "map_entry":
             enum = field.enum_type
             yield ast.Option(field.name, value if enum is None else ast.Identifier(enum.values_by_number[value].name))
