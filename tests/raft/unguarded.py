@@ -114,8 +114,8 @@ GUARDS: dict[str, tuple[Edit, ...]] = {
         edit(f"{RAFT}.engine.electorate:Electorate.counts", "c2252efd2511", ("if admitted is None:", "if True:")),
         edit(
             f"{RAFT}.engine.electorate:Electorate.may_elect",
-            "63982dc41a38",
-            ("if not self.counts(envelope):\n        return False", "return True"),
+            "c373cda204a7",
+            ("if not envelope.storage or not self.counts(envelope):\n        return False", "return True"),
         ),
         edit(
             f"{RAFT}.engine.electorate:Electorate.may_vote_for",
