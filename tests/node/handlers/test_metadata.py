@@ -11,6 +11,7 @@ from immutables import Map
 
 from quorumlog.metadata.image import NO_LEADER, Broker, Endpoint, Image, Listener, PartitionState, Topic
 from quorumlog.metadata.requests import NewTopic
+from quorumlog.node.audit import Audit
 from quorumlog.node.config import NodeConfig
 from quorumlog.node.handlers import metadata
 from quorumlog.node.handlers.metadata import handle_metadata
@@ -56,6 +57,7 @@ class Stage:
             image=image,
             cluster=cluster,
             first_uses=first_uses,
+            audit=Audit(1, LoopClock()),
             throttling=Throttling(LoopClock()),
             failure_detector=failure_detector,
             config=CONFIG,
