@@ -1,4 +1,4 @@
-"""The loop of `docs/operations/rolling-restart.md` restarts one node after the other, and stops if that is not safe."""
+"""The loop of `docs/operations/upgrades.md` restarts one node after the other, and stops if that is not safe."""
 
 from pathlib import Path
 
@@ -29,5 +29,5 @@ def test_the_loop_stops_when_a_command_fails(tmp_path: Path, fails: str, called:
         (tmp_path / name).write_text(PROGRAM)
         (tmp_path / name).chmod(0o755)
     calls = tmp_path / "calls"
-    run_block("rolling-restart.md", tmp_path, {"CALLS": str(calls), "FAILS": fails}, programs=tmp_path)
+    run_block("upgrades.md", tmp_path, {"CALLS": str(calls), "FAILS": fails}, programs=tmp_path)
     assert calls.read_text().splitlines() == called
