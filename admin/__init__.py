@@ -1,6 +1,8 @@
 """The one way to a cluster: a typed client on `wire/`, and the libraries that are built on it. Nothing here prints.
 
 Admin -> Topics, ... -> Transport (retries, partial failure) -> Connection (TLS, SASL) -> wire.client
+
+Change here: a request to a cluster, its retries and its errors.
 """
 
 from quorumlog.wire.codes import ErrorCode
