@@ -1,0 +1,120 @@
+"""Positions in a partition as people write them, and their offsets."""
+
+import datetime
+import re
+import time
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import InvalidInput
+from quorumlog.admin.topics import Watermarks
+from quorumlog.wire.ids import TopicPartition
+
+UNITS_S = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
+AGO = re.compile(r"(\d{1,9})([smhd])")
+SHIFT = re.compile(r"[+-]\d{1,18}")
+
+
+@dataclass(frozen=True, slots=True)
+class Earliest:
+    """The start of the log."""
+
+
+@dataclass(frozen=True, slots=True)
+class Latest:
+    """The end of the log."""
+
+
+@dataclass(frozen=True, slots=True)
+class Exactly:
+    """One offset."""
+
+    offset: int
+
+
+@dataclass(frozen=True, slots=True)
+class Shift:
+    """So many offsets behind the start, or before the end if it is negative. For a group: from its committed offset."""
+
+    count: int
+
+
+@dataclass(frozen=True, slots=True)
+class At:
+    """The first record that is not older than this Unix time in milliseconds."""
+
+    timestamp_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Ago:
+    """The first record that is not older than so many seconds before now."""
+
+    seconds: int
+
+    @property
+    def timestamp_ms(self) -> int:
+        return round(1000 * (time.time() - self.seconds))
+
+
+Goal = Earliest | Latest | Exactly | Shift | At | Ago
+EARLIEST, LATEST = Earliest(), Latest()
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """Offsets of one partition, without `end`. `epoch` is that of the leader that wrote the record before `start`, if known."""
+
+    start: int
+    end: int
+    epoch: int | None = None
+
+    @property
+    def count(self) -> int:
+        return self.end - self.start
+
+
+def goal(text: str) -> Goal:
+    """`earliest` (or `beginning`), `latest` (or `end`), an offset, +N or -N, an age (2h), a time in ISO 8601."""
+    words: dict[str, Goal] = {"earliest": EARLIEST, "beginning": EARLIEST, "latest": LATEST, "end": LATEST}
+    if text in words:
+        return words[text]
+    if text.isdecimal() and len(text) < 19:
+        return Exactly(int(text))
+    if SHIFT.fullmatch(text):
+        return Shift(int(text))
+    if ago := AGO.fullmatch(text):
+        return Ago(int(ago[1]) * UNITS_S[ago[2]])
+    try:
+        return At(round(datetime.datetime.fromisoformat(text).astimezone().timestamp() * 1000))
+    except (ValueError, OverflowError) as error:
+        raise InvalidInput(
+            f"{text!r} is neither 'earliest', 'latest', an offset, a shift like -100, an age like 2h, "
+            "nor a time like 2025-01-31T12:00Z"
+        ) from error
+
+
+def spans(
+    admin: Admin, places: Iterable[TopicPartition], start: Goal = EARLIEST, end: Goal = LATEST, *, committed: bool = True
+) -> dict[TopicPartition, Span]:
+    """The offsets between two positions, never outside the log. With `committed`, an open transaction ends the log."""
+    logs = admin.topics.watermarks(places, committed=committed)
+    starts, ends = _offsets(admin, logs, start), _offsets(admin, logs, end)
+    return {place: Span(starts[place], max(starts[place], ends[place])) for place in logs}
+
+
+def _offsets(admin: Admin, logs: Mapping[TopicPartition, Watermarks], wanted: Goal) -> dict[TopicPartition, int]:
+    found: Mapping[TopicPartition, int | None]
+    match wanted:
+        case Earliest():
+            found = {place: log.start for place, log in logs.items()}
+        case Latest():
+            found = dict.fromkeys(logs)
+        case Exactly(offset=offset):
+            found = dict.fromkeys(logs, offset)
+        case Shift(count=count):
+            found = {place: (log.end if count < 0 else log.start) + count for place, log in logs.items()}
+        case At() | Ago():
+            found = admin.topics.offsets(logs, max(0, wanted.timestamp_ms))  # a negative time has another meaning
+    return {place: max(log.start, log.end if (at := found[place]) is None else min(at, log.end)) for place, log in logs.items()}
