@@ -2,7 +2,7 @@
 PYTHON ?= python3
 BIN := .venv/bin
 INSTALLED := .venv/.installed
-# Generated code needs a protobuf at least as new as its generator. This one is of 5.29.0, the lower bound in pyproject.toml.
+# Generated code needs a protobuf at least as new as its generator. This one is of 5.29, the lower bound in pyproject.toml.
 OLDEST_PROTOC := grpcio-tools==1.71.0
 SIDE_BY_SIDE := -n 2 --dist loadfile --no-loadscope-reorder
 PACKAGES := $(patsubst %/py.typed,quorumlog.%,$(wildcard */py.typed))
@@ -11,7 +11,7 @@ PACKAGES := $(patsubst %/py.typed,quorumlog.%,$(wildcard */py.typed))
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo shop test test-rest test-all verify fix proto bench figures picture chaos attacks sim clients reactions streams foreign-suites million nightly compose-test docs tutorials pages wheels release clean
+.PHONY: help demo shop test test-rest test-all verify fix proto bench figures picture chaos attacks sim clients reactions streams foreign-suites million nightly compose-test docs tutorials pages wheels lowest release clean
 
 help: ## say what can be made
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1	\2/p' Makefile | expand -t 20
@@ -107,8 +107,11 @@ pages: $(INSTALLED) ## run the code blocks of the other pages of docs/, and coun
 wheels: $(INSTALLED) ## try the last commit's wheel in empty environments; PYTHONS="python3.12 python3.13"
 	$(BIN)/python -m tests.packaging.wheels $(PYTHONS)
 
-release: $(INSTALLED) ## wheel, sdist, SBOM, image and changelog of VERSION=0.2.0; ARGS=--dry-run only checks (docs/releases.md)
-	@test -n "$(VERSION)" || { echo "make: name the version: make release VERSION=0.2.0" >&2; exit 2; }
+lowest: $(INSTALLED) ## run the README's test and each group of commands with the lowest allowed dependencies
+	$(BIN)/python -m tests.packaging.lowest
+
+release: $(INSTALLED) ## wheel, sdist, SBOM, image and changelog of VERSION=0.3.0; ARGS=--dry-run only checks (docs/releases.md)
+	@test -n "$(VERSION)" || { echo "make: name the version: make release VERSION=0.3.0" >&2; exit 2; }
 	$(BIN)/python -m tests.release "$(VERSION)" $(ARGS)
 
 clean: ## remove what make made, .venv included

@@ -37,7 +37,7 @@ SOURCES = {
     ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG.value: "all brokers",
     ConfigSource.STATIC_BROKER_CONFIG.value: "static",
     ConfigSource.DEFAULT_CONFIG.value: "default",
-    8: "group",  # confluent-kafka has a name for it from version 2.10 on
+    ConfigSource.GROUP_CONFIG.value: "group",
 }
 DEFAULTS = ("default", "static")
 

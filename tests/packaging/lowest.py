@@ -1,0 +1,54 @@
+"""Checks the lower bounds in pyproject.toml: `make lowest`.
+
+It installs the working tree into an empty environment, with each dependency of the package and of its users' extras in the lowest
+allowed version. There it runs the README's test, and lowest_trial.py.
+"""
+
+import shutil
+import subprocess
+import sys
+import tempfile
+import tomllib
+from pathlib import Path
+
+from packaging.requirements import Requirement
+
+from tests.docs.blocks import ROOT, blocks
+
+EXTRAS = ("cdc", "outbox", "projections", "report", "testing")
+TIMEOUT_S = 600
+
+
+def lowest_versions() -> list[str]:
+    """A constraint for each dependency."""
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    lines = [*project["dependencies"], *(line for extra in EXTRAS for line in project["optional-dependencies"][extra])]
+    found = set()
+    for wanted in map(Requirement, lines):
+        [bound] = [one.version for one in wanted.specifier if one.operator in (">=", "==")]
+        found.add(f"{wanted.name}=={bound}")
+    return sorted(found)
+
+
+def main() -> int:
+    with tempfile.TemporaryDirectory(prefix="quorumlog-lowest-") as name:
+        directory = Path(name)
+        for package in (marker.parent for marker in ROOT.glob("*/py.typed")):
+            shutil.copytree(package, directory / "source" / package.name, ignore=shutil.ignore_patterns("__pycache__"))
+        for file in ("pyproject.toml", "README.md", "LICENSE"):
+            shutil.copy(ROOT / file, directory / "source")
+        (directory / "lowest.txt").write_text("\n".join(lowest_versions()))
+        (directory / "test_readme.py").write_text(*[one for one in blocks("README.md", "python") if "(quorumlog)" in one])
+        shutil.copy(Path(__file__).with_name("lowest_trial.py"), directory / "test_trial.py")
+        for command in (
+            [sys.executable, "-m", "venv", "venv"],
+            ["venv/bin/pip", "install", "--quiet", "--constraint", "lowest.txt", f"./source[{','.join(EXTRAS)}]", "aiokafka"],
+            ["venv/bin/pytest", "-q", "--disable-warnings", "--tb=short", "test_readme.py", "test_trial.py"],
+        ):
+            if status := subprocess.run(command, cwd=directory, check=False, timeout=TIMEOUT_S).returncode:
+                return status
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,140 @@
+"""Each group of commands against secured node processes. lowest.py runs this file with the lowest allowed dependencies."""
+
+import json
+import os
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+from importlib import import_module
+from pathlib import Path
+from pkgutil import walk_packages
+from urllib.request import urlopen
+
+import pytest
+
+from quorumlog.cli.main import COMMANDS
+from quorumlog.local.layout import ReservedPorts
+from quorumlog.testing import Cluster
+
+PROGRAM = str(Path(sys.executable).with_name("quorumlog"))
+SEND = {"process": 1, "invoked": 1, "completed": 2, "kind": "send", "outcome": "ok"}
+FILES = {
+    "order.avsc": '{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "int"}]}',
+    "order.json": '{"type": "object", "properties": {"id": {"$ref": "#/$defs/id"}}, "$defs": {"id": {"type": "integer"}}}',
+    "order.proto": 'syntax = "proto3"; import "google/type/money.proto"; option java_package = "shop"; '
+    "message Order { repeated google.type.Money totals = 1 [deprecated = true]; }",
+    "history.jsonl": json.dumps(SEND | {"steps": [{"send": "orders-0", "value": "a", "offset": 0}]}) + "\n",
+    "password": "a long password\n",
+}
+# A command, and a part of its output. They run in this order.
+LINES = """
+topics create orders --partitions 2 --config retention.ms=86400000 -> created orders
+topics describe orders --output yaml -> retention.ms
+topics elect ->
+produce orders ->
+consume orders --group billing --from beginning --max 1 -> order 1
+tail orders --match-value ^order -> order 1
+copy orders again -> 1 records copied
+groups list -> billing
+groups describe billing -> orders
+groups reset billing --topic orders --to 1h --execute -> orders
+configs alter group billing --set consumer.session.timeout.ms=50000 -> 1 settings changed
+configs describe group billing -> 50000
+configs describe broker 1 --all -> log.retention.ms
+configs describe broker --all-brokers ->
+cluster status ->
+cluster health --wait 60 ->
+cluster events -> orders
+nodes list ->
+quorum status ->
+features describe -> quorumlog.version
+balance plan ->
+disk usage ->
+partitions hot orders ->
+transactions list ->
+dlq list ->
+users create alice --password-file password -> alice
+users list -> alice
+acls create --user alice --operation read --resource topic:orders ->
+acls list -> alice
+quotas set --user alice producer_byte_rate=100000 ->
+quotas list -> producer_byte_rate
+tokens list ->
+backup create copies -> orders
+backup restore copies --topic orders --prefix restored- --rules -> restored-orders
+support-bundle bundle.tar.gz ->
+profile list ->
+local status --dir cluster ->
+outbox create-table sqlite:///shop.db ->
+outbox run sqlite:///shop.db --until-empty ->
+check history.jsonl --report plot.png ->
+capacity --rate 5MB/s --partitions 30 ->
+certs --dir certs --cluster-id trial --nodes 1 ->
+completion bash -> quorumlog
+demo --records 1000 -> lost: 0, twice: 0
+projections --help -> switch
+cdc --help -> run
+host --help -> --config
+stray --help -> restore
+"""
+STEPS = [tuple(part.strip() for part in line.split("->")) for line in LINES.strip().splitlines()]
+
+
+def run(line: str, directory: Path, environment: dict[str, str]) -> str:
+    options = {"cwd": directory, "env": os.environ | environment, "input": "order 1\n", "text": True, "timeout": 120}
+    done = subprocess.run([PROGRAM, *shlex.split(line)], capture_output=True, check=False, **options)
+    assert done.returncode == 0 and "Traceback" not in done.stderr, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+@pytest.fixture(scope="module")
+def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("trial")
+    for name, text in FILES.items():
+        (directory / name).write_text(text)
+    return directory
+
+
+@pytest.fixture(scope="module")
+def environment(directory: Path) -> Iterator[dict[str, str]]:
+    """The variables by which commands reach the cluster."""
+    own = {"XDG_CONFIG_HOME": str(directory)}
+    ports = ReservedPorts(3)
+    settings = f"--set delegation_token_secret={'s' * 32} --set session_timeout_ms=9000"
+    run(f"local up --secure --detach --dir cluster --base-port {ports.base_port} {settings}", directory, own)
+    try:
+        words = shlex.split(run("local env --dir cluster", directory, own), comments=True)
+        yield own | dict(word.split("=", 1) for word in words if "=" in word)
+    finally:
+        run("local down --dir cluster", directory, own)
+        ports.release()
+
+
+@pytest.mark.parametrize(("line", "expected"), STEPS, ids=[line for line, _ in STEPS])
+def test_a_command(line: str, expected: str, directory: Path, environment: dict[str, str]) -> None:
+    assert expected in run(line, directory, environment)
+
+
+def test_no_group_of_commands_is_left_out() -> None:
+    assert set(COMMANDS) - {line.split()[0] for line, _ in STEPS} == {"schema"}
+
+
+@pytest.mark.parametrize("file", ["order.avsc", "order.json", "order.proto"])
+def test_a_schema(quorumlog: Cluster, directory: Path, file: str) -> None:
+    at = f"--registry {quorumlog.schema_registry_url}"
+    run(f"schema register {file} {file} {at}", directory, {})
+    assert "id" in run(f"schema get {file} --output json {at}", directory, {})
+
+
+def test_the_metrics_of_a_node(quorumlog_cluster) -> None:
+    with urlopen(f"http://{quorumlog_cluster.nodes[0].http}/metrics", timeout=60) as response:
+        assert b"# TYPE quorumlog_" in response.read()
+
+
+def test_each_module_can_be_imported() -> None:
+    """This covers the drivers of databases that do not run here."""
+    names = [one.name for one in walk_packages(import_module("quorumlog").__path__, "quorumlog.")]
+    assert "quorumlog.connect.cdc.mongodb" in names
+    for name in names:
+        import_module(name)
