@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Self
 
+from .configs import Configs
 from .metadata import Metadata, read_metadata
 from .settings.servers import Servers, servers_of
 from .topics import Topics
@@ -38,6 +39,7 @@ class Admin:
         self.servers = servers_of(servers)
         self.transport = Transport(self.servers, client_id=client_id, timeout_s=timeout_s, needs_quorum=needs_quorum)
         self.topics = Topics(self.transport)
+        self.configs = Configs(self.transport)
 
     def metadata(self, topics: Iterable[str] | None = None) -> Metadata:
         """The brokers in service, and these topics or all."""

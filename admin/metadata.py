@@ -1,6 +1,6 @@
 """The brokers, topics and partitions of a cluster, as one node knows them."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
@@ -103,6 +103,21 @@ def by_topic(places: Iterable[TopicPartition]) -> dict[str, list[int]]:
     for topic, number in places:
         grouped.setdefault(topic, []).append(number)
     return grouped
+
+
+def with_fields(
+    places: Iterable[TopicPartition], fields: Callable[[TopicPartition], Mapping[str, object]]
+) -> list[dict[str, object]]:
+    """Partitions as the requests list them that say something about each."""
+    return [
+        {"name": name, "partitions": [{"partition_index": one, **fields(TopicPartition(name, one))} for one in numbers]}
+        for name, numbers in by_topic(places).items()
+    ]
+
+
+def by_place(topics: Iterable[Struct]) -> dict[TopicPartition, Struct]:
+    """The partitions in most responses."""
+    return {TopicPartition(topic.name, one.partition_index): one for topic in topics for one in topic.partitions}
 
 
 def _topic(topic: Struct) -> Topic:

@@ -4,11 +4,12 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
+from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
 from .errors import AdminError, NotFound, Refused, Unavailable, checked, error_in
-from .metadata import Topic, by_topic, leaders, read_metadata
+from .metadata import Topic, by_place, leaders, read_metadata, with_fields
 from .patience import persist
 from .suggest import unknown
 from .transport import Node, Transport
@@ -17,6 +18,11 @@ LATEST, EARLIEST = -1, -2  # in place of a timestamp
 CLUSTER_DEFAULT = -1
 TIMEOUT_MS = 10_000  # of the controller's decision
 METADATA_LAG_S = 1.0  # in which a node may not know what another one has created
+UNDELETABLE = {  # the response to DeleteRecords has a code, and no message
+    ErrorCode.invalid_topic_exception: "it is an internal topic",
+    ErrorCode.policy_violation: "either its cleanup.policy lacks delete, or it is _schemas or the audit topic, and lacks "
+    "the setting quorumlog.allow.unsafe.changes=true",
+}
 
 
 class Watermarks(NamedTuple):
@@ -81,6 +87,31 @@ class Topics:
         attempt = partial(self._transport.send, ApiKey.DELETE_TOPICS, body)
         self._change(lambda: checked(attempt().responses[0], f"topic {name!r}"), ErrorCode.unknown_topic_or_partition, False)
 
+    def add_partitions(self, name: str, count: int) -> Topic:
+        """Increase the number of partitions to `count`, and wait until each has a leader."""
+        self.describe(name)
+        body = {"topics": [{"name": name, "count": count, "assignments": None}], "timeout_ms": TIMEOUT_MS}
+        attempt = partial(self._transport.send, ApiKey.CREATE_PARTITIONS, body)
+        self._change(lambda: checked(attempt().results[0], f"topic {name!r}"), ErrorCode.invalid_partitions, False)
+        return self.wait_for_leaders(name, count)
+
+    def delete_records(self, before: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
+        """Delete the records before an offset of each partition, or all with LATEST. Returns the new first offsets."""
+
+        def outcome(place: TopicPartition, one: Struct) -> int | AdminError:
+            if reason := UNDELETABLE.get(one.error_code):
+                return Refused(one.error_code, f"the records of {place.topic} cannot be deleted: {reason}")
+            if one.error_code == ErrorCode.offset_out_of_range:
+                return Refused(one.error_code, f"{place.topic}:{place.partition} has no offset {before[place]} yet")
+            return error_in(one, str(place)) or int(one.low_watermark)
+
+        def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, int | AdminError]:
+            topics = with_fields(some, lambda place: {"offset": before[place]})
+            response = self._transport.send(ApiKey.DELETE_RECORDS, {"topics": topics, "timeout_ms": TIMEOUT_MS}, node=node)
+            return {place: outcome(place, one) for place, one in by_place(response.topics).items()}
+
+        return self._transport.scatter(before, send, partial(leaders, self._transport))
+
     def wait_for_leaders(self, name: str, partitions: int = 1) -> Topic:
         """The topic, when it has at least so many partitions and each has a leader."""
 
@@ -101,15 +132,10 @@ class Topics:
         """
 
         def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, int | AdminError | None]:
-            topics = [
-                {"name": name, "partitions": [{"partition_index": number, "timestamp": timestamp_ms} for number in numbers]}
-                for name, numbers in by_topic(some).items()
-            ]
+            topics = with_fields(some, lambda _: {"timestamp": timestamp_ms})
             body = {"replica_id": -1, "isolation_level": int(committed), "topics": topics}
             response = self._transport.send(ApiKey.LIST_OFFSETS, body, node=node, versions=range(2, 10))
-            found = {
-                TopicPartition(topic.name, one.partition_index): one for topic in response.topics for one in topic.partitions
-            }
+            found = by_place(response.topics)
             return {place: error_in(one, str(place)) or (one.offset if one.offset >= 0 else None) for place, one in found.items()}
 
         return self._transport.scatter(places, send, partial(leaders, self._transport))

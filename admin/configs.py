@@ -1,0 +1,231 @@
+"""The settings of topics, brokers and groups: `Admin.configs`.
+
+A node of quorumlog also describes its state as settings with JSON values, if they are requested by name.
+"""
+
+import json
+import time
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import IntEnum
+from itertools import count, takewhile
+from typing import Any, NamedTuple, Self, TypeVar
+
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
+
+from .errors import AdminError, InvalidInput, PartialFailure, Refused, error_in
+from .suggest import no_such_setting
+from .topics import METADATA_LAG_S
+from .transport import Node, Transport
+
+Outcome = TypeVar("Outcome")
+SOURCES = {1: "topic", 2: "broker", 3: "all brokers", 4: "static", 5: "default", 6: "logger", 7: "client metrics", 8: "group"}
+
+
+class Kind(IntEnum):
+    """What can have settings."""
+
+    TOPIC = 2
+    BROKER = 4
+    BROKER_LOGGER = 8
+    CLIENT_METRICS = 16
+    GROUP = 32
+
+
+class Operation(IntEnum):
+    """APPEND and SUBTRACT change a list."""
+
+    SET = 0
+    DELETE = 1
+    APPEND = 2
+    SUBTRACT = 3
+
+
+class Resource(NamedTuple):
+    """A topic, a broker, a group, or ALL_BROKERS."""
+
+    kind: Kind
+    name: str
+
+    @classmethod
+    def topic(cls, name: str) -> Self:
+        return cls(Kind.TOPIC, name)
+
+    @classmethod
+    def broker(cls, node: int) -> Self:
+        return cls(Kind.BROKER, str(node))
+
+    @classmethod
+    def group(cls, name: str) -> Self:
+        return cls(Kind.GROUP, name)
+
+    def __str__(self) -> str:
+        return "all brokers" if self == ALL_BROKERS else f"{self.kind.name.lower().replace('_', ' ')} {self.name!r}"
+
+
+ALL_BROKERS = Resource(Kind.BROKER, "")  # has only what was set for all: defaults belong to the single brokers
+
+
+class Change(NamedTuple):
+    """One change of one setting."""
+
+    name: str
+    operation: Operation
+    value: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """`source` is one of SOURCES, or "unknown". A sensitive setting has no value."""
+
+    name: str
+    value: str | None
+    source: str
+    is_read_only: bool = False
+    is_sensitive: bool = False
+
+    @property
+    def is_default(self) -> bool:
+        """Whether nobody has set it while the cluster ran."""
+        return self.source in ("default", "static")
+
+
+Settings = dict[str, Setting]  # by name, in order
+Changes = Mapping[str, str | None] | Sequence[Change]  # in a mapping, None resets a setting to its default
+
+
+class Configs:
+    """Each method raises AdminError; those about several resources raise PartialFailure."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def describe(self, resource: Resource, names: Collection[str] | None = None) -> Settings:
+        """These settings of a resource, or all, defaults included."""
+        try:
+            return self.describe_all([resource], names)[resource]
+        except PartialFailure as failure:
+            raise failure.errors[resource] from None
+
+    def describe_all(self, resources: Iterable[Resource], names: Collection[str] | None = None) -> dict[Resource, Settings]:
+        """The same for several resources. Each broker describes itself."""
+        marked = _unknown_topics()
+
+        def send(node: Node, some: list[Resource]) -> dict[Resource, Settings | AdminError]:
+            return {one: marked(found) for one, found in self._describe(node, some, names).items()}
+
+        return self._transport.scatter(resources, send, lambda some: {one: _node_of(one) for one in some})
+
+    def of_topic(self, name: str) -> dict[str, str]:
+        """The values of all settings of a topic, defaults included."""
+        return {key: one.value for key, one in self.describe(Resource.topic(name)).items() if one.value is not None}
+
+    def alter(self, resource: Resource, changes: Changes, *, validate_only: bool = False) -> None:
+        """Change some settings of a resource. The others stay as they are."""
+        try:
+            self.alter_all({resource: changes}, validate_only=validate_only)
+        except PartialFailure as failure:
+            error = failure.errors[resource]
+            if error.code is ErrorCode.invalid_config and resource != ALL_BROKERS:
+                self._refuse_unknown(resource, [one.name for one in _changes(changes) if one.operation is Operation.SET])
+            raise error from None
+
+    def alter_all(self, changes: Mapping[Resource, Changes], *, validate_only: bool = False) -> None:
+        """The same for several resources."""
+        marked = _unknown_topics()
+
+        def send(node: Node, some: list[Resource]) -> dict[Resource, AdminError | None]:
+            resources = [_named(one) | {"configs": [_entry(change) for change in _changes(changes[one])]} for one in some]
+            body = {"resources": resources, "validate_only": validate_only}
+            results = self._transport.send(ApiKey.INCREMENTAL_ALTER_CONFIGS, body, node=node).responses
+            return {_resource(one): marked(error_in(one, str(_resource(one)))) for one in results}
+
+        self._transport.scatter(changes, send, lambda some: {one: _node_of(one) for one in some})
+
+    def resources(self, *kinds: Kind) -> list[Resource]:
+        """The resources of these kinds, or of all. Raises Unsupported before Kafka 4.1."""
+        body = {"resource_types": [int(kind) for kind in kinds]}
+        response = self._transport.request(ApiKey.LIST_CONFIG_RESOURCES, body, versions=range(1, 100))
+        return sorted(map(_resource, response.config_resources))
+
+    def state(self, resource: Resource, name: str, *, node: Node = None, timeout_s: float | None = None) -> Any:
+        """One attempt to read a state that a node describes as JSON. None if it has no such state.
+
+        A large one comes in pieces: NAME.part.0, NAME.part.1, ...
+        """
+        found = self._describe(node, [resource], [name], timeout_s).get(resource, {})
+        if isinstance(found, AdminError):
+            raise found
+        return state_in({key: one.value for key, one in found.items()}, name)
+
+    def _describe(
+        self, node: Node, resources: list[Resource], names: Collection[str] | None, timeout_s: float | None = None
+    ) -> dict[Resource, Settings | AdminError]:
+        keys = None if names is None else list(names)
+        body = {"resources": [_named(one) | {"configuration_keys": keys} for one in resources]}
+        results = self._transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node, timeout_s=timeout_s).results
+        return {_resource(one): error_in(one, str(_resource(one))) or _settings(one) for one in results}
+
+    def _refuse_unknown(self, resource: Resource, names: Iterable[str]) -> None:
+        try:
+            known = self.describe(resource)
+        except Refused:  # the user may change settings, but not see them
+            return
+        for name in names:
+            if known and name not in known:
+                raise InvalidInput(no_such_setting(resource.kind.name.lower(), name, known, lists_all=True))
+
+
+def state_in(values: Mapping[str, str | None], name: str) -> Any:
+    """The JSON in the settings of a response, or None."""
+    pieces = takewhile(bool, (values.get(f"{name}.part.{number}") or "" for number in count()))
+    text = "".join(pieces) or values.get(name)
+    try:
+        return json.loads(text) if text else None
+    except ValueError as error:
+        raise AdminError(f"the value of {name} is no JSON: {error}") from None
+
+
+def _unknown_topics() -> Callable[[Outcome], Outcome]:
+    """A function that marks the error of an unknown topic as final, once metadata has had the time to spread."""
+    deadline = time.monotonic() + METADATA_LAG_S
+
+    def marked(outcome: Outcome) -> Outcome:
+        if isinstance(outcome, Refused) and outcome.code is ErrorCode.unknown_topic_or_partition:
+            outcome.is_retriable = time.monotonic() < deadline
+        return outcome
+
+    return marked
+
+
+def _node_of(resource: Resource) -> Node | AdminError:
+    if resource.kind not in (Kind.BROKER, Kind.BROKER_LOGGER) or not resource.name:
+        return None
+    is_id = resource.name.isdecimal() and len(resource.name) < 10
+    return int(resource.name) if is_id else InvalidInput(f"{resource.name!r} is no broker's id")
+
+
+def _changes(changes: Changes) -> Sequence[Change]:
+    if not isinstance(changes, Mapping):
+        return changes
+    return [Change(name, Operation.DELETE if value is None else Operation.SET, value) for name, value in changes.items()]
+
+
+def _entry(change: Change) -> dict[str, object]:
+    return {"name": change.name, "config_operation": int(change.operation), "value": change.value}
+
+
+def _named(resource: Resource) -> dict[str, object]:
+    return {"resource_type": int(resource.kind), "resource_name": resource.name}
+
+
+def _resource(result: Struct) -> Resource:
+    return Resource(Kind(result.resource_type), result.resource_name)
+
+
+def _settings(result: Struct) -> Settings:
+    return {
+        one.name: Setting(one.name, one.value, SOURCES.get(one.config_source, "unknown"), one.read_only, one.is_sensitive)
+        for one in sorted(result.configs, key=lambda one: one.name)
+    }
