@@ -73,13 +73,13 @@ class Certificates:
         return read_expiries(self._files)
 
     def warning(self) -> str | None:
-        """The certificate that expires next, if that is soon."""
-        soon = [(at, use) for use, at in self.expiries().items() if at - time.time() < WARNING_S]
-        if not soon:
-            return None
-        at, use = min(soon)
-        verb = "expires" if at > time.time() else "expired"
-        return f"the certificate for {use} {verb} on {datetime.fromtimestamp(at, UTC):%Y-%m-%d}"
+        """All certificates that expire soon, so that an old authority in a bundle does not hide the others."""
+        now = time.time()
+        texts = [
+            f"the certificate for {use} {'expires' if at > now else 'expired'} on {datetime.fromtimestamp(at, UTC):%Y-%m-%d}"
+            for at, use in sorted((at, use) for use, at in self.expiries().items() if at - now < WARNING_S)
+        ]
+        return "; ".join(texts) or None
 
     async def watch(self) -> None:
         while True:

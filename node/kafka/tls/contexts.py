@@ -1,8 +1,11 @@
 """TLS of the Kafka listeners: the settings of a handshake, the principal that a certificate proves, and failures in words."""
 
+import codecs
+import logging
+import re
 import ssl
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from quorumlog.host.renewal import Renewed
@@ -13,6 +16,9 @@ from quorumlog.security.principal_mapping import Rule, name_of
 
 from ...config import ConfigError, ListenerConfig, NodeConfig
 
+logger = logging.getLogger(__name__)
+
+MARK = re.compile(rb"-----(?:BEGIN|END) [A-Z0-9 ]+-----")
 NO_TLS = "it does not use TLS, and this listener does"
 FAILURES = {  # OpenSSL's reasons
     "WRONG_VERSION_NUMBER": NO_TLS,
@@ -45,10 +51,14 @@ def server_context(config: NodeConfig, client_auth: ssl.VerifyMode) -> ssl.SSLCo
     certificate, key = config.tls_certificate_file, config.tls_key_file
     _check_pem("tls_certificate_file", certificate, "CERTIFICATE-----")
     _check_pem("tls_key_file", key, "PRIVATE KEY-----")
-    with _explained(f"tls_key_file {key} does not belong to tls_certificate_file {certificate}, or one of them"):
+    _check_order(certificate, key)
+    with (
+        _lines_checked(tls_certificate_file=certificate, tls_key_file=key),
+        _explained(f"tls_key_file {key} does not belong to tls_certificate_file {certificate}, or one of them"),
+    ):
         context.load_cert_chain(certificate, key, password=_refuse_password)
     if client_auth is not ssl.CERT_NONE:
-        with _explained(f"tls_ca_file {config.tls_ca_file}"):
+        with _lines_checked(tls_ca_file=config.tls_ca_file), _explained(f"tls_ca_file {config.tls_ca_file}"):
             context.load_verify_locations(config.tls_ca_file)
     context.verify_mode = client_auth
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: an authority in tls_ca_file need not be a root
@@ -61,6 +71,46 @@ def _check_pem(setting: str, file: str, mark: str) -> None:
         content = Path(file).read_bytes()
     if mark.encode() not in content:
         raise ConfigError(f"{setting} {file} cannot be used: it contains no {mark.rstrip('-').lower()} in PEM form")
+
+
+def _check_order(certificate: str, key: str) -> None:
+    """Raises ConfigError if the key is that of a later certificate of the chain. OpenSSL reports all other faults."""
+    from cryptography import x509
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
+    position = 0
+    with suppress(OSError, ValueError, TypeError, UnsupportedAlgorithm):
+        public_key = load_pem_private_key(Path(key).read_bytes(), password=None).public_key()
+        position = [one.public_key() for one in x509.load_pem_x509_certificates(Path(certificate).read_bytes())].index(public_key)
+    if position:
+        raise ConfigError(
+            f"tls_certificate_file {certificate} cannot be used: "
+            f"the certificate of tls_key_file is number {position + 1}, and must be the first"
+        )
+
+
+@contextmanager
+def _lines_checked(**files: str) -> Iterator[None]:
+    """OpenSSL refuses or silently skips a block whose marks are indented or joined. Name the line in the error, or log it."""
+    faults = "; ".join(fault for setting, file in files.items() for fault in _misplaced_mark(setting, file))
+    try:
+        yield
+    except ConfigError as error:
+        if faults:
+            raise ConfigError(faults) from error
+        raise
+    if faults:
+        logger.warning("%s, or its certificate may be ignored", faults)
+
+
+def _misplaced_mark(setting: str, file: str) -> Iterator[str]:
+    with suppress(OSError):
+        for number, line in enumerate(Path(file).read_bytes().split(b"\n"), 1):
+            text = line.removeprefix(codecs.BOM_UTF8).rstrip()
+            if MARK.search(text) and not MARK.fullmatch(text) and not text.startswith(b"#"):
+                yield f"{setting} {file}, line {number}: each BEGIN and END needs a line of its own, without indentation"
+                return
 
 
 @contextmanager

@@ -1,12 +1,15 @@
 """Intermediate authorities: they can be trusted alone, and their expiry is announced."""
 
+import codecs
 import datetime
 
+import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from quorumlog.node.config import ConfigError
 from quorumlog.node.kafka.tls.certificates import Certificates
 from tests.node.certificates import Files
 from tests.node.kafka.test_tls_port import Stage
@@ -53,3 +56,43 @@ def test_each_certificate_of_the_chain_is_watched(tmp_path):
         "clients (trusted authority)": after(900).timestamp(),
     }
     assert certificates.warning() == f"the certificate for clients (intermediate authority) expires on {after(2):%Y-%m-%d}"
+
+
+def config_with(directory, own, trusted):
+    files = {"tls_certificate_file": own, "tls_key_file": KEY_PEM, "tls_ca_file": trusted}
+    for setting, content in files.items():
+        (directory / setting).write_bytes(content)
+    return Stage(directory, tls_client_auth="required", **{setting: str(directory / setting) for setting in files}).config
+
+
+def test_an_old_authority_in_a_bundle_does_not_hide_the_expiry_of_the_own_certificate(tmp_path):
+    warning = Certificates(config_with(tmp_path, pem("leaf", "issuing", 5), pem("root", "root", 0))).warning()
+    assert warning == (
+        f"the certificate for clients (trusted authority) expired on {NOW:%Y-%m-%d}; "
+        f"the certificate for clients expires on {after(5):%Y-%m-%d}"
+    )
+
+
+LEAF, ISSUING, ROOT = pem("leaf", "issuing", 100), pem("issuing", "root", 100), pem("root", "root", 100)
+
+
+@pytest.mark.parametrize(
+    ("own", "trusted", "message"),
+    [
+        (ISSUING + LEAF, ROOT, "^tls_certificate_file .* the certificate of tls_key_file is number 2, and must be the first"),
+        (LEAF.strip() + ISSUING, ROOT, "^tls_certificate_file .* a line of its own"),
+        (LEAF.replace(b"\n", b"\r"), ROOT, "^tls_certificate_file .* a line of its own"),
+        (LEAF, ROOT.strip() + ISSUING, "^tls_ca_file .* a line of its own"),
+    ],
+    ids=["reversed", "joined", "carriage-returns", "joined-authorities"],
+)
+def test_a_badly_assembled_file_is_refused_with_the_cause(tmp_path, own, trusted, message):
+    with pytest.raises(ConfigError, match=message):
+        Certificates(config_with(tmp_path, own, trusted))
+
+
+@pytest.mark.parametrize(("before", "is_logged"), [(b" ", True), (b"# F\xc5\x91\r\n", False), (codecs.BOM_UTF8, False)])
+def test_an_authority_that_openssl_skips_is_logged(tmp_path, caplog, before, is_logged):
+    certificates = Certificates(config_with(tmp_path, LEAF, ROOT + before + ISSUING.replace(b"\n", b"\r\n")))
+    assert len(certificates.of_http.value.get_ca_certs()) == (1 if is_logged else 2)
+    assert ("a line of its own" in caplog.text) is is_logged
