@@ -140,6 +140,11 @@ class KafkaConnection(asyncio.Protocol):
             self._pump()
         self._account_requests(progress=bool(frames))
 
+    def eof_received(self) -> None:
+        """A producer with acks=0 closes as soon as it has written. Its queued requests get no later turn, so they start now."""
+        while self._frames and not self._slots and api_key_of(self._frames[0][0]) == PRODUCE and self._may_start():
+            self._start_next()
+
     def pause_writing(self) -> None:
         self._writable = False
 

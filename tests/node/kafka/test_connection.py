@@ -671,6 +671,24 @@ def test_a_silent_connection_is_closed() -> None:
     asyncio.run(run())
 
 
+def test_produce_requests_without_a_response_are_handled_although_the_client_has_closed():
+    """A producer with acks=0 closes its connection as soon as it has written its last request."""
+
+    async def scenario():
+        served = []
+        connection, transport = Scene(recording(served)).connect()
+        bodies = [b"%d" % number for number in range(3 * REQUESTS_PER_TURN)]
+        connection.data_received(b"".join(request(PRODUCE, body) for body in bodies))
+        assert transport.reading
+        if not connection.eof_received():
+            transport.close()
+        await turns()
+        assert served == bodies
+        assert transport.closed
+
+    asyncio.run(scenario())
+
+
 def test_a_client_that_goes_before_its_work_has_begun() -> None:
     """What a handler left to wait for is put in order all the same, not dropped unheard."""
 
