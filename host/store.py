@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import rocksdict
 
 from quorumlog.host.ports import StorageError, WriteBatch
-from quorumlog.host.store_integrity import Witness
+from quorumlog.host.store_integrity import Witness, mark_holes
 
 _MIB = 1024 * 1024
 _FIRST_PAGE_COUNT = 32  # many scans want one pair
@@ -110,6 +110,7 @@ class RocksStore:
                 self._witness.close()
 
     def _open(self, path: str) -> rocksdict.Rdict:
+        mark_holes(path)
         try:
             return rocksdict.Rdict(path, _options())
         except Exception as error:

@@ -14,6 +14,7 @@ import os
 import struct
 import zlib
 from dataclasses import dataclass
+from pathlib import Path
 
 from quorumlog.host.ports import StorageError
 
@@ -22,6 +23,10 @@ _MANIFEST = "MANIFEST-"
 _FIELDS = struct.Struct(">4sQQQ")
 _CRC = struct.Struct(">I")
 _MAGIC = b"QLW1"
+_BLOCK_BYTES = 32 << 10  # of a write-ahead log; no record crosses the end of a block
+_RECORD_HEAD = struct.Struct("<IHB")  # checksum, length, type
+_EMPTY_HEAD = (0, 0, 0)
+_INVALID_HEAD = _RECORD_HEAD.pack(0, 0, 1)  # a whole record with a wrong checksum
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,6 +140,36 @@ class Witness:
             os.fsync(file)
         finally:
             os.close(file)
+
+
+def mark_holes(store_path: str) -> None:
+    """Put an invalid record wherever RocksDB's recovery could pass over missing writes without an error. Raises OSError.
+
+    RocksDB skips zeros in place of a record up to the end of their block, and it does not notice that a log has lost its end if
+    another log follows. The store would have later writes without earlier ones, and the witness checks only the last write.
+    After an invalid record, RocksDB continues only with a log that begins with the next sequence number.
+    """
+    logs = sorted((log for log in Path(store_path).glob("*.log") if log.stem.isdecimal()), key=lambda log: int(log.stem))
+    for log in logs:
+        content = log.read_bytes()
+        position = _first_hole(content)
+        if position is None and content and log is not logs[-1]:
+            position = len(content)
+        if position is not None:
+            with log.open("r+b") as file:
+                file.seek(position)
+                file.write(_INVALID_HEAD)
+
+
+def _first_hole(log: bytes) -> int | None:
+    for block in range(0, len(log), _BLOCK_BYTES):
+        position, end = block, min(block + _BLOCK_BYTES, len(log))
+        while position + _RECORD_HEAD.size <= end:
+            head = _RECORD_HEAD.unpack_from(log, position)
+            if head == _EMPTY_HEAD:
+                return position
+            position += _RECORD_HEAD.size + head[1]
+    return None
 
 
 def _number_of(manifest: str) -> int:

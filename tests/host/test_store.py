@@ -303,6 +303,44 @@ def test_any_unsynced_page_of_the_log_may_be_torn_and_no_synced_one(tmp_path):
     store.close()
 
 
+@pytest.mark.parametrize("is_synced", [False, True])
+def test_a_hole_in_the_log_is_not_skipped_if_a_record_begins_at_the_next_block(tmp_path, is_synced):
+    """RocksDB itself skips zeros up to the end of a block of 32 KiB, and reports nothing."""
+    path = tmp_path / "store"
+    store = RocksStore(str(path))
+    pairs = [(b"k%04d" % number, b"v" * 37) for number in range(700)]
+    for number, pair in enumerate(pairs):
+        store.write(put(pair))
+        if number == (len(pairs) - 1 if is_synced else 0):
+            store.sync()
+    assert size_of(path, "*.log") == 64 * len(pairs)
+    torn = with_zeros(path, "*.log", 64, 4096)
+    store.close()
+    if is_synced:
+        with pytest.raises(StorageError, match="damaged"):
+            read_once(torn)
+    else:
+        assert read_once(torn) == pairs[:1]
+
+
+@pytest.mark.parametrize(("kept", "expected"), [(10, 20), (9, 9), (1, 1)])
+def test_the_next_log_is_recovered_only_if_the_previous_one_is_whole(tmp_path, kept, expected):
+    """RocksDB begins another log without syncing the previous one, which may then lose its end."""
+    path = tmp_path / "store"
+    store = RocksStore(str(path))
+    pairs = [(b"k%04d" % number, b"v" * 37) for number in range(20)]
+    for pair in pairs:
+        store.write(put(pair))
+    copy = shutil.copytree(path, tmp_path / "copy")
+    store.close()
+    (log,) = copy.glob("*.log")
+    records = log.read_bytes()
+    assert len(records) == 64 * len(pairs)
+    log.write_bytes(records[: 64 * kept])
+    log.with_stem(f"{int(log.stem) + 10:06}").write_bytes(records[64 * 10 :])
+    assert read_once(copy) == pairs[:expected]
+
+
 def test_an_unsynced_record_of_the_manifest_may_be_torn_and_no_synced_one(synced):
     size = size_of(synced, "MANIFEST-*")
     torn = with_zeros(synced, "MANIFEST-*", size, size + 71)
