@@ -142,6 +142,12 @@ class Admin:
             for one in _checked(group, ErrorCode.group_id_not_found).members:
                 yield GroupMember(listed.group_id, one.member_id, one.client_id)
 
+    def stable_members(self, group: str) -> int:
+        """How many members of a group have their partitions; none during a rebalance. This node must be the coordinator."""
+        if not any(one.group_id == group and one.group_state == "Stable" for one in self._request(LIST_GROUPS).groups):
+            return 0
+        return sum(member.group == group for member in self.group_members())
+
     def expel(self, member: GroupMember) -> None:
         gone = ErrorCode.unknown_member_id
         for result in self._request(LEAVE_GROUP, gone, group_id=member.group, members=[{"member_id": member.member_id}]).members:

@@ -193,6 +193,21 @@ class Controls(ABC):
             lambda: [one for node_id in self._available() for one in self._admin(node_id).group_members()], TIMEOUT_S
         )
 
+    def wait_assigned(
+        self, group: str, members: int = 1, *, poll: Callable[[], object] = lambda: None, timeout_s: float = TIMEOUT_S
+    ) -> None:
+        """Wait until a group has exactly so many members, and its rebalance is over.
+
+        `poll` is called meanwhile, for consumers that only take their partitions when the test's thread polls them.
+        """
+
+        def attempt() -> None:
+            poll()
+            if (found := self._admin(self.coordinator(group)).stable_members(group)) != members:
+                raise NotYet(f"group {group!r} has {found} members with an assignment, and not {members}")
+
+        eventually(attempt, timeout_s)
+
     def expel(self, member: GroupMember) -> None:
         """Remove a member from its group, as the end of its session does. A living consumer joins again."""
         eventually(lambda: self._admin(self.coordinator(member.group)).expel(member), TIMEOUT_S)

@@ -3,7 +3,7 @@
 import time
 from collections.abc import Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from .layout import LocalClusterError
@@ -24,11 +24,14 @@ CONFIG: dict[str, Any] = {
 
 @dataclass(frozen=True, slots=True)
 class Record:
+    """`timestamp_ms` is Unix time, and does not count in comparisons."""
+
     partition: int
     offset: int
     key: bytes | None
     value: bytes | None
     headers: tuple[tuple[str, bytes | None], ...]
+    timestamp_ms: int = field(default=-1, compare=False)
 
 
 def read_records(servers: str, topic: str, offsets: Sequence[range], *, timeout_s: float) -> list[Record]:
@@ -46,7 +49,8 @@ def read_records(servers: str, topic: str, offsets: Sequence[range], *, timeout_
             if one is None:
                 continue
             if one.error() is None and one.offset() in offsets[one.partition()]:
-                records.append(Record(one.partition(), one.offset(), one.key(), one.value(), tuple(one.headers() or ())))
+                headers = tuple(one.headers() or ())
+                records.append(Record(one.partition(), one.offset(), one.key(), one.value(), headers, one.timestamp()[1]))
             elif one.error() is None or one.error().code() == KafkaError._PARTITION_EOF:
                 unfinished.discard(one.partition())
     return sorted(records, key=lambda record: (record.partition, record.offset))

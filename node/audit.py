@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 from quorumlog.host.ports import Clock, Worker
 from quorumlog.host.rotated_file import RotatedFile
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.broker import BROKER_SETTINGS
 from quorumlog.metadata.configs.client_metrics import CLIENT_METRICS_SETTINGS
 from quorumlog.metadata.configs.group import GROUP_SETTINGS
@@ -125,7 +126,7 @@ class Audit:
     async def run(self) -> None:
         """Write what comes, until cancelled."""
         while self.is_on:
-            await asyncio.sleep(WRITE_S)
+            await sleep(WRITE_S)
             await self.write()
 
     async def close(self) -> None:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from uuid import UUID
 
 from quorumlog.host.ports import Clock, Disk, KVStore, Peers, Volume, Worker
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.broker import broker_value
 from quorumlog.metadata.controller import ControllerConfig
 from quorumlog.metadata.features import SUPPORTED, Levels
@@ -457,13 +458,13 @@ class Node:
 
     async def _care(self) -> None:
         while True:
-            await asyncio.sleep(self.config.retention_check_interval_ms / 1000)
+            await sleep(self.config.retention_check_interval_ms / 1000)
             self.replicas.apply_retention()
 
     async def _watch_space(self) -> None:
         """Other programs may write to the disk, too, or delete files."""
         while True:
-            await asyncio.sleep(SPACE_CHECK_S)
+            await sleep(SPACE_CHECK_S)
             self.space.check()
 
     # --- notifications between the parts

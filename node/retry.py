@@ -1,12 +1,12 @@
 """Trying again to reach another node, with tenacity. Without jitter: the other side is one node, not a crowd, and a simulated
 run must be the same each time."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 
 from tenacity import AsyncRetrying, RetryCallState, retry_if_exception_type, wait_exponential, wait_fixed
 
 from quorumlog.host.ports import PeerGone
+from quorumlog.host.sleep import sleep
 
 
 def until_reached(
@@ -17,7 +17,7 @@ def until_reached(
         retry=retry_if_exception_type(PeerGone),
         wait=wait_exponential(multiplier=first_pause_s, max=longest_pause_s),
         stop=stop,
-        sleep=asyncio.sleep,
+        sleep=sleep,
         reraise=True,
     )
 

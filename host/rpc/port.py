@@ -8,6 +8,7 @@ import ssl
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 
+from quorumlog.host.sleep import sleep
 from quorumlog.host.tls_alerts import on_alert
 
 from .link import Link
@@ -66,12 +67,12 @@ class Port:
                 connection, (host, *_) = await asyncio.get_running_loop().sock_accept(listener)
             except OSError as error:  # no file descriptors, for example
                 logger.warning("cannot accept a connection of a peer: %s", error)
-                await asyncio.sleep(ERROR_PAUSE_S)
+                await sleep(ERROR_PAUSE_S)
                 continue
             self._make_room()
             link = self._new_link()
             self._links[link] = asyncio.create_task(self._serve(link, connection, host), name="connection of a peer")
-            await asyncio.sleep(ACCEPT_PAUSE_S if self._tls() else 0)
+            await sleep(ACCEPT_PAUSE_S if self._tls() else 0)
 
     def _make_room(self) -> None:
         """The oldest stranger goes: a node needs only milliseconds to prove who it is."""

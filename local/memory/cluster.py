@@ -1,6 +1,8 @@
 """`Cluster`: nodes inside the process of a test, and the faults that the test can cause."""
 
+import atexit
 import math
+import sys
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -79,10 +81,13 @@ class Cluster(Controls):
     def __enter__(self) -> Self:
         if self._running is not None:
             raise RuntimeError("this Cluster is up already")
+        _require_threads()
         self._running = self._opened.enter_context(running_machines(self._plan))
+        atexit.register(self.close)  # later, the thread of the nodes does not run any more
         return self
 
     def close(self) -> None:
+        atexit.unregister(self.close)
         self._running = None
         self._opened.close()
 
@@ -232,6 +237,15 @@ class Cluster(Controls):
 
     def _exchange(self, node_id: int, frame: bytes) -> bytes:
         return self._machines.run(self._machine(node_id).exchange(frame, REQUEST_TIMEOUT_S))
+
+
+def _require_threads() -> None:
+    gevent, eventlet = sys.modules.get("gevent.monkey"), sys.modules.get("eventlet.patcher")
+    if (gevent and gevent.is_module_patched("threading")) or (eventlet and eventlet.is_monkey_patched("thread")):
+        raise LocalClusterError(
+            "gevent or eventlet has replaced threads, so nodes in this process would stand still while a Kafka client waits. "
+            "Use node processes: LocalCluster, or the fixture quorumlog_cluster"
+        )
 
 
 def _duration(seconds: float) -> float:

@@ -3,7 +3,6 @@
 They surround the handlers of a node in memory. A node process has no such code.
 """
 
-import asyncio
 import difflib
 import logging
 import threading
@@ -12,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TypeVar, assert_never
 
+from quorumlog.host.sleep import sleep
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.kafka.dispatch import Api, Body, Call, Result
 from quorumlog.node.kafka.fetch_sessions import FINAL_EPOCH, INITIAL_EPOCH
@@ -124,7 +124,7 @@ class Injector:
             case Fail(code, takes_effect):
                 return await failed(api, services, call, code, topic=injection.topic, takes_effect=takes_effect)
             case Delay(seconds):
-                return await asyncio.sleep(seconds, await handled(api, services, call))
+                return await sleep(seconds, await handled(api, services, call))
             case Drop(after_bytes):
                 body = await handled(api, services, call)
                 self._close_after(call.client, 0 if body is None else after_bytes)

@@ -6,13 +6,14 @@ kernel of a machine: sockets, links, and the calls of the test.
 
 import asyncio
 import selectors
-import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import Context, ContextVar, copy_context
 from typing import Any, TypeVar, TypeVarTuple
 from weakref import WeakValueDictionary
+
+from .real_time import monotonic
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
@@ -101,16 +102,14 @@ class _Callback:
 class _Time(selectors.DefaultSelector):
     """The monotonic time of a loop. It is the loop's selector, because the loop waits here, and a wait can be skipped."""
 
-    _read = staticmethod(time.monotonic)  # not replaced by a test that freezes its own time
-
     def __init__(self) -> None:
         super().__init__()
-        self.seconds = self._read_at = self._read()
+        self.seconds = self._read_at = monotonic()
         self.hurries = 0
 
     def now(self) -> float:
         """Time in which the thread could not run hardly counts: a busy machine or a debugger must not cause a fail-over."""
-        before, self._read_at = self._read_at, self._read()
+        before, self._read_at = self._read_at, monotonic()
         self.seconds += min(self._read_at - before, 2 * STEP_MAX_S)
         return self.seconds
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import os
 import threading
 import uuid
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
@@ -10,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from quorumlog.host.ports import PeerGone, StorageError
+from quorumlog.host.sleep import sleep
 from quorumlog.node.config import ConfigError, NodeConfig, load_config
 from quorumlog.node.config.address import Address
 from quorumlog.node.tasks import Tasks
@@ -97,7 +99,7 @@ class Machines:
             while waiting := [machine for machine in self.all.values() if not self._sees_all(machine)]:
                 if self.around.bugs or self._loop.time() > deadline:
                     raise LocalClusterError("\n".join([f"node {waiting[0].node_id} did not become ready:", *waiting[0].log]))
-                await asyncio.sleep(CHECK_S)
+                await sleep(CHECK_S)
 
     async def advance(self, seconds: float) -> None:
         """Most of a long time passes in one jump. In its last seconds the nodes run, and act on the timeouts."""
@@ -105,10 +107,10 @@ class Machines:
             machine.clock.ahead_s += seconds
         self._loop.jump(max(0.0, seconds - RECOVERY_S))
         with self._loop.hurrying():
-            await asyncio.sleep(min(seconds, RECOVERY_S))
+            await sleep(min(seconds, RECOVERY_S))
             for machine in self.all.values():
                 machine.notify(lambda node: node.replicas.apply_retention())
-            await asyncio.sleep(CHECK_S)
+            await sleep(CHECK_S)
 
     def inject(self, injection: Injection) -> None:
         self.around.injections[:] = [*(one for one in self.around.injections if one.is_active), injection]
@@ -136,7 +138,7 @@ class Machines:
         while others := asyncio.all_tasks() - {asyncio.current_task()}:
             await asyncio.wait(others)
         with self._loop.hurrying():
-            await asyncio.sleep(CHECK_S)  # callbacks close the last sockets
+            await sleep(CHECK_S)  # callbacks close the last sockets
         await self._loop.shutdown_asyncgens()
 
     def _reserve(self, number: int) -> Port:
@@ -191,7 +193,12 @@ def running_machines(plan: Plan) -> Iterator[Machines]:
         machines = Machines(loop, plan)
         stack.callback(lambda: machines.run(machines.close()))
         machines.run(machines.start())
-        yield machines
+        owner = os.getpid()
+        try:
+            yield machines
+        finally:
+            if os.getpid() != owner:  # a forked process has no such thread, and shares the sockets and the selector
+                stack.pop_all()
     if bugs := machines.around.bugs:
         raise LocalClusterError(f"a node ended because of a bug in quorumlog: {bugs[0]!r}") from bugs[0]
 

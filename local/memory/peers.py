@@ -9,6 +9,7 @@ from functools import partial
 from typing import NoReturn
 
 from quorumlog.host.ports import Buffer, CallHandler, PeerGone, PeerStream, StreamHandler
+from quorumlog.host.sleep import sleep
 from quorumlog.node.tasks import Tasks
 from quorumlog.wire.ids import NodeId
 
@@ -72,7 +73,7 @@ class MemoryPeers:
     @asynccontextmanager
     async def _opening(self, node_id: NodeId, service: str, timeout_s: float) -> AsyncIterator["_Stream"]:
         """A new stream, which ends if the block fails. The other node accepts it with an empty message."""
-        await asyncio.sleep(0)  # a refusal takes a turn of the loop, too
+        await sleep(0)  # a refusal takes a turn of the loop, too
         if self._process.is_dead:
             raise PeerGone(f"node {self._node_id} ended")
         near, far = _Stream(self._links, self._node_id, node_id), _Stream(self._links, node_id, self._node_id)
@@ -100,7 +101,7 @@ class MemoryPeers:
     async def _keep_alive(self) -> None:
         silent: set[_Stream] = set()
         while True:
-            await asyncio.sleep(KEEPALIVE_S)
+            await sleep(KEEPALIVE_S)
             before, silent = silent, {stream for stream in self._streams if self._is_silent(stream.node_id)}
             for stream in before & silent:
                 stream.abort("the other side is silent")

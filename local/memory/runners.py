@@ -1,12 +1,14 @@
 """The clock of a node, and the work that a node process does on other threads. Here all of it runs on the shared loop."""
 
 import asyncio
-import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from quorumlog.host.sleep import sleep
 from quorumlog.raft.driver import QuorumDriver
 from quorumlog.raft.quorum import Quorum
+
+from .real_time import unix_time
 
 T = TypeVar("T")
 ROUND_INTERVAL_S = 0.05
@@ -14,8 +16,6 @@ ROUND_INTERVAL_S = 0.05
 
 class LoopClock:
     """Implements `Clock` with the time of the loop, and a wall clock that can be set."""
-
-    _unix_time = staticmethod(time.time)  # not replaced by a test that freezes its own time
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -25,7 +25,7 @@ class LoopClock:
         return self._loop.time()
 
     def wall_ms(self) -> int:
-        return int((self._unix_time() + self.ahead_s) * 1000)
+        return int((unix_time() + self.ahead_s) * 1000)
 
 
 class LoopWorker:
@@ -37,9 +37,9 @@ class LoopWorker:
     async def run(self, work: Callable[[], T]) -> T:
         now = asyncio.get_running_loop().time
         began = now()
-        await asyncio.sleep(0)
-        while (left_s := began + self._delay_s() - now()) > 0:  # noqa: ASYNC110 - another thread changes the delay
-            await asyncio.sleep(min(left_s, ROUND_INTERVAL_S))
+        await sleep(0)
+        while (left_s := began + self._delay_s() - now()) > 0:
+            await sleep(min(left_s, ROUND_INTERVAL_S))
         return work()
 
     def close(self) -> None:

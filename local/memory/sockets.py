@@ -6,6 +6,7 @@ client -> socket -> Connection -> Channel -> the node's protocol -> Connection -
 import asyncio
 import socket
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from contextvars import Context
 from functools import partial
 from typing import Any, cast
@@ -50,6 +51,7 @@ class Port:
         listener, self._listener = self._listener, None
         if listener is not None:
             asyncio.get_running_loop().remove_reader(listener)
+            _shut_down(listener)
             listener.close()
         for connection in list(self.connections):
             connection.abort()
@@ -111,6 +113,7 @@ class Connection(asyncio.Protocol, asyncio.Transport):
         self._incoming.send(partial(self._process.call_soon, self._read, data))
 
     def connection_lost(self, error: Exception | None) -> None:
+        _shut_down(self._socket.get_extra_info("socket"))
         self._port.connections.discard(self)
         self._incoming.clear()
         self._outgoing.clear()
@@ -188,3 +191,9 @@ class Connection(asyncio.Protocol, asyncio.Transport):
             self._socket.resume_reading()
         else:
             self._socket.pause_reading()
+
+
+def _shut_down(one: socket.socket) -> None:
+    """To close a socket is not enough: a process that the test has forked has a copy of it."""
+    with suppress(OSError):  # the client has gone already
+        one.shutdown(socket.SHUT_RDWR)

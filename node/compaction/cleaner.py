@@ -1,10 +1,10 @@
 """Does the work of a compaction: in production another process (`child.py`), in the simulator the node itself."""
 
-import asyncio
 from collections.abc import Callable, Iterator
 from typing import Protocol
 
 from quorumlog.host.ports import Disk, StorageError
+from quorumlog.host.sleep import sleep
 from quorumlog.partitions.compaction.cleaner import FilesOfDisk, Step, clean
 from quorumlog.partitions.compaction.job import CleanedGroup, CleanedLog, CleaningJob
 from quorumlog.wire.batches import BatchError
@@ -51,7 +51,7 @@ class InlineCleaner:
                 raise CleaningFailed(str(error)) from error
             if not isinstance(step, int):
                 return step
-            await asyncio.sleep(self._pause_s() + step / self._bytes_per_s)
+            await sleep(self._pause_s() + step / self._bytes_per_s)
         raise CleaningFailed("stopped")
 
     async def stop(self) -> None:

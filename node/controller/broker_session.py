@@ -11,6 +11,7 @@ from functools import partial
 from uuid import UUID
 
 from quorumlog.host.ports import Clock, PeerGone, Peers, PeerStream
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.codec import encode_request
 from quorumlog.metadata.features import SUPPORTED, Levels
 from quorumlog.metadata.image import Endpoint, Listener
@@ -116,7 +117,7 @@ class BrokerSession:
             raise
         except ClusterError as error:
             logger.warning("the controller refused this broker: %s", error)
-            await asyncio.sleep(self._interval_s)
+            await sleep(self._interval_s)
             raise
 
     async def _hold_session_with(self, target: int) -> None:

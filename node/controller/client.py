@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 
 from quorumlog.host.ports import PeerGone, Peers
 from quorumlog.metadata.codec import encode_request
@@ -69,6 +70,8 @@ class ControllerClient:
                 ErrorCode.policy_violation,
                 f"a change that takes {len(data)} bytes; at most {COMMAND_BYTES_MAX} are taken at once",
             )
+        with suppress(NotController, PeerGone):  # tenacity reads `time`, which a test around an idle node may have mocked
+            return await self._send_to_target(request, data)
         retry = until_answered((NotController, PeerGone), pause_s=RETRY_PAUSE_S, sleep=self._cluster.wait_for_change)
         answer: Answer = await retry(self._send_to_target, request, data)
         return answer

@@ -1,10 +1,10 @@
 """Removes expired delegation tokens from the metadata (KIP-48). They are not valid any more before that."""
 
-import asyncio
 import logging
 from contextlib import suppress
 
 from quorumlog.host.ports import Clock
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.access.requests import DeleteTokens
 from quorumlog.security.tokens import expired
 from quorumlog.wire.errors import ClusterError
@@ -21,7 +21,7 @@ logger = logging.getLogger(__name__)
 async def remove_expired_tokens(controller: ActiveController, cluster: ClusterView, clock: Clock) -> None:
     """Runs on each voter as long as the node lives. Only the active controller has work."""
     while True:
-        await asyncio.sleep(CHECK_EVERY_S)
+        await sleep(CHECK_EVERY_S)
         if not controller.is_active:
             continue
         if found := expired(cluster.image.access.tokens, clock.wall_ms())[:AT_ONCE_MAX]:

@@ -9,6 +9,7 @@ to the dead leader, and try again only after its back-off.
 import asyncio
 
 from quorumlog.host.ports import Peers
+from quorumlog.host.sleep import sleep
 from quorumlog.wire.ids import NodeId
 
 from .cluster_view import ClusterView
@@ -59,5 +60,5 @@ async def _is_process_gone(peers: Peers, node_id: NodeId) -> bool:
     for _ in range(PROBES):
         if await peers.is_refused(node_id):
             return True
-        await asyncio.sleep(PROBE_PAUSE_S)
+        await sleep(PROBE_PAUSE_S)
     return False

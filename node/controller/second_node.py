@@ -20,6 +20,7 @@ from uuid import uuid4
 
 from quorumlog.host.grpc_peers import IDENTITY, GrpcPeers
 from quorumlog.host.ports import PeerGone, PeerStream
+from quorumlog.host.sleep import sleep
 from quorumlog.raft.errors import StorageRefused
 from quorumlog.wire.ids import NodeId
 
@@ -70,7 +71,7 @@ class SecondNodeCheck:
         """Repeat the check until cancelled: the cluster may have been out of reach at the start."""
         try:
             while True:
-                await asyncio.sleep(CHECK_S)
+                await sleep(CHECK_S)
                 await self.check()
         except StorageRefused as error:
             on_refused(error)

@@ -20,6 +20,7 @@ from types import MappingProxyType
 from typing import Any
 
 from quorumlog.host.ports import KVStore, PeerGone, Peers, PeerStream
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.records import Record
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -160,7 +161,7 @@ class VoterAddresses:
 
     async def _search(self, reaches: Reaches, leader: Callable[[], NodeId | None], register: Register) -> None:
         while True:
-            await asyncio.sleep(SEARCH_EVERY_S)
+            await sleep(SEARCH_EVERY_S)
             self._has_leader = reaches(leader())
             if self._has_leader:
                 self._contact(self._voters)  # what the search has added may be old

@@ -12,6 +12,7 @@ import struct
 from collections import deque
 
 from quorumlog.host.ports import Clock, PeerGone, Peers, StorageError
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import NO_LEADER, Image
 from quorumlog.metadata.requests import NewTopic
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -91,7 +92,7 @@ class AuditTopic:
             except (ClusterError, PeerGone) as error:
                 if not isinstance(error, ClusterError) or error.code not in HOPELESS:
                     self._log(f"the audit log waits for the topic {self._topic}: {error}")
-                    await asyncio.sleep(RETRY_S)
+                    await sleep(RETRY_S)
                     continue
                 self._lose(sum(map(len, lines)), str(error))
             self._remove(len(lines))

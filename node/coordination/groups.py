@@ -7,6 +7,7 @@ from uuid import UUID
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import Result, Waiter, Writer
 from quorumlog.host.ports import Clock
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.group import GroupConfig, effective_group_config
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
 from quorumlog.metadata.requests import NewTopic
@@ -106,8 +107,8 @@ class GroupCoordinator(Coordinator[LedGroups]):
 
     async def _read_later(self, group_id: str, operation: Operation) -> Outcome:
         deadline = self._clock.now() + READ_WAIT_MAX_S
-        while not self._may_read(group_id) and self._clock.now() < deadline:  # noqa: ASYNC110 - two things, rarely waited for
-            await asyncio.sleep(READ_PAUSE_S)
+        while not self._may_read(group_id) and self._clock.now() < deadline:
+            await sleep(READ_PAUSE_S)
         if self._may_read(group_id) or self._is_fresh():
             return await self.submit(group_id, operation, logs=False)
         return ClusterError(ErrorCode.not_coordinator, f"node {self._config.node_id} has lost touch with the controller")

@@ -17,6 +17,7 @@ from typing import Any, Generic, Protocol, TypeVar
 
 from quorumlog.coordinators.results import LogRecord, Result, Waiter, Writer
 from quorumlog.host.ports import Clock, StorageError
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.records import CorruptRecord
 from quorumlog.partitions.partition import Partition, Role
@@ -141,7 +142,7 @@ class LedShard(Generic[ShardT]):
             if read.next_offset <= offset:
                 raise BatchError(f"nothing can be read at offset {offset}, and the log ends at {end}")
             offset = read.next_offset
-            await asyncio.sleep(0)
+            await sleep(0)
 
     def _on_unreadable(self, error: Exception) -> None:
         logger.critical("%s cannot be replayed, what is in it has no coordinator: %s", self.partition.tp, error)

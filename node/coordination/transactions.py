@@ -16,6 +16,7 @@ from quorumlog.coordinators.transactions.shard import TransactionShard
 from quorumlog.coordinators.transactions.state import Producer
 from quorumlog.coordinators.transactions.transactions import EndDecided, Requested, TransactionConfig
 from quorumlog.host.ports import Clock, PeerGone
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.metadata.requests import NewTopic
@@ -177,10 +178,10 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
         while left and _is_alive(led, life):
             left = await self._send(led, effect, left, decision)
             if left:
-                await asyncio.sleep(pause_s)
+                await sleep(pause_s)
                 pause_s = min(PAUSE_MAX_S, 2 * pause_s)
-        while _is_alive(led, life) and not self._complete(led, effect):  # noqa: ASYNC110 - until there are replicas enough
-            await asyncio.sleep(PAUSE_MAX_S)
+        while _is_alive(led, life) and not self._complete(led, effect):
+            await sleep(PAUSE_MAX_S)
 
     async def _send(
         self, led: LedTransactions, effect: EndDecided, partitions: list[TopicPartition], decision: int

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 
 from quorumlog.coordinators.transactions.state import Producer
 from quorumlog.host.ports import PeerGone, Peers, StorageError
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.partitions.verification import Guard
@@ -132,7 +133,7 @@ class Verifier:
             is_busy = isinstance(outcome, ClusterError) and outcome.code is ErrorCode.concurrent_transactions
             if not (is_busy and question.is_adding):
                 break
-            await asyncio.sleep(BUSY_PAUSE_S)
+            await sleep(BUSY_PAUSE_S)
         return outcome
 
     async def _on_call(self, _source: NodeId, request: bytes) -> bytes:

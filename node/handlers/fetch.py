@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
 
+from quorumlog.host.sleep import sleep
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.partitions.results import ReadResult
 from quorumlog.wire.acls import Operation, ResourceType
@@ -170,7 +171,7 @@ class Fetch:
                     progress.clear()
                     await progress.wait()
                     if self._enough > 1:
-                        await asyncio.sleep(pause_s)
+                        await sleep(pause_s)
                         pause_s = min(PAUSE_MAX_S, 2 * pause_s)
         except TimeoutError:
             answer = self.answer(self.attempt())
@@ -355,7 +356,7 @@ class WideFetch(Fetch):
                 left_s = deadline - self._services.clock.now()
                 if self.is_enough(attempt) or left_s <= 0 or not await wait_at_most(progress, left_s):
                     return attempt
-                await asyncio.sleep(PAUSE_MAX_S if self._enough > 1 else 0)
+                await sleep(PAUSE_MAX_S if self._enough > 1 else 0)
         finally:
             self._unsubscribe(progress)
 

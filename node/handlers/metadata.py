@@ -4,10 +4,10 @@
 # v12: lookup by topic id    v13: top-level error code
 """Returns the brokers of the cluster and the leaders of partitions. Creates unknown topics if that is allowed."""
 
-import asyncio
 from collections.abc import Awaitable
 from typing import Any
 
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.broker import broker_value
 from quorumlog.metadata.image import NO_LEADER, Image, PartitionState, Topic
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal
@@ -62,7 +62,7 @@ async def _answer_when_settled(services: Services, call: Call) -> Body:
     """Wait a little, so that the response has the new leaders if a node has just failed. If it named the failed leader again, the
     client would request again only after its back-off, which grows to a second.
     """
-    await asyncio.sleep(NOTICE_S)
+    await sleep(NOTICE_S)
     await services.failure_detector.settled()
     return _answer(services, call)
 

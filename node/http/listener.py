@@ -18,6 +18,7 @@ from starlette.routing import Route
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from quorumlog.host.renewal import Renewed
+from quorumlog.host.sleep import sleep
 
 from ..config import Address, ConfigError
 from ..listening import listening_socket
@@ -83,7 +84,7 @@ class HttpListener:
             if self._task.done():
                 self._task.result()
                 raise OSError(f"cannot listen for HTTP on {address}")
-            await asyncio.sleep(0.005)
+            await sleep(0.005)
 
     async def close(self) -> None:
         if self._port is not None:

@@ -12,6 +12,7 @@ from contextlib import ExitStack, suppress
 from ssl import SSLContext
 
 from quorumlog.host.renewal import Renewed
+from quorumlog.host.sleep import sleep
 
 from ..tasks import Tasks, cancelled
 
@@ -57,12 +58,12 @@ class HttpPort:
                 accepted, _ = await asyncio.get_running_loop().sock_accept(self._socket)
             except OSError as error:
                 logger.warning("cannot accept a client of HTTP: %s", error)
-                await asyncio.sleep(ACCEPT_PAUSE_S)
+                await sleep(ACCEPT_PAUSE_S)
                 continue
             task = self._tasks.spawn(self._begin(accepted), "begin an HTTP connection")
             self._beginning[task] = None
             task.add_done_callback(self._beginning.pop)
-            await asyncio.sleep(0)  # the task owns the socket from here on
+            await sleep(0)  # the task owns the socket from here on
             if len(self._beginning) > BEGINNING_MAX:  # an honest client needs milliseconds
                 await cancelled(next(iter(self._beginning)))
 

@@ -12,6 +12,7 @@ from weakref import WeakValueDictionary
 from immutables import Map
 
 from quorumlog.host.ports import Clock, Worker
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.access.entries import ScramCredential, ScramMechanism
 from quorumlog.metadata.image import Image
 from quorumlog.security.client import Client
@@ -102,7 +103,7 @@ class Authenticator:
         except AuthenticationFailed as error:
             session.fail(error)
             self.report(client, session.mechanism, session.claimed_user, str(error))
-            await asyncio.sleep(self._failure_delay_s)
+            await sleep(self._failure_delay_s)
             raise
         client.principal, client.token_id = step.authenticated.principal, step.authenticated.token_id
         self.report(client, session.mechanism, client.principal.name, None)

@@ -15,6 +15,7 @@ from typing import Any
 from joserfc.jwk import KeySet
 
 from quorumlog.host.ports import Worker
+from quorumlog.host.sleep import sleep
 from quorumlog.security.sasl.oauthbearer import BearerExchange, public_keys
 from quorumlog.security.sasl.token_rules import TokenRules
 
@@ -52,7 +53,7 @@ class ProviderKeys:
             await self._refresh()
             self._was_read.set()
             self._was_read = asyncio.Event()
-            await asyncio.sleep(PAUSE_S)
+            await sleep(PAUSE_S)
             await wait_at_most(self._is_wanted, REFRESH_S if self.keys else 0)
 
     async def renewed(self) -> None:

@@ -6,10 +6,11 @@
 A node that runs late loses its session, and an election follows that the cluster did not need. The log then names the cause.
 """
 
-import asyncio
 import logging
 import os
 from collections.abc import Callable
+
+from quorumlog.host.sleep import sleep
 
 from .durations import Durations
 
@@ -66,7 +67,7 @@ class Starvation:
     async def watch(self) -> None:
         woken = self._now()
         while True:
-            await asyncio.sleep(PROBE_S)
+            await sleep(PROBE_S)
             # From one wake-up to the next, without a gap: the node may be stopped during a probe, too.
             due, woken = woken + PROBE_S, self._now()
             self.on_probe(max(0.0, woken - due))

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Mapping
 
 from quorumlog.host.ports import Clock
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import Broker, Doubt, PartitionState
 from quorumlog.metadata.requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
 from quorumlog.partitions.partition import Partition, Role
@@ -80,7 +81,7 @@ class IsrUpdates:
 
     async def _run(self) -> None:
         while True:
-            await asyncio.sleep(self._interval_s)
+            await sleep(self._interval_s)
             if self._session.broker_epoch < 0:
                 continue
             try:

@@ -3,12 +3,12 @@
 LoadReports.run -> LoadReports._measured -> ControllerClient.request -> Balancer.answer
 """
 
-import asyncio
 import logging
 from collections import defaultdict
 from dataclasses import dataclass
 
 from quorumlog.host.ports import Clock
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.replicas.requests import UNKNOWN, ReportLoads, TopicLoads
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.errors import ClusterError
@@ -58,7 +58,7 @@ class LoadReports:
     async def run(self) -> None:
         reported_to, due_at = -1, 0.0
         while True:
-            await asyncio.sleep(CHECK_S)
+            await sleep(CHECK_S)
             target = self._session.controller
             if not self._session.is_fresh or (target == reported_to and self._clock.now() < due_at):
                 continue

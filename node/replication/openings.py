@@ -11,6 +11,7 @@ from itertools import islice
 from uuid import UUID
 
 from quorumlog.host.ports import KVStore, Worker, WriteBatch
+from quorumlog.host.sleep import sleep
 from quorumlog.partitions.keys import Keys, put_blank
 
 from ..summaries import Summary
@@ -74,7 +75,7 @@ class Openings:
         while self.waiting:
             keys = list(islice(self.waiting, self._at_once_max))
             self._open_some({key: self.waiting.pop(key) for key in keys}, self._summary)
-            await asyncio.sleep(PAUSE_S)
+            await sleep(PAUSE_S)
         self._summary.log(cause)
         self._summary, self._task = Summary(logger), None
         self._on_all_open()

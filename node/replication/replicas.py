@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from uuid import UUID
 
 from quorumlog.host.ports import Clock, Disk, KVStore, Worker, WriteBatch
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.image import Image, PartitionState
 from quorumlog.metadata.records import ConfigRecord, PartitionChange, PartitionRecord, Record, RemoveTopic
@@ -236,7 +237,7 @@ class Replicas:
             self._deleting.difference_update(keys)
             if self.image is not None:
                 self._reconcile(self.image, keys)  # they may have been moved back here
-            await asyncio.sleep(0)
+            await sleep(0)
         self._deletion = None
 
     def _apply_configs(self, image: Image, partitions: Iterable[Partition]) -> None:

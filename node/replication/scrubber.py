@@ -11,6 +11,7 @@ import asyncio
 import logging
 
 from quorumlog.host.ports import Clock, StorageError, Worker
+from quorumlog.host.sleep import sleep
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.scrubbing import Read, SegmentCheck
@@ -95,7 +96,7 @@ class Scrubber(Listener):
             for number, partition in enumerate(list(self._replicas.by_id.values()), 1):
                 await self._check(partition)
                 if number % AT_ONCE_MAX == 0:
-                    await asyncio.sleep(0)
+                    await sleep(0)
             if self.bytes_read > bytes_before:
                 read, damaged = self.bytes_read - bytes_before, self.damaged - damaged_before
                 logger.info("read %d MiB of segments; damaged segments: %d", read // MIB, damaged)

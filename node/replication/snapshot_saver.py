@@ -7,6 +7,7 @@ after its last snapshot, and recovery would take minutes. With the timer, it rea
 import asyncio
 from itertools import islice
 
+from quorumlog.host.sleep import sleep
 from quorumlog.partitions.partition import Partition
 
 from ..tasks import Tasks, cancelled
@@ -41,7 +42,7 @@ class DerivedSaver:
     async def _run(self) -> None:
         loop = asyncio.get_running_loop()
         while self._due:
-            await asyncio.sleep(max(PACE_S, next(iter(self._due.values())) - loop.time()))
+            await sleep(max(PACE_S, next(iter(self._due.values())) - loop.time()))
             for partition, due_at in list(islice(self._due.items(), AT_ONCE_MAX)):
                 if due_at > loop.time():
                     break

@@ -18,6 +18,7 @@ from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.sdk.trace.sampling import ALWAYS_ON
 
 from quorumlog.host.ports import Worker
+from quorumlog.host.sleep import sleep
 
 logger = logging.getLogger(__name__)
 
@@ -63,7 +64,7 @@ class MetricsExport:
 
     async def run(self) -> None:
         while True:
-            await asyncio.sleep(self._interval_s)
+            await sleep(self._interval_s)
             await self.send()
 
     async def send(self) -> None:

@@ -1,6 +1,5 @@
 """All certificates of a node. New files take effect without a restart, for new connections."""
 
-import asyncio
 import logging
 import ssl
 import time
@@ -14,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from quorumlog.host.peer_identity import PeerCredentials, Refused, check_certificate, check_pair, node_name
 from quorumlog.host.renewal import Renewed
 from quorumlog.host.rpc.tls import PeerTls
+from quorumlog.host.sleep import sleep
 
 from ...config import ConfigError, NodeConfig
 from .contexts import context_of_listener, renewed_context
@@ -83,7 +83,7 @@ class Certificates:
 
     async def watch(self) -> None:
         while True:
-            await asyncio.sleep(CHECK_S)
+            await sleep(CHECK_S)
             self.refresh()
 
 

@@ -12,6 +12,7 @@ from ssl import SSLContext, SSLError
 from typing import cast
 
 from quorumlog.host.renewal import Renewed
+from quorumlog.host.sleep import sleep
 from quorumlog.host.tls_alerts import on_alert
 from quorumlog.security.client import Client, host_of
 from quorumlog.security.principal import ANONYMOUS
@@ -74,10 +75,10 @@ class TlsPort:
                 accepted, address = await loop.sock_accept(self._socket)
             except OSError as error:
                 logger.warning("cannot accept a client: %s", error)
-                await asyncio.sleep(ACCEPT_PAUSE_S)
+                await sleep(ACCEPT_PAUSE_S)
                 continue
             self._begin(accepted, host_of(address))
-            await asyncio.sleep(0)  # many clients may connect at once
+            await sleep(0)  # many clients may connect at once
 
     def _begin(self, accepted: socket.socket, host: str) -> None:
         if len(self._handshakes) >= HANDSHAKES_MAX:
@@ -94,7 +95,7 @@ class TlsPort:
         now = asyncio.get_running_loop().time()
         self._turn_at = max(now, self._turn_at + HANDSHAKE_INTERVAL_S)
         if self._turn_at > now:
-            await asyncio.sleep(self._turn_at - now)
+            await sleep(self._turn_at - now)
 
 
 class Handshake(asyncio.Protocol):
@@ -118,9 +119,9 @@ class Handshake(asyncio.Protocol):
         try:
             if self._held is not None:
                 delay_s, reason = self._held
-                await asyncio.sleep(delay_s)
+                await sleep(delay_s)
                 self.refuse(reason)
-            await asyncio.sleep(0)  # the task of a client that was refused ends here
+            await sleep(0)  # the task of a client that was refused ends here
             await self._shake_hands()
         except OSError as error:
             self._fail(failure_of(error), is_proof=isinstance(error, SSLError))

@@ -50,6 +50,6 @@ def test_a_kill_ends_timers_and_tasks_that_resist() -> None:
 
 def test_time_in_a_debugger_hardly_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     readings = iter([100.0, 100.05, 700.0])
-    monkeypatch.setattr(loop_module._Time, "_read", staticmethod(lambda: next(readings)))
+    monkeypatch.setattr(loop_module, "monotonic", lambda: next(readings))
     with closing(SharedLoop()) as loop:
         assert [loop.time(), loop.time()] == pytest.approx([100.05, 100.25])
