@@ -1,0 +1,254 @@
+"""Consumer groups and their committed offsets: `Admin.groups`."""
+
+import struct
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from .errors import AdminError, NotFound, PartialFailure, Refused, checked, error_in, partly
+from .metadata import by_topic, read_metadata
+from .suggest import unknown
+from .transport import Node, Transport
+
+CONSUMERS = ("consumer", "")  # types of protocol; a group that only has offsets has none
+STATES = {"PreparingRebalance": "preparing_rebalancing", "CompletingRebalance": "completing_rebalancing"}  # as in librdkafka
+NOT_OF_NEW_PROTOCOL = (ErrorCode.group_id_not_found, ErrorCode.unsupported_version)
+WITH_NAMES = range(2, 10)  # versions about offsets; later ones have ids of topics
+NO_GENERATION = -1
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """`type` is "classic" or "consumer"; `state` is "stable", "empty", ... Old servers leave both "unknown"."""
+
+    id: str
+    type: str
+    state: str
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """`assigned` is in order."""
+
+    id: str
+    instance: str | None
+    client: str
+    host: str
+    assigned: tuple[TopicPartition, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """`type` and `state` are as in `Listing`. `members` are in the order of their ids."""
+
+    id: str
+    type: str
+    state: str
+    assignor: str
+    coordinator: int | None
+    members: tuple[Member, ...]
+
+    @property
+    def owners(self) -> dict[TopicPartition, str]:
+        """The id of the member of each assigned partition."""
+        return {place: member.id for member in self.members for place in member.assigned}
+
+
+class Commit(NamedTuple):
+    """The next offset that a group reads, and the text that its member has stored with it."""
+
+    offset: int
+    metadata: str = ""
+
+
+class Groups:
+    """Each method raises AdminError; those about several groups or partitions raise PartialFailure."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def all(self) -> dict[str, Listing]:
+        """The consumer groups that the user may describe, by id and in order. All brokers must respond."""
+
+        def attempt() -> list[Struct]:
+            nodes = read_metadata(self._transport, ()).brokers  # anew: one that has failed is not in service for long
+            return [one for node in nodes for one in checked(self._transport.send(ApiKey.LIST_GROUPS, {}, node=node)).groups]
+
+        return {
+            one.group_id: Listing(one.group_id, _word(getattr(one, "group_type", "")), _word(getattr(one, "group_state", "")))
+            for one in sorted(self._transport.persist(attempt), key=lambda one: one.group_id)
+            if one.protocol_type in CONSUMERS
+        }
+
+    def find(self, group: str) -> Group | None:
+        """None if there is no such group."""
+        return self.find_each([group])[group]
+
+    def describe(self, group: str) -> Group:
+        """Raises NotFound, with a similar name if there is one."""
+        if (found := self.find(group)) is None:
+            raise self.not_found(group)
+        return found
+
+    def not_found(self, group: str) -> NotFound:
+        """The error for a group that does not exist."""
+        return NotFound(unknown("group", group, self.all()))
+
+    def find_each(self, groups: Iterable[str]) -> dict[str, Group | None]:
+        """As `find`, with as many requests as for one group on each coordinator."""
+
+        def send(node: Node, ids: list[str]) -> dict[str, Group | AdminError | None]:
+            found: dict[str, Group | AdminError | None] = {}
+            if self._transport.version_of(ApiKey.CONSUMER_GROUP_DESCRIBE, node=node) is not None:
+                for one in self._transport.send(ApiKey.CONSUMER_GROUP_DESCRIBE, {"group_ids": ids}, node=node).groups:
+                    if one.error_code not in NOT_OF_NEW_PROTOCOL:
+                        found[one.group_id] = _error(one) or _consumer_group(one, node)
+            if rest := [group for group in ids if group not in found]:
+                body = {"groups": rest, "include_authorized_operations": False}
+                for one in self._transport.send(ApiKey.DESCRIBE_GROUPS, body, node=node).groups:
+                    is_gone = one.error_code == ErrorCode.group_id_not_found or (not one.error_code and one.group_state == "Dead")
+                    found[one.group_id] = None if is_gone else _error(one) or _classic_group(one, node)
+            return found
+
+        return self._transport.scatter(groups, send, self._transport.coordinators)
+
+    def require_idle(self, group: str) -> bool:
+        """Whether the group exists. Raises AdminError if it has members."""
+        found = self.find(group)
+        if found is not None and found.members:
+            raise AdminError(f"group {group!r} is in use ({len(found.members)} members); stop them first")
+        return found is not None
+
+    def offsets(self, group: str) -> dict[TopicPartition, int]:
+        """What a group has committed; empty if there is no such group."""
+        return {place: commit.offset for place, commit in self.commits([group])[group].items()}
+
+    def commits(self, groups: Iterable[str]) -> dict[str, dict[TopicPartition, Commit]]:
+        """What each group has committed in the topics that the user may describe."""
+
+        def send(node: Node, ids: list[str]) -> dict[str, dict[TopicPartition, Commit] | AdminError]:
+            def fetch(body: Mapping[str, object]) -> Struct:
+                return self._transport.send(ApiKey.OFFSET_FETCH, {**body, "require_stable": False}, node=node, versions=WITH_NAMES)
+
+            wanted = {group: {"group_id": group, "topics": None} for group in ids}
+            if (self._transport.version_of(ApiKey.OFFSET_FETCH, node=node) or 0) < 8:
+                return {group: _commits(fetch(body), group) for group, body in wanted.items()}
+            return {one.group_id: _commits(one, one.group_id) for one in fetch({"groups": list(wanted.values())}).groups}
+
+        return self._transport.scatter(groups, send, self._transport.coordinators)
+
+    def commit(self, group: str, offsets: Mapping[TopicPartition, int | Commit]) -> None:
+        """Set offsets of a group that has no members. A group that does not exist is created."""
+        commits = {TopicPartition(*place): one if isinstance(one, Commit) else Commit(one) for place, one in offsets.items()}
+
+        def entry(place: TopicPartition) -> dict[str, object]:
+            offset, metadata = commits[place]
+            return {"partition_index": place.partition, "committed_offset": offset, "committed_metadata": metadata}
+
+        def send(node: Node, places: list[TopicPartition]) -> dict[TopicPartition, Refused | None]:
+            topics = [
+                {"name": name, "partitions": [entry(TopicPartition(name, number)) for number in numbers]}
+                for name, numbers in by_topic(places).items()
+            ]
+            body = {"group_id": group, "generation_id_or_member_epoch": NO_GENERATION, "member_id": "", "topics": topics}
+            return _errors(self._transport.send(ApiKey.OFFSET_COMMIT, body, node=node, versions=WITH_NAMES))
+
+        self._transport.scatter(commits, send, lambda places: dict.fromkeys(places, self._transport.coordinators([group])[group]))
+
+    def delete(self, group: str) -> None:
+        """Delete a group that has no members, and its offsets."""
+
+        def send(node: Node, ids: list[str]) -> dict[str, Refused | None]:
+            results = self._transport.send(ApiKey.DELETE_GROUPS, {"groups_names": ids}, node=node).results
+            return {one.group_id: _error(one) for one in results}
+
+        error = partly(lambda: self._transport.scatter([group], send, self._transport.coordinators))[1].get(group)
+        if error is not None and error.code is ErrorCode.non_empty_group:
+            raise Refused(error.code, f"group {group!r} is in use; stop its members first")
+        if error is not None:
+            raise self.not_found(group) if error.code is ErrorCode.group_id_not_found else error
+
+    def delete_offsets(self, group: str, places: Iterable[TopicPartition]) -> None:
+        """Delete offsets in topics that no member of the group reads."""
+        topics = [
+            {"name": name, "partitions": [{"partition_index": number} for number in numbers]}
+            for name, numbers in by_topic(places).items()
+        ]
+
+        def send(node: Node, _: list[str]) -> dict[str, dict[TopicPartition, Refused | None]]:
+            response = self._transport.send(ApiKey.OFFSET_DELETE, {"group_id": group, "topics": topics}, node=node)
+            return {group: _errors(checked(response, f"group {group!r}"))}
+
+        outcomes = self._transport.scatter([group], send, self._transport.coordinators)[group]
+        if errors := {place: error for place, error in sorted(outcomes.items()) if error is not None}:
+            raise PartialFailure(dict.fromkeys(outcomes.keys() - errors.keys()), errors)
+
+
+def _word(text: str) -> str:
+    return STATES.get(text, text.lower()) or "unknown"
+
+
+def _error(result: Struct) -> Refused | None:
+    return error_in(result, f"group {result.group_id!r}")
+
+
+def _errors(response: Struct) -> dict[TopicPartition, Refused | None]:
+    return {
+        TopicPartition(topic.name, one.partition_index): error_in(one, f"{topic.name}:{one.partition_index}")
+        for topic in response.topics
+        for one in topic.partitions
+    }
+
+
+def _commits(result: Struct, group: str) -> dict[TopicPartition, Commit] | AdminError:
+    if result.error_code == ErrorCode.group_id_not_found:
+        return {}
+    if error := error_in(result, f"group {group!r}") or next(filter(None, _errors(result).values()), None):
+        return error
+    return {
+        TopicPartition(topic.name, one.partition_index): Commit(one.committed_offset, one.metadata or "")
+        for topic in result.topics
+        for one in topic.partitions
+        if one.committed_offset >= 0
+    }
+
+
+def _consumer_group(group: Struct, coordinator: Node) -> Group:
+    def member(one: Struct) -> Member:
+        topics = one.assignment.topic_partitions
+        assigned = sorted(TopicPartition(topic.topic_name, number) for topic in topics for number in topic.partitions)
+        return Member(one.member_id, one.instance_id, one.client_id, one.client_host, tuple(assigned))
+
+    members = tuple(sorted(map(member, group.members), key=lambda one: one.id))
+    return Group(group.group_id, "consumer", _word(group.group_state), group.assignor_name, coordinator, members)
+
+
+def _classic_group(group: Struct, coordinator: Node) -> Group:
+    def member(one: Struct) -> Member:
+        assigned = assigned_in(bytes(one.member_assignment)) if group.protocol_type in CONSUMERS else ()
+        return Member(one.member_id, getattr(one, "group_instance_id", None), one.client_id, one.client_host, assigned)
+
+    members = tuple(sorted(map(member, group.members), key=lambda one: one.id))
+    return Group(group.group_id, "classic", _word(group.group_state), group.protocol_data, coordinator, members)
+
+
+def assigned_in(data: bytes) -> tuple[TopicPartition, ...]:
+    """The partitions in an assignment of the classic protocol; none if its author has written something else.
+
+    version int16, topics int32, for each: length int16, name, partitions int32, for each: number int32
+    """
+    found: list[TopicPartition] = []
+    try:
+        start = 6
+        for _ in range(struct.unpack_from(">i", data, 2)[0]):
+            name, count = struct.unpack_from(f">{struct.unpack_from('>H', data, start)[0]}sI", data, start + 2)
+            start += 6 + len(name)
+            found += [TopicPartition(name.decode(), number) for number in struct.unpack_from(f">{count}i", data, start)]
+            start += 4 * count
+    except (struct.error, UnicodeDecodeError):
+        return ()
+    return tuple(sorted(found))

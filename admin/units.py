@@ -1,0 +1,56 @@
+"""Durations and sizes as people write them. Each parser raises InvalidInput."""
+
+import re
+from collections.abc import Mapping
+
+from .errors import InvalidInput
+
+MILLISECONDS = {"ms": 1, "s": 1_000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
+BYTES = {"": 1, "b": 1} | {
+    f"{prefix}{suffix}": base ** (index + 1)
+    for index, prefix in enumerate("kmgt")
+    for suffix, base in (("b", 1000), ("ib", 1024))
+}
+QUANTITY = re.compile(r"([0-9]{1,19})(?:\.([0-9]{1,9}))?\s*([a-z]*)")
+LARGEST = 2**63 - 1  # in Kafka's protocol
+
+
+def duration_ms(text: str) -> int:
+    """Of 500ms, 90s, 15m, 1.5h or 7d. Units are in lower case: M could mean months."""
+    if (found := _quantity(text, MILLISECONDS)) is None:
+        raise InvalidInput(f"{text!r} is no duration such as 90s, 15m, 2h or 7d")
+    return found
+
+
+def size_bytes(text: str) -> int:
+    """Of 500000, 10MB or 1.5GiB."""
+    if (found := _quantity(text.lower(), BYTES)) is None:
+        raise InvalidInput(f"{text!r} is no size such as 500000, 10MB or 4MiB")
+    return found
+
+
+def bytes_per_s(text: str) -> int:
+    """Of 500000, 10MB/s or 4MiB. At least 1."""
+    if not (found := _quantity(text.lower().strip().removesuffix("/s"), BYTES)):
+        raise InvalidInput(f"{text!r} is no rate such as 500000, 10MB/s or 4MiB/s; the least is 1 byte a second")
+    return found
+
+
+def age(seconds: float | None) -> str:
+    """A duration for people, in one unit."""
+    if seconds is None:
+        return "-"
+    for unit, length in (("d", 86_400), ("h", 3_600), ("min", 60)):
+        if seconds >= 2 * length:
+            return f"{seconds / length:.0f} {unit}"
+    return f"{seconds:.0f} s"
+
+
+def _quantity(text: str, units: Mapping[str, int]) -> int | None:
+    """The smallest unit has no fractions, so that 1.000 is not taken for 1."""
+    match = QUANTITY.fullmatch(text.strip())
+    if match is None or match[3] not in units or (match[2] and units[match[3]] == 1):
+        return None
+    whole, fraction, unit = match.groups("")
+    found: int = int(whole + fraction) * units[unit] // 10 ** len(fraction)
+    return found if found <= LARGEST else None

@@ -1,0 +1,84 @@
+"""Users that log in with a password (SCRAM, KIP-554): `Admin.users`."""
+
+import hashlib
+import secrets
+from collections.abc import Iterable
+
+from quorumlog.wire.client.sasl import DIGESTS
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.encoding import Body
+
+from .errors import InvalidInput, NotFound, Refused, checked
+from .suggest import unknown
+from .transport import Transport
+
+MECHANISMS = {"SCRAM-SHA-512": 2, "SCRAM-SHA-256": 1}
+NAMES = {number: name for name, number in MECHANISMS.items()}
+ITERATIONS = 4_096
+SALT_BYTES = 32
+NOT_PERMITTED = "listing users needs the permission DESCRIBE for the cluster, and changing them also ALTER"
+
+
+class Users:
+    """Each method raises AdminError."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def all(self) -> dict[str, list[str]]:
+        """The mechanisms of each user, in the order of the names."""
+        results = self._results(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, {"users": None})
+        return dict(sorted((one.user, [NAMES.get(info.mechanism, "?") for info in one.credential_infos]) for one in results))
+
+    def create(self, name: str, password: str, *, mechanisms: Iterable[str] = (), replace: bool = False) -> None:
+        """Create a user for these mechanisms, or for all. With `replace` it must exist, and its old password ends for all."""
+        wanted = list(dict.fromkeys(mechanisms)) or list(MECHANISMS)
+        if strange := [mechanism for mechanism in wanted if mechanism not in MECHANISMS]:
+            raise InvalidInput(unknown("mechanism", strange[0], MECHANISMS))
+        if not password:
+            raise InvalidInput("the password is empty")
+        held = self.all().get(name, [])
+        if held and not replace:
+            raise InvalidInput(f"the user {name!r} exists already; --replace changes its password")
+        if replace and not held:
+            raise NotFound(f"the user {name!r} does not exist; create it without --replace")
+        self._alter(name, [one for one in held if one not in wanted], [_credential(name, password, one) for one in wanted])
+
+    def delete(self, name: str) -> None:
+        """Delete the credentials of a user. Its ACLs and quotas stay."""
+        found = self.all()
+        if name not in found:
+            raise NotFound(unknown("user", name, found))
+        self._alter(name, found[name], [])
+
+    def _alter(self, name: str, deleted: list[str], upsertions: list[Body]) -> None:
+        """A node makes all changes of one request, or none. Apache Kafka allows only one change of a user in a request."""
+        deletions = [{"name": name, "mechanism": MECHANISMS[one]} for one in deleted if one in MECHANISMS]
+        api = ApiKey.ALTER_USER_SCRAM_CREDENTIALS
+        try:
+            self._results(api, {"deletions": deletions, "upsertions": upsertions})
+        except Refused as error:
+            if error.code is not ErrorCode.duplicate_resource:
+                raise
+            for upsertion in upsertions:
+                self._results(api, {"deletions": [], "upsertions": [upsertion]})
+            for deletion in deletions:
+                self._results(api, {"deletions": [deletion], "upsertions": []})
+
+    def _results(self, api: ApiKey, body: Body) -> list[Struct]:
+        def attempt() -> list[Struct]:
+            return [checked(one, f"user {one.user!r}") for one in checked(self._transport.send(api, body)).results]
+
+        try:
+            return self._transport.persist(attempt)
+        except Refused as error:
+            if error.is_not_permitted:
+                raise Refused(error.code, NOT_PERMITTED) from None
+            raise
+
+
+def _credential(name: str, password: str, mechanism: str) -> Body:
+    salt = secrets.token_bytes(SALT_BYTES)
+    salted = hashlib.pbkdf2_hmac(DIGESTS[mechanism], password.encode(), salt, ITERATIONS)
+    return {"name": name, "mechanism": MECHANISMS[mechanism], "iterations": ITERATIONS, "salt": salt, "salted_password": salted}

@@ -1,0 +1,198 @@
+"""The one reader of text files that people write. It imports nothing of quorumlog, so that each package can use it.
+
+encoding     UTF-8, UTF-16 or UTF-32, with or without a byte order mark
+line ends    LF and CRLF; CR in a text that has no LF
+errors       name the file, the line and the cause, and never the content, which may be a secret
+"""
+
+import codecs
+import io
+import re
+from collections.abc import Iterator
+from os import PathLike
+from typing import Any, BinaryIO
+
+FILE_BYTES_MAX = 4 << 20
+LINE_BYTES_MAX = 64 << 20
+CHUNK_BYTES = 1 << 16
+SAMPLE_BYTES = 4096  # from which the encoding is recognized
+UTF_8 = "utf-8"
+MARKS = {name: "\ufeff".encode(name) for name in ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be", UTF_8)}  # longest first
+CONTROL = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
+PLACE_IN_TOML = re.compile(r"(.*) \(at (?:line (\d+), column \d+|end of document)\)", re.DOTALL)
+LOOKALIKES = {"“”„‘’": 'typographic quotation marks; use "', "\xa0\u202f\u200b\ufeff": "an invisible character"}  # noqa: RUF001
+
+
+class TextError(ValueError):
+    """A file cannot be read as text."""
+
+
+def read_text(path: str | PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, fallback: str | None = None) -> str:
+    """A small file, as `decode` returns it. Raises TextError."""
+    try:
+        with open(path, "rb") as file:
+            data = file.read(bytes_max + 1)
+    except OSError as error:
+        raise TextError(f"cannot read {path}: {error.strerror}") from error
+    if len(data) > bytes_max:
+        raise TextError(f"{path} is too large; allowed are {bytes_max} bytes")
+    return decode(data, str(path), fallback=fallback)
+
+
+def decode(data: bytes, name: str, *, fallback: str | None = None) -> str:
+    """The text, with LF for each line end. `fallback` is the encoding of bytes that are not UTF-8. Raises TextError."""
+    data = b"".join(_chunks(io.BytesIO(data), name, None))
+    data = re.sub(rb"\r*\n|\r", b"\n", data).replace(b"\n" + MARKS[UTF_8], b"\n")
+    if (at := data.find(0)) >= 0:
+        line = data.count(b"\n", 0, at) + 1
+        raise TextError(f"{name}, line {line}: a NUL character; this is not a text file")
+    try:
+        return data.decode()
+    except UnicodeDecodeError as error:
+        if fallback:
+            return data.decode(fallback)
+        raise _undecodable(name, data.count(b"\n", 0, error.start) + 1, error) from None
+
+
+def read_toml(path: str | PathLike[str]) -> dict[str, Any]:
+    """Raises TextError."""
+    return parse_toml(read_text(path), str(path))
+
+
+def parse_toml(text: str, name: str) -> dict[str, Any]:
+    """Raises TextError."""
+    import tomllib
+
+    try:
+        return tomllib.loads(text)
+    except (ValueError, RecursionError) as error:
+        place, rows = PLACE_IN_TOML.fullmatch(str(error)), text.rstrip("\n").split("\n")
+        if place is None:
+            raise TextError(f"{name} is not TOML: {error}") from None
+        number = min(int(place[2] or len(rows)), len(rows))
+        raise TextError(f"{name} is not TOML: line {number}: {place[1]}{_hint(rows[number - 1])}") from None
+
+
+def place_of(key: str, text: str, name: str) -> str:
+    """For a message about a key of TOML or of properties: the file, and the line if only one line sets such a key."""
+    setting = re.compile(rf"""\s*\[*["']?{re.escape(key)}["']?\s*[=:.\]]""")
+    found = [number for number, line in enumerate(text.split("\n"), start=1) if setting.match(line)]
+    return f"{name}, line {found[0]}" if len(found) == 1 else name
+
+
+def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[str]:
+    """As `byte_lines`, but as text. Raises TextError for a line that is not UTF-8."""
+    for number, line in enumerate(byte_lines(file, name, bytes_max=bytes_max, encoding=encoding), start=1):
+        try:
+            yield line.decode().removeprefix("\ufeff")  # files that were joined have several marks
+        except UnicodeDecodeError as error:
+            raise _undecodable(name, number, error) from None
+
+
+def byte_lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[bytes]:
+    """Each line of a file or a pipe as soon as it is complete, also blank ones, without its end. Raises TextError.
+
+    UTF-16, UTF-32 and a given `encoding` become UTF-8. Other bytes stay as they are. At most `bytes_max` of a line are read.
+    """
+    count, held = 0, bytearray()
+    for chunk in _with_line_feeds(_chunks(file, name, encoding), min(bytes_max, CHUNK_BYTES)):
+        first, *others = chunk.split(b"\n")
+        held += first
+        if others:
+            complete = [bytes(held), *others]
+            held = bytearray(complete.pop())
+            for ended in complete:
+                count += 1
+                line = ended.removesuffix(b"\r")
+                if len(line) > bytes_max:
+                    raise _too_long(name, count, bytes_max)
+                yield line
+        if len(held) - held.endswith(b"\r") > bytes_max:
+            raise _too_long(name, count + 1, bytes_max)
+    if held:
+        yield bytes(held).removesuffix(b"\r")
+
+
+def _with_line_feeds(chunks: Iterator[bytes], sample_bytes: int) -> Iterator[bytes]:
+    """If the beginning has CR and no LF, each CR becomes LF. Otherwise a CR within a line is data."""
+    head = b""
+    for chunk in chunks:
+        head += chunk
+        if b"\n" in chunk or len(head) > sample_bytes + 1:
+            break
+    if b"\n" in head or b"\r" not in head[:-1]:
+        yield head
+        yield from chunks
+        return
+    while head:
+        yield head.replace(b"\r\n", b"\n").replace(b"\r", b"\n")
+        ends_line, head = head.endswith(b"\r"), next(chunks, b"")
+        if ends_line and head.startswith(b"\n"):
+            head = head[1:] or next(chunks, b"")
+
+
+def _chunks(file: BinaryIO, name: str, encoding: str | None) -> Iterator[bytes]:
+    """The content in UTF-8 without a byte order mark, as it arrives. No chunk is empty."""
+    data = _read(file, name)
+    while 0 < len(data) < 4 and (b"\n" not in data or 0 in data) and (more := _read(file, name)):
+        data += more
+    marked = next((one for one, mark in MARKS.items() if data.startswith(mark)), None)
+    if encoding is None or (marked and encoding.lower().startswith("utf")):
+        encoding = marked or _unmarked(data[:SAMPLE_BYTES])
+        data = (data.removeprefix(MARKS[encoding]) or _read(file, name)) if data else data
+    try:
+        decoder = None if encoding == UTF_8 else codecs.getincrementaldecoder(encoding)()
+    except LookupError:
+        raise TextError(f"{encoding!r} is no known encoding") from None
+    line = 1
+    while True:
+        try:
+            chunk = data if decoder is None else decoder.decode(data, final=not data).encode()
+        except UnicodeDecodeError as error:
+            raise _undecodable(name, line + error.object[: error.start].decode(encoding, "ignore").count("\n"), error) from None
+        except UnicodeError as error:
+            raise TextError(f"{name}: {error}") from None
+        if chunk:
+            yield chunk
+        if not data:
+            return
+        line += chunk.count(b"\n")
+        data = _read(file, name)
+
+
+def _read(file: BinaryIO, name: str) -> bytes:
+    """What is there: a pipe is not waited for until a chunk is full."""
+    try:
+        data: bytes = getattr(file, "read1", file.read)(CHUNK_BYTES)
+    except OSError as error:
+        raise TextError(f"cannot read {name}: {error.strerror}") from error
+    return data
+
+
+def _unmarked(sample: bytes) -> str:
+    """Text in UTF-8 has no zero bytes. In the other encodings each ASCII character has some, at places that tell them apart."""
+    if len(sample) < 4 or 0 not in sample or (len(sample) % 2 and sample.endswith(b"\n")):
+        return UTF_8
+    for encoding in MARKS:
+        try:
+            text = codecs.getincrementaldecoder(encoding)().decode(sample)
+        except UnicodeDecodeError:
+            continue
+        if text and not CONTROL.search(text) and ("\n" in text or 2 * sum(map(str.isascii, text)) > len(text)):
+            return encoding
+    return UTF_8
+
+
+def _hint(line: str) -> str:
+    if re.search(r'"[A-Za-z]:\\', line):
+        return "; write a path with backslashes in single quotation marks"
+    return next((f"; the line has {cause}" for signs, cause in LOOKALIKES.items() if set(signs) & set(line)), "")
+
+
+def _undecodable(name: str, line: int, error: UnicodeDecodeError) -> TextError:
+    byte, encoding = error.object[error.start], error.encoding.upper()
+    return TextError(f"{name}, line {line}: the byte 0x{byte:02x} is not {encoding}; save the file as UTF-8")
+
+
+def _too_long(name: str, line: int, bytes_max: int) -> TextError:
+    return TextError(f"{name}, line {line}: the line is longer than {bytes_max} bytes")
