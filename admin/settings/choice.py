@@ -49,11 +49,14 @@ def read_file(path: Path) -> dict[str, str]:
         raise InvalidInput(f"{path}: {getattr(error, 'strerror', None) or error}") from error
 
 
-def choose(addresses: str, *, are_given: bool, source: Source | None) -> Servers:
-    """The cluster for a command. Raises AdminError."""
+def choose(addresses: str, *, are_given: bool, source: Source | None, overrides: Mapping[str, str] | None = None) -> Servers:
+    """The cluster for a command. `overrides` are canonical properties that count more than all others. Raises AdminError."""
+    overrides = overrides or {}
+    if ADDRESSES in overrides:
+        addresses, are_given = overrides[ADDRESSES], True
     if source is None and not are_given and (profiles := Profiles.load()).current:
         source = Source(profiles.current, is_option=False, is_profile=True)
-    properties = combined(source.read() if source else {}, source is not None and source.is_option, os.environ)
+    properties = {**combined(source.read() if source else {}, source is not None and source.is_option, os.environ), **overrides}
     if not are_given:
         addresses = properties.get(ADDRESSES, addresses)
     try:

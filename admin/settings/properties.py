@@ -9,6 +9,7 @@ ESCAPED = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 CHARACTERS = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 ENTRY = re.compile(r"((?:\\.|[^\\=:\s])*)\s*[=:]?\s*(.*)", re.DOTALL)  # key and value
 CONTINUED = re.compile(r"(?<!\\)(?:\\\\)*\\$")  # an odd number of backslashes at the end
+LOGIN_IN_URL = re.compile(r"^(\s*\w+://)?.*@", re.DOTALL)
 LOGIN_MODULE = re.compile(r"\s*[\w.$]+\s+(?:required|requisite|sufficient|optional)\b(.*?);?\s*", re.DOTALL)
 LOGIN_OPTION = re.compile(r'\s*([\w.-]+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|([^\s;"]+))', re.DOTALL)
 
@@ -63,3 +64,8 @@ def parse_login(text: str) -> dict[str, str]:
     if module is None or rest.strip():
         raise PropertyError('sasl.jaas.config is not MODULE required username="..." password="...";')
     return found
+
+
+def without_password(urls: str) -> str:
+    """For people: one or more URLs, also malformed ones, without what stands before the @ of each."""
+    return ",".join(LOGIN_IN_URL.sub(r"\1(hidden)@", url) for url in re.split(r",(?=\s*\w+://)", urls))

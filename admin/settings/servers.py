@@ -102,6 +102,7 @@ class Servers:
     security: Security = OPEN
     registry: str = ""  # URLs of the schema registry, separated by commas; empty: that of the nodes
     registry_login: str = field(default="", repr=False)  # USER:PASSWORD for these
+    tuning: tuple[tuple[str, str], ...] = field(default=(), repr=False)  # further settings of librdkafka
 
     def __str__(self) -> str:
         return self.addresses

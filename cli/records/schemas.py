@@ -12,10 +12,10 @@ from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.records.filters import Accepts
 from quorumlog.cli.records.lines import LineError, Record
 from quorumlog.cli.records.sources import Reader
-from quorumlog.cli.schema.choice import registry_of, url_option
+from quorumlog.cli.registry import registry_of, url_option
 
 if TYPE_CHECKING:
-    from quorumlog.cli.schema.payloads import Payloads
+    from quorumlog.admin.schemas.payloads import Payloads
 
 
 def decoding_options(command: Callable[..., None]) -> Callable[..., None]:
@@ -49,13 +49,13 @@ def _has_schema(text: str) -> Callable[[Callable[..., None]], Callable[..., None
 
 
 def _payloads(url: str | None, servers: Servers) -> "Payloads":
-    from quorumlog.cli.schema.payloads import Payloads
+    from quorumlog.admin.schemas.payloads import Payloads
 
-    return Payloads(registry_of(url, servers))
+    return Payloads(registry_of(url, servers), lambda text: click.echo(text, err=True))
 
 
 def _decoded_first(payloads: "Payloads", accepts: Accepts) -> Accepts:
-    from quorumlog.cli.schema.payloads import PayloadError
+    from quorumlog.admin.schemas.payloads import PayloadError
 
     def decoded(message: Message) -> bool:
         for name, content, change in (("key", message.key(), message.set_key), ("value", message.value(), message.set_value)):
@@ -70,7 +70,7 @@ def _decoded_first(payloads: "Payloads", accepts: Accepts) -> Accepts:
 
 def _encoded(payloads: "Payloads", topic: str) -> Callable[[Reader], Reader]:
     """Raises ClickException if there is no schema for values."""
-    from quorumlog.cli.schema.payloads import PayloadError
+    from quorumlog.admin.schemas.payloads import PayloadError
 
     keys, values = payloads.encoder(f"{topic}-key"), payloads.encoder(f"{topic}-value")
     if values is None:

@@ -1,6 +1,4 @@
-"""`quorumlog schema`: schemas in a registry, in files and in git, and whether new ones are compatible.
+"""`quorumlog schema`: options and reports for admin/schemas/.
 
-    files -> directory.read -> SchemaFile -> checking.check(earlier schemas) -> findings -> reports
-
-Change here: what the commands do with schemas.
+Change here: a command about schemas.
 """

@@ -8,13 +8,13 @@ import click
 
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.options import bootstrap_option
-from quorumlog.cli.schema.choice import registry_of, url_option
-from quorumlog.cli.schema.directory import Directory, Files, files_in, read_directory
-from quorumlog.cli.schema.rules import RULES
+from quorumlog.cli.registry import registry_of, url_option
+from quorumlog.admin.schemas.directory import Directory, Files, files_in, read_directory
+from quorumlog.admin.schemas.rules import RULES
 
 if TYPE_CHECKING:
-    from quorumlog.cli.schema.checking import Outcome
-    from quorumlog.cli.schema.registry import Registry
+    from quorumlog.admin.schemas.checking import Outcome
+    from quorumlog.admin.schemas.registry import Registry
 
 LEVELS = ("BACKWARD", "FORWARD", "FULL", "BACKWARD_TRANSITIVE", "FORWARD_TRANSITIVE", "FULL_TRANSITIVE", "NONE")
 FORMATS = ("text", "json", "sarif", "junit")
@@ -59,9 +59,9 @@ def check(
 
 def check_with_registry(registry: "Registry", found: Directory, level: str | None = None) -> "list[Outcome]":
     """By the levels of the registry, unless there are others in `schemas.yaml`, or one for all."""
-    from quorumlog.cli.schema.checking import check as check_all
-    from quorumlog.cli.schema.checking import with_levels
-    from quorumlog.cli.schema.earlier import of_registry, opinion_of
+    from quorumlog.admin.schemas.checking import check as check_all
+    from quorumlog.admin.schemas.checking import with_levels
+    from quorumlog.admin.schemas.earlier import of_registry, opinion_of
 
     wanted = dict.fromkeys((one.subject for one in found.schemas), level) if level else found.levels
     state, levels = of_registry(registry, found, wanted)
@@ -70,9 +70,9 @@ def check_with_registry(registry: "Registry", found: Directory, level: str | Non
 
 
 def _check_with_git(directory: Path, revision: str, found: Directory, level: str | None) -> "list[Outcome]":
-    from quorumlog.cli.schema.checking import check as check_all
-    from quorumlog.cli.schema.checking import of_directory, with_levels
-    from quorumlog.cli.schema.revision import files_at
+    from quorumlog.admin.schemas.checking import check as check_all
+    from quorumlog.admin.schemas.checking import of_directory, with_levels
+    from quorumlog.admin.schemas.revision import files_at
 
     state = of_directory(read_directory(files_at(directory, revision)))
     state = with_levels(state, dict.fromkeys(("", *found.levels), level) if level else found.levels)
@@ -93,7 +93,7 @@ def lint(directory: Path, ignored: Sequence[str], strict: bool, output: str) -> 
 
     The exit status is 1 if a schema is invalid.
     """
-    from quorumlog.cli.schema.linting import lint as lint_all
+    from quorumlog.admin.schemas.linting import lint as lint_all
 
     outcomes = lint_all(read(directory, files_in(directory)), ignored)
     finish(outcomes, directory, output, strict=strict)

@@ -10,22 +10,14 @@ import click
 from quorumlog.cli.options import may_remove, removal_options
 from quorumlog.cli.output import listed, output_option, print_data, print_rows, printable
 from quorumlog.cli.schema.check import check, lint
-from quorumlog.cli.schema.choice import registry_option
+from quorumlog.cli.registry import registry_option
 from quorumlog.cli.schema.compatibility import compatibility
 from quorumlog.cli.schema.difference import diff
-from quorumlog.cli.schema.directory import TYPES, decoded
-from quorumlog.cli.schema.export import export
-from quorumlog.cli.schema.importing import import_schemas
-from quorumlog.cli.schema.registry import Refusal, Registry, each
-from quorumlog.cli.schema.subjects import (
-    reference_option,
-    request_body,
-    schema_text,
-    subject_argument,
-    type_option,
-    version_option,
-    versions_of,
-)
+from quorumlog.admin.schemas.directory import TYPES, decoded
+from quorumlog.cli.schema.transfer import export, import_schemas
+from quorumlog.admin.schemas.registry import Refusal, Registry, each
+from quorumlog.admin.schemas.subjects import request_body, schema_text, versions_of
+from quorumlog.cli.schema.subjects import reference_option, subject_argument, type_option, version_option
 
 SHOWN_MAX = 10
 REFERENCE_EXISTS = 42206
@@ -163,7 +155,7 @@ def delete(subject: str, version: int | None, permanent: bool, dry_run: bool, ye
         if permanent:
             registry.send("DELETE", *path, permanent=True)
     except Refusal as error:
-        if error.code == REFERENCE_EXISTS:
+        if error.error_code == REFERENCE_EXISTS:
             raise click.ClickException(f"other schemas refer to {subject}: {_users(registry, subject, chosen)}") from None
         raise
     click.echo(f"deleted {what}")

@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from quorumlog.cli.output import output_option, print_data, printable
-from quorumlog.cli.schema.choice import registry_option
-from quorumlog.cli.schema.directory import TYPES, decoded
-from quorumlog.cli.schema.registry import Registry
-from quorumlog.cli.schema.subjects import request_body, schema_text, subject_argument, versions_of
+from quorumlog.cli.registry import registry_option
+from quorumlog.admin.schemas.directory import TYPES, decoded
+from quorumlog.admin.schemas.registry import Registry
+from quorumlog.admin.schemas.subjects import request_body, schema_text, versions_of
+from quorumlog.cli.schema.subjects import reference_option, subject_argument, type_option, version_option
 
 if TYPE_CHECKING:
-    from quorumlog.cli.schema.checking import Problem
+    from quorumlog.admin.schemas.checking import Problem
 
 COLOURS = {"+": "green", "-": "red", "@": "cyan"}
 
@@ -78,8 +79,8 @@ def _problems(
     registry: Registry, subject: str, old: Mapping[str, Any], new: Mapping[str, Any]
 ) -> "tuple[list[Problem], list[Problem]]":
     """What prevents the new schema from reading data of the old one, and the other way round."""
-    from quorumlog.cli.schema.checking import compared, numbered, with_versions
-    from quorumlog.cli.schema.earlier import versions_at
+    from quorumlog.admin.schemas.checking import compared, numbered, with_versions
+    from quorumlog.admin.schemas.earlier import versions_at
     from quorumlog.registry.records import read_schema
     from quorumlog.registry.schema import Version
     from quorumlog.registry.state import State

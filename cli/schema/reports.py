@@ -15,8 +15,8 @@ from urllib.parse import quote
 from xml.etree import ElementTree
 
 from quorumlog.cli.output import json_text, printable
-from quorumlog.cli.schema.checking import BAD, Outcome, Problem
-from quorumlog.cli.schema.rules import RULES
+from quorumlog.admin.schemas.checking import BAD, Outcome, Problem
+from quorumlog.admin.schemas.rules import RULES
 
 FORMATS = ("text", "json", "sarif", "junit")
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"

@@ -7,8 +7,9 @@ from typing import Any, TypeVar
 import click
 from click.shell_completion import CompletionItem
 
+from quorumlog.admin import AdminError
 from quorumlog.admin.suggest import unknown
-from quorumlog.cli.schema.registry import Registry
+from quorumlog.admin.schemas.registry import Registry
 
 COMPLETION_TIMEOUT_S = 2.0
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -18,13 +19,13 @@ class Subject(click.types.StringParamType):
     """The shell completes it from the registry, if one answers quickly."""
 
     def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
-        from quorumlog.cli.schema.choice import registry_of
+        from quorumlog.cli.registry import registry_of
         from quorumlog.cli.stopping import TimeIsUp, limit_time
 
         lift = limit_time(COMPLETION_TIMEOUT_S)
         try:
             found = registry_of(ctx.params.get("url"), ctx.params["bootstrap_servers"]).subjects()
-        except (click.ClickException, TimeIsUp, OSError, KeyError):
+        except (AdminError, click.ClickException, TimeIsUp, OSError, KeyError):
             return []
         finally:
             lift()
@@ -67,29 +68,3 @@ reference_option = click.option(
 )
 
 
-def versions_of(registry: Registry, subject: str, *, with_deleted: bool = False) -> list[int]:
-    """At least one. Raises ClickException, with the name that was perhaps meant."""
-    found = registry.versions(subject, with_deleted=with_deleted)
-    if not found:
-        raise click.ClickException(unknown("subject", subject, registry.subjects(with_deleted=with_deleted)))
-    return found
-
-
-def request_body(text: str, schema_type: str, references: Sequence[Mapping[str, Any]] = ()) -> dict[str, Any]:
-    """What registers or finds a schema. Avro is not named: older registries know no other type."""
-    return (
-        {"schema": text}
-        | ({} if schema_type == "AVRO" else {"schemaType": schema_type})
-        | ({"references": list(references)} if references else {})
-    )
-
-
-def schema_text(found: Mapping[str, Any]) -> str:
-    """For people: the text of a version or of an id; JSON with line breaks."""
-    text = str(found["schema"])
-    if found.get("schemaType") == "PROTOBUF":
-        return text.rstrip("\n")
-    try:
-        return json.dumps(json.loads(text), indent=2, ensure_ascii=False)
-    except ValueError:
-        return text

@@ -413,7 +413,7 @@ def test_records_with_schemas(run: Run, cluster: LocalCluster, tmp_path: Path, m
     (tmp_path / "typed-value.avsc").write_text('{"type": "record", "name": "T", "fields": [{"name": "n", "type": "int"}]}')
     imported = run("schema", "import", tmp_path, *at)
     assert imported.exit_code == 0, imported.output
-    monkeypatch.setattr("quorumlog.cli.schema.choice.HTTP_PORT_OFFSET", 0)
+    monkeypatch.setattr("quorumlog.admin.schemas.choice.HTTP_PORT_OFFSET", 0)
     sent = run("produce", "typed", "--schema", *at, text='{"n": 1}\n{"n": 2}\n')
     assert sent.exit_code == 0, sent.output
     shown = run("consume", "typed", "--schema", "--until-end", "--match-field", "n=2", "--format", "{value}", *at)

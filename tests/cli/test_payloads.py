@@ -13,8 +13,8 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message_factory import GetMessageClass
 
-from quorumlog.cli.schema.payloads import PayloadError, Payloads
-from quorumlog.cli.schema.registry import Registry
+from quorumlog.admin.schemas.payloads import PayloadError, Payloads
+from quorumlog.admin.schemas.registry import Registry
 from quorumlog.registry.protobuf.describing import described
 from quorumlog.registry.protobuf.parsing import parse
 from tests.cli.registries import FakeRegistry, running_registry

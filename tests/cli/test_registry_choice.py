@@ -7,9 +7,9 @@ import click
 import pytest
 
 from quorumlog.admin.settings.servers import Security, Servers
-from quorumlog.cli.schema import choice
-from quorumlog.cli.schema.choice import registry_of
-from quorumlog.cli.schema.registry import Refusal, Registry, Unreachable
+from quorumlog.admin.schemas import choice
+from quorumlog.admin.schemas.choice import registry_of
+from quorumlog.admin.schemas.registry import Refusal, Registry, Unreachable
 from tests.cli.registries import FakeRegistry, running_registry
 
 SECURED = Servers("127.0.0.1:1,node.example:1", Security(protocol="SASL_PLAINTEXT", user="alice", password="a:b"))
@@ -58,7 +58,7 @@ def test_the_first_registry_that_answers_is_used(server: FakeRegistry) -> None:
         registry.get("subjects", "none", "versions")
     with pytest.raises(Unreachable) as caught:
         Registry(["http://a:b@127.0.0.1:1"]).subjects()
-    assert "http://127.0.0.1:1:" in caught.value.message and "a:b" not in caught.value.message
+    assert "http://127.0.0.1:1:" in str(caught.value) and "a:b" not in str(caught.value)
 
 
 def test_a_cluster_without_a_registry(server: FakeRegistry, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -66,7 +66,7 @@ def test_a_cluster_without_a_registry(server: FakeRegistry, monkeypatch: pytest.
     monkeypatch.setattr(choice, "HTTP_PORT_OFFSET", 0)
     found = registry_of(None, Servers(server.url.removeprefix("http://")))
     assert str(found) == server.url
-    with pytest.raises(click.ClickException, match="--registry"):
+    with pytest.raises(Unreachable, match="--registry"):
         registry_of(None, Servers("127.0.0.1:1"))
 
 

@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 import pytest
 import yaml
 
-from quorumlog.cli.schema.directory import read_directory
-from quorumlog.cli.schema.lines import line_of
+from quorumlog.admin.schemas.directory import read_directory
+from quorumlog.admin.schemas.lines import line_of
 from tests.cli.conftest import Run
 from tests.cli.registries import FakeRegistry, running_registry
 
@@ -162,7 +162,7 @@ def test_an_export_is_an_exact_copy(
 
     The list of the versions can be larger than a schema.
     """
-    monkeypatch.setattr("quorumlog.cli.schema.directory.FILE_BYTES_MAX", 500)
+    monkeypatch.setattr("quorumlog.admin.schemas.directory.FILE_BYTES_MAX", 500)
     data_of(run, "import", schemas)
     write(schemas, {"orders-value.avsc": order({"name": "country", "type": "string", "default": ""})})
     data_of(run, "import", schemas)

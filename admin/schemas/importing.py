@@ -1,4 +1,4 @@
-"""`quorumlog schema import`: the schemas of a directory become versions in a registry.
+"""The schemas of a directory become versions in a registry.
 
 Files that people edit     registered like `schema register`, after a check of all
 An export of a registry    with the same versions and ids, so that records can still be read
@@ -7,63 +7,28 @@ An export of a registry    with the same versions and ids, so that records can s
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-import click
-
-from quorumlog.cli.output import output_option, print_rows
-from quorumlog.cli.schema.check import check_with_registry, directory_argument, read
-from quorumlog.cli.schema.choice import registry_option
-from quorumlog.cli.schema.directory import TYPES, Directory, Files, SchemaFile, files_in, in_order, wrong
-from quorumlog.cli.schema.registry import Refusal, Registry, each
-from quorumlog.cli.schema.subjects import request_body
+from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
+from quorumlog.admin.schemas.directory import TYPES, Directory, Files, SchemaFile, files_in, in_order, wrong
+from quorumlog.admin.schemas.registry import Refusal, Registry, each
+from quorumlog.admin.schemas.subjects import request_body
 from quorumlog.registry.subjects import beside
 
+if TYPE_CHECKING:
+    from quorumlog.admin.schemas.checking import Outcome
+
 IMPORT, READWRITE = "IMPORT", "READWRITE"
-COLUMNS = ("subject", "version", "id", "status")
 Row = dict[str, Any]
-
-
-@click.command("import")
-@directory_argument
-@click.option("--dry-run", is_flag=True, help="Only say what would be registered.")
-@registry_option
-@output_option
-def import_schemas(directory: Path, dry_run: bool, registry: Registry, output: str) -> None:
-    """Register the schemas in DIR. If one is invalid or incompatible, none is registered.
-
-    \b
-    quorumlog schema import schemas --dry-run
-    quorumlog schema import ./schemas-backup --registry https://new.example
-
-    The file orders-value.avsc is a schema of the subject orders-value, see `quorumlog schema check`. If DIR is the result of
-    `quorumlog schema export`, all versions get the ids that they had.
-    """
-    files = files_in(directory)
-    found = read(directory, files)
-    copies = copies_in(found, files)
-    copied = {copy.subject for copy in copies}
-    rows = _import_copies(registry, copies, found, dry_run=dry_run)
-    edited = Directory(tuple(one for one in found.schemas if one.subject not in copied), found.levels, found.mapping)
-    rows += _register(registry, edited, directory, dry_run=dry_run)
-    print_rows(rows, output, columns=COLUMNS)
-    level = found.levels.get("", registry.level())
-    if copies and level != registry.level():
-        click.echo(f"the general level of compatibility was {level}, and is {registry.level()} in this registry", err=True)
 
 
 # --- files that people edit
 
 
-def _register(registry: Registry, found: Directory, directory: Path, *, dry_run: bool) -> list[Row]:
-    """Raises ClickException after a report if a schema cannot be registered."""
-    from quorumlog.cli.schema.checking import UNCHANGED
-    from quorumlog.cli.schema.reports import is_bad, report
+def register(registry: Registry, found: Directory, outcomes: Sequence["Outcome"], *, dry_run: bool = False) -> list[Row]:
+    """Register the schemas that have passed their check. Each row has subject, version, id and status."""
+    from quorumlog.admin.schemas.checking import UNCHANGED
 
-    outcomes = check_with_registry(registry, found)
-    if any(map(is_bad, outcomes)):
-        click.echo(report(outcomes, directory, "text"), err=True)
-        raise click.ClickException("nothing was registered")
     status = {one.subject: one.status for one in outcomes}
     if not dry_run:
         for subject in sorted(status.keys() & found.levels.keys()):
@@ -119,7 +84,7 @@ class Copy:
 
 
 def copies_in(found: Directory, files: Files) -> list[Copy]:
-    """In an order in which each schema comes after those that it uses. Raises ClickException."""
+    """In an order in which each schema comes after those that it uses. Raises AdminError."""
     copies = {}
     for subject, held in found.mapping["subjects"].items():
         for entry in held.get("versions") or ():
@@ -141,8 +106,8 @@ def _copy(subject: str, entry: Mapping[str, Any], files: Files) -> Copy:
     return Copy(subject, version, body, bool(entry.get("deleted")), uses)
 
 
-def _import_copies(registry: Registry, copies: Sequence[Copy], found: Directory, *, dry_run: bool) -> list[Row]:
-    """Raises ClickException before anything is written if the registry has other schemas under these versions or ids."""
+def import_copies(registry: Registry, copies: Sequence[Copy], found: Directory, *, dry_run: bool = False) -> list[Row]:
+    """Raises AdminError before anything is written if the registry has other schemas under these versions or ids."""
     if not copies:
         return []
     present = dict(
@@ -172,12 +137,12 @@ def _allow_ids(registry: Registry, subject: str) -> None:
         registry.send("PUT", "mode", subject, body={"mode": IMPORT}, force=True)
     except Refusal as error:
         if error.is_unknown:
-            raise click.ClickException(f"{registry} has no mode {IMPORT}: the schemas would get other ids") from None
+            raise AdminError(f"{registry} has no mode {IMPORT}: the schemas would get other ids") from None
         raise
 
 
 def _is_present(registry: Registry, one: Copy) -> bool:
-    """Raises ClickException if the registry has another schema there."""
+    """Raises AdminError if the registry has another schema there."""
     for path in (("subjects", one.subject, "versions", one.version), ("schemas", "ids", one.body["id"])):
         try:
             held = registry.get(*path, **({"deleted": True} if path[0] == "subjects" else {"subject": one.subject}))
@@ -187,7 +152,7 @@ def _is_present(registry: Registry, one: Copy) -> bool:
             raise
         if held.get("id", one.body["id"]) != one.body["id"] or _form(held) != _form(one.body):
             place = f"version {one.version} of {one.subject}" if path[0] == "subjects" else f"the id {one.body['id']}"
-            raise click.ClickException(f"in {registry}, {place} is another schema; nothing was imported")
+            raise AdminError(f"in {registry}, {place} is another schema; nothing was imported")
         if path[0] == "subjects":
             return True
     return False

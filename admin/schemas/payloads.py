@@ -9,14 +9,13 @@
 import io
 import json
 import struct
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
-import click
 
-from quorumlog.cli.schema.avro_values import native, spelled
-from quorumlog.cli.schema.earlier import read_version
-from quorumlog.cli.schema.registry import Refusal, Registry
+from quorumlog.admin.schemas.avro_values import native, spelled
+from quorumlog.admin.schemas.earlier import read_version
+from quorumlog.admin.schemas.registry import Refusal, Registry
 from quorumlog.registry.records import read_schema
 from quorumlog.registry.schema import AVRO, JSON, PROTOBUF, Schema
 from quorumlog.registry.subjects import beside
@@ -42,8 +41,9 @@ class Codec(Protocol):
 class Payloads:
     """Keys and values with the schemas of one registry, each of which is read once."""
 
-    def __init__(self, registry: Registry) -> None:
+    def __init__(self, registry: Registry, notify: Callable[[str], None] = lambda _text: None) -> None:
         self._registry = registry
+        self._notify = notify
         self._codecs: dict[int, Codec | None] = {}
 
     def text_of(self, content: bytes | None) -> bytes | None:
@@ -79,7 +79,7 @@ class Payloads:
             except Refusal as error:
                 if not error.is_unknown:
                     raise
-                click.echo(f"the schema registry has no schema {schema_id}: records with it are shown as they are", err=True)
+                self._notify(f"the schema registry has no schema {schema_id}: records with it are shown as they are")
                 self._codecs[schema_id] = None
         return self._codecs[schema_id]
 

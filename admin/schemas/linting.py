@@ -8,9 +8,9 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
 from typing import Any
 
-from quorumlog.cli.schema.checking import INVALID, Outcome, Problem, check
-from quorumlog.cli.schema.directory import Directory, SchemaFile
-from quorumlog.cli.schema.lines import line_of
+from quorumlog.admin.schemas.checking import INVALID, Outcome, Problem, check
+from quorumlog.admin.schemas.directory import Directory, SchemaFile
+from quorumlog.admin.schemas.lines import line_of
 from quorumlog.registry.state import State
 
 INT, LONG = ("int",), ("long",)

@@ -9,10 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import quote, unquote, urlencode, urlsplit, urlunsplit
 
-import click
+from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
+from quorumlog.admin.settings.properties import without_password
 
 if TYPE_CHECKING:
     import urllib.error
+    import urllib.request
 
 PROBE_TIMEOUT_S = 3.0
 TIMEOUT_S = 30.0  # longer than a node waits for the next leader
@@ -29,12 +31,12 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 
 
-class Refusal(click.ClickException):
-    """The registry's error. `code` is the one of its body, or the HTTP status."""
+class Refusal(AdminError):
+    """The registry's error. `error_code` is the one of its body, or the HTTP status."""
 
     def __init__(self, code: int, message: str, *, status: int) -> None:
         super().__init__(message)
-        self.code = code
+        self.error_code = code
         self.status = status
 
     @property
@@ -43,7 +45,7 @@ class Refusal(click.ClickException):
         return self.status == NOT_FOUND
 
 
-class Unreachable(click.ClickException):
+class Unreachable(Unavailable):
     """Nothing answers at this URL, or something else than a registry."""
 
 
@@ -68,7 +70,7 @@ class Registry:
         self._places = [_place(url, login) for url in urls]
         self._token = token
         handlers = [urllib.request.HTTPSHandler(context=context)] if context else []
-        self._opener = urllib.request.build_opener(*handlers, *([urllib.request.ProxyHandler({})] if is_direct else []))
+        self._opener = urllib.request.build_opener(_redirects(), *handlers, *([urllib.request.ProxyHandler({})] if is_direct else []))
 
     def __str__(self) -> str:
         return self._places[0][0]
@@ -101,7 +103,7 @@ class Registry:
             try:
                 return self._send(method, place, target, data, timeout_s)
             except Unreachable as error:
-                problems.append(error.message)
+                problems.append(str(error))
                 if method == "DELETE":
                     break  # it may have been done, and the next registry would not know the subject
         raise Unreachable("; ".join(problems))
@@ -114,7 +116,7 @@ class Registry:
         url, login = place
         request = urllib.request.Request(url + target, data, HEADERS, method=method)
         if login:
-            request.add_header("Authorization", f"Basic {base64.b64encode(login.encode()).decode()}")
+            request.add_unredirected_header("Authorization", f"Basic {base64.b64encode(login.encode()).decode()}")
         elif self._token is not None:
             request.add_unredirected_header("Authorization", f"Bearer {self._token()}")
         try:
@@ -173,16 +175,34 @@ def reasons_in(messages: Iterable[str]) -> list[str]:
     return [one if isinstance(one, str) else one[1] for one in found]
 
 
+def _redirects() -> "urllib.request.BaseHandler":
+    """A login follows a redirect only within the same server."""
+    import urllib.request
+
+    class Redirects(urllib.request.HTTPRedirectHandler):
+        def redirect_request(self, req: urllib.request.Request, *others: Any, **named: Any) -> urllib.request.Request | None:
+            new, login = super().redirect_request(req, *others, **named), req.get_header("Authorization")
+            if new is not None and login and urlsplit(new.full_url)[:2] == urlsplit(req.full_url)[:2]:
+                new.add_unredirected_header("Authorization", login)
+            return new
+
+    return Redirects()
+
+
 def _place(url: str, login: str) -> tuple[str, str]:
-    """The URL without credentials, and these. Raises UsageError."""
-    parts = urlsplit(url.strip())
-    if parts.scheme not in ("http", "https") or not parts.hostname:
-        raise click.UsageError(f"{url!r} is no URL of a schema registry, such as http://127.0.0.1:19292")
+    """The URL without credentials, and these. Raises InvalidInput."""
+    try:
+        parts = urlsplit(url.strip())
+        is_valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and "@" not in "".join(parts[2:])
+    except ValueError:
+        is_valid = False
+    if not is_valid:
+        raise InvalidInput(f"{without_password(url)!r} is no URL of a schema registry, such as http://127.0.0.1:19292")
     own, _, host = parts.netloc.rpartition("@")
     return urlunsplit((parts.scheme, host, parts.path.rstrip("/"), "", "")), unquote(own) or login
 
 
-def _refusal(error: "urllib.error.HTTPError", url: str) -> click.ClickException:
+def _refusal(error: "urllib.error.HTTPError", url: str) -> AdminError:
     """With what the body says, if it is that of a registry."""
     try:
         body = json.loads(error.read(ANSWER_BYTES_MAX))

@@ -15,6 +15,7 @@ A schema finds others of the directory by itself: see `references.py`. `quorumlo
 which `schemas.yaml` then lists: see `export.py`.
 """
 
+import contextlib
 import os
 from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -23,9 +24,10 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
 from typing import Any, TypeVar
 
-import click
+from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
+from quorumlog.admin.text import decode
 
-from quorumlog.cli.schema.references import owners_of
+from quorumlog.admin.schemas.references import owners_of
 
 MAPPING = "schemas.yaml"
 TYPES = {".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
@@ -59,7 +61,7 @@ class Directory:
 
 
 def files_in(directory: Path) -> dict[str, str]:
-    """Schemas, and `schemas.yaml`. Hidden directories and those of packages are left out. Raises ClickException."""
+    """Schemas, and `schemas.yaml`. Hidden directories and those of packages are left out. Raises InvalidInput."""
     found = {}
     for place, folders, names in os.walk(directory):
         folders[:] = sorted(name for name in folders if is_searched(name))
@@ -80,17 +82,17 @@ def is_schema(name: str) -> bool:
 
 
 def decoded(path: str, data: bytes) -> str:
-    """Raises ClickException."""
+    """Raises InvalidInput."""
     if len(data) > FILE_BYTES_MAX and PurePosixPath(path).name != MAPPING:  # that of an export has a line for each version
-        raise click.ClickException(f"{path} has {len(data)} bytes; a schema can have {FILE_BYTES_MAX}")
-    try:
-        return data.decode("utf-8-sig")
-    except UnicodeDecodeError as error:
-        raise click.ClickException(f"{path} is not UTF-8: {error.reason} at byte {error.start}") from None
+        raise InvalidInput(f"{path} has {len(data)} bytes; a schema can have {FILE_BYTES_MAX}")
+    if 0 not in data:
+        with contextlib.suppress(UnicodeDecodeError):
+            return data.decode("utf-8-sig")  # with its line ends: an export keeps each schema exactly
+    return decode(data, path)
 
 
 def read_directory(files: Files) -> Directory:
-    """Raises ClickException if two files have the same subject, or `schemas.yaml` is wrong."""
+    """Raises InvalidInput if two files have the same subject, or `schemas.yaml` is wrong."""
     mapping = _mapping(files.get(MAPPING, ""))
     subjects: Mapping[str, Any] = mapping["subjects"]
     paths = _paths(files, subjects, mapping.get("exclude") or ())
@@ -132,7 +134,7 @@ def _paths(files: Files, subjects: Mapping[str, Any], excluded: Iterable[str]) -
             continue
         subject = PurePosixPath(path).stem.removesuffix(".schema")
         if subject in found:
-            raise click.ClickException(
+            raise InvalidInput(
                 f"{found[subject]} and {path} have the same subject {subject!r}: rename one, or list it in {MAPPING}"
             )
         found[subject] = path
@@ -140,11 +142,11 @@ def _paths(files: Files, subjects: Mapping[str, Any], excluded: Iterable[str]) -
 
 
 def in_order(uses: Mapping[Name, Collection[Name]]) -> list[Name]:
-    """Each schema after those that it uses. Raises ClickException for schemas that use each other."""
+    """Each schema after those that it uses. Raises InvalidInput for schemas that use each other."""
     try:
         return list(TopologicalSorter(uses).static_order())
     except CycleError as error:
-        raise click.ClickException(f"these schemas use each other: {' -> '.join(map(str, error.args[1]))}") from None
+        raise InvalidInput(f"these schemas use each other: {' -> '.join(map(str, error.args[1]))}") from None
 
 
 # --- schemas.yaml
@@ -192,5 +194,5 @@ def _level(value: Any, place: str) -> str:
     return level
 
 
-def wrong(problem: str) -> click.ClickException:
-    return click.ClickException(f"{MAPPING}: {problem}")
+def wrong(problem: str) -> InvalidInput:
+    return InvalidInput(f"{MAPPING}: {problem}")

@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from quorumlog.cli.schema.directory import Directory, SchemaFile
-from quorumlog.cli.schema.lines import line_of, line_of_error
+from quorumlog.admin.schemas.directory import Directory, SchemaFile
+from quorumlog.admin.schemas.lines import line_of, line_of_error
 from quorumlog.registry.compatibility import level_of
 from quorumlog.registry.errors import RegistryError
 from quorumlog.registry.formats import parse

@@ -1,9 +1,9 @@
-"""`quorumlog schema export`: a registry as files, for `importing.py` or for people.
+"""A registry as files, for `importing.py` or for people.
 
     DIR/orders-value/1.avsc, 2.avsc     the versions of a subject
     DIR/schemas.yaml                    their ids, references, metadata and rules; levels and modes
 
-With --latest, only the latest schema of each subject is written, as DIR/orders-value.avsc: for a directory that people edit.
+With `latest`, only the latest schema of each subject is written, as DIR/orders-value.avsc: for a directory that people edit.
 """
 
 from collections.abc import Mapping, Sequence
@@ -12,16 +12,14 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-import click
-
-from quorumlog.cli.output import yaml_text
-from quorumlog.cli.schema.choice import registry_option
-from quorumlog.cli.schema.directory import MAPPING, SUFFIXES
-from quorumlog.cli.schema.registry import Refusal, Registry, each
-from quorumlog.cli.schema.subjects import schema_text
+from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
+from quorumlog.admin.schemas.directory import MAPPING, SUFFIXES
+from quorumlog.admin.schemas.registry import Refusal, Registry, each
+from quorumlog.admin.schemas.subjects import schema_text
 
 KEPT = ("references", "metadata", "ruleSet")  # of a version, beside its schema
 LEVEL = "compatibilityLevel"
+YAML_WIDTH = 10_000
 Body = Mapping[str, Any]
 
 
@@ -35,28 +33,18 @@ class Exported:
     mode: str
 
 
-@click.command()
-@click.argument("directory", type=click.Path(file_okay=False, path_type=Path), metavar="DIR")
-@click.option("--prefix", default="", help="Only subjects whose names begin with this text.")
-@click.option("--latest", is_flag=True, help="Only the latest version of each subject, without ids: for editing.")
-@registry_option
-def export(directory: Path, prefix: str, latest: bool, registry: Registry) -> None:
-    """Write all schemas of the registry to DIR, which must be empty or new: a back-up, or a move to another registry.
+def export_to(directory: Path, registry: Registry, *, prefix: str = "", latest: bool = False) -> list[Exported]:
+    """Write the subjects whose names begin with `prefix` into an empty or new directory. Raises AdminError."""
+    import yaml
 
-    \b
-    quorumlog schema export ./schemas-backup
-    quorumlog schema export ./schemas --latest --prefix orders
-
-    `quorumlog schema import` registers them with the same ids, so that records can still be read.
-    """
     if directory.exists() and any(directory.iterdir()):
-        raise click.ClickException(f"{directory} is not empty")
+        raise InvalidInput(f"{directory} is not empty")
     names = [name for name in registry.subjects(with_deleted=not latest) if name.startswith(prefix)]
-    found = each(names, lambda name: _exported(registry, name, latest=latest))
-    subjects = {one.subject: _latest(one, directory) if latest else _all(one, directory) for one in found if one.bodies}
+    found = [one for one in each(names, lambda name: _exported(registry, name, latest=latest)) if one.bodies]
+    subjects = {one.subject: _latest(one, directory) if latest else _all(one, directory) for one in found}
     mapping = {"compatibility": registry.level(), "subjects": {name: entry for name, entry in subjects.items() if entry}}
-    _write(directory / MAPPING, f"{yaml_text(mapping)}\n")
-    click.echo(f"{sum(len(one.bodies) for one in found)} schemas of {len(subjects)} subjects are in {directory}")
+    _write(directory / MAPPING, yaml.safe_dump(mapping, allow_unicode=True, sort_keys=False, width=YAML_WIDTH))
+    return found
 
 
 def _exported(registry: Registry, subject: str, *, latest: bool) -> Exported:
@@ -116,6 +104,9 @@ def _suffix(body: Body) -> str:
 
 
 def _write(path: Path, text: str) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.touch(0o600)  # not everybody may read every schema
-    path.write_bytes(text.encode())
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch(0o600)  # not everybody may read every schema
+        path.write_bytes(text.encode())
+    except OSError as error:
+        raise AdminError(f"cannot write {path}: {error.strerror}") from error

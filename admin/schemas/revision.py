@@ -6,20 +6,20 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path, PurePosixPath
 
-import click
+from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
 
-from quorumlog.cli.schema.directory import decoded, is_schema, is_searched
+from quorumlog.admin.schemas.directory import decoded, is_schema, is_searched
 
 GIT_TIMEOUT_S = 60.0
 FILE, LINK = b"100", b"120"  # their modes begin with it; modules have another one
 
 
 def files_at(directory: Path, revision: str) -> dict[str, str]:
-    """As `files_in`. Empty if the directory did not exist. Raises ClickException if there is no such revision."""
+    """As `files_in`. Empty if the directory did not exist. Raises AdminError if there is no such revision."""
     if revision.startswith("-"):
-        raise click.UsageError(f"{revision!r} is no revision of git")
+        raise InvalidInput(f"{revision!r} is no revision of git")
     if not _git(directory, "rev-parse", "--verify", "--quiet", f"{revision}^{{commit}}", is_question=True):
-        raise click.ClickException(
+        raise AdminError(
             f"git does not know the revision {revision!r} in {directory}: is it fetched? A CI often fetches one commit only"
         )
     paths = {}
@@ -47,7 +47,7 @@ def _contents(directory: Path, names: Sequence[bytes]) -> Iterator[bytes | None]
 
 
 def _git(directory: Path, *words: str, text: bytes = b"", is_question: bool = False) -> bytes:
-    """Its output; nothing for a question that it denies. Raises ClickException."""
+    """Its output; nothing for a question that it denies. Raises AdminError."""
     environment = dict(os.environ)
     if "GIT_WORK_TREE" not in environment:  # as in hooks: with GIT_DIR alone, git takes `directory` for the top of the repository
         environment.pop("GIT_DIR", None)
@@ -56,9 +56,9 @@ def _git(directory: Path, *words: str, text: bytes = b"", is_question: bool = Fa
             ["git", *words], cwd=directory, env=environment, input=text, capture_output=True, timeout=GIT_TIMEOUT_S, check=False
         )
     except FileNotFoundError:
-        raise click.ClickException("git is not installed") from None
+        raise AdminError("git is not installed") from None
     except subprocess.TimeoutExpired:
-        raise click.ClickException(f"git {words[0]} did not end within {GIT_TIMEOUT_S:g} s") from None
+        raise AdminError(f"git {words[0]} did not end within {GIT_TIMEOUT_S:g} s") from None
     if result.returncode and not (is_question and not result.stderr):
-        raise click.ClickException(f"git {words[0]} in {directory}: {result.stderr.decode(errors='replace').strip()}")
+        raise AdminError(f"git {words[0]} in {directory}: {result.stderr.decode(errors='replace').strip()}")
     return result.stdout

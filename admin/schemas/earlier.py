@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Mapping
 
-from quorumlog.cli.schema.checking import NoOpinion, with_levels, with_versions
-from quorumlog.cli.schema.directory import Directory
-from quorumlog.cli.schema.registry import Refusal, Registry, each, reasons_in
+from quorumlog.admin.schemas.checking import NoOpinion, with_levels, with_versions
+from quorumlog.admin.schemas.directory import Directory
+from quorumlog.admin.schemas.registry import Refusal, Registry, each, reasons_in
 from quorumlog.registry.compatibility import Level
 from quorumlog.registry.records import read_schema
 from quorumlog.registry.schema import Schema, Version

@@ -1,0 +1,125 @@
+"""Which schema registry a client uses.
+
+--registry URL                          also one of another system
+QUORUMLOG_REGISTRY, or schema.registry.url of a profile or a file of properties
+the registry of the cluster's nodes     where a node says, or 200 above the port for Kafka clients
+
+The password or token for the cluster is only sent to hosts of the cluster, never in the clear over a network, and never to
+a port that was guessed.
+"""
+
+import functools
+import json
+import os
+from contextlib import closing
+import ssl
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Any
+from urllib.parse import urlsplit
+
+from quorumlog.admin.settings.servers import LOOPBACK, OAUTHBEARER, Servers, token_source
+from quorumlog.admin.connection import Connection, NodeUnavailable, join_address, split_address
+from quorumlog.wire.client.conversation import Request
+from quorumlog.wire.codes import ApiKey
+from quorumlog.admin.schemas.registry import PROBE_TIMEOUT_S, Refusal, Registry, Unreachable
+
+HTTP_PORT_OFFSET = 200  # of `quorumlog local`, and of the ports in the documentation
+FACTS = "quorumlog.node.facts"
+BROKER = 4  # a kind of resource
+
+
+def registry_of(url: str | None, servers: Servers, notify: Callable[[str], None] = lambda _text: None) -> Registry:
+    """The registry at these URLs, or that of the cluster. Raises AdminError if there is none."""
+    if url is not None:
+        return _opened(url, replace(servers, registry_login=os.environ.get("QUORUMLOG_REGISTRY_LOGIN", "")))
+    if servers.registry:
+        return _opened(servers.registry, servers)
+    problem = ""
+    for found, is_guess in _of_nodes(servers):
+        anonymous = Registry([found], _tls([found], servers), is_direct=True)  # without a proxy, as the clients of the nodes
+        try:
+            anonymous.check_reachable()
+        except Unreachable as error:
+            problem = problem or str(error)
+            continue
+        except Refusal:
+            pass  # it wants a login
+        registry = anonymous if is_guess else _opened(found, servers, is_direct=True)
+        if _has_secrets(servers) and not registry.has_login:
+            reason = "no node has named this port; see --registry" if is_guess else "that needs TLS on the way (http_tls)"
+            notify(f"{registry} gets no login: {reason}")
+        return registry
+    raise Unreachable(f"{problem}; name the schema registry with --registry")
+
+
+def _has_secrets(servers: Servers) -> bool:
+    return servers.security.uses_sasl or bool(servers.registry_login)
+
+
+def _of_nodes(servers: Servers) -> Iterator[tuple[str, bool]]:
+    """Where the nodes may have it, and whether that is a guess. A guess saves a request, but gets no login."""
+    places = [place for address in servers.addresses.split(",") if (place := split_address(address.strip()))]
+    schemes = ("https", "http") if servers.security.uses_tls else ("http",)  # a node with TLS for Kafka accepts it for HTTP, too
+    guesses = [(_url(scheme, host, port + HTTP_PORT_OFFSET), True) for scheme in schemes for host, port in places]
+    if not _has_secrets(servers):
+        yield from guesses
+    for host, port in places:
+        if http := _http_of(servers.at([join_address(host, port)])):
+            yield from ((_url(scheme, host, http["port"]), False) for scheme in (("https",) if http.get("tls") else schemes))
+    if _has_secrets(servers):
+        yield from guesses
+
+
+def _http_of(node: Servers) -> dict[str, Any]:
+    """What a node says about its HTTP port; empty if it does not respond. Raises AdminError if it refuses the login."""
+    body = {"resources": [{"resource_type": BROKER, "resource_name": "", "configuration_keys": [FACTS]}]}
+    try:
+        with closing(Connection(node.addresses, node.security, "quorumlog-admin", PROBE_TIMEOUT_S)) as connection:
+            results = connection.send(Request(ApiKey.DESCRIBE_CONFIGS, body), PROBE_TIMEOUT_S).results
+    except NodeUnavailable as error:
+        if error.is_retriable:
+            return {}
+        raise
+    facts = [entry.value for result in results for entry in result.configs if entry.name == FACTS]
+    return dict(json.loads(facts[0]).get("http", {})) if facts else {}
+
+
+def _url(scheme: str, host: str, port: int) -> str:
+    return f"{scheme}://{join_address(host, port)}"
+
+
+def _opened(urls: str, servers: Servers, *, is_direct: bool = False) -> Registry:
+    chosen = urls.split(",")
+    security, login, token = servers.security, servers.registry_login, None
+    if not login and security.uses_sasl and _may_get_secrets(chosen, servers):
+        if security.mechanism == OAUTHBEARER:
+            token = functools.partial(_token, servers)
+        else:
+            login = f"{security.user}:{security.password}"
+    return Registry(chosen, _tls(chosen, servers), login, is_direct=is_direct, token=token)
+
+
+def _token(servers: Servers) -> str:
+    return token_source(servers.security).token().text
+
+
+def _hosts(servers: Servers) -> set[str]:
+    """Those of the cluster. The names of this machine mean the same one."""
+    found = {place[0] for place in map(split_address, servers.addresses.split(",")) if place is not None}
+    return found | set(LOOPBACK) if found & set(LOOPBACK) else found
+
+
+def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
+    """As for the cluster. Registries of others may have a certificate of any authority that this machine trusts."""
+    if not any(url.startswith("https:") for url in urls):
+        return None
+    context = servers.security.tls_context()
+    if any(urlsplit(url).hostname not in _hosts(servers) for url in urls):
+        context.load_default_certs()
+    return context
+
+
+def _may_get_secrets(urls: list[str], servers: Servers) -> bool:
+    places = map(urlsplit, urls)
+    return all(url.hostname in _hosts(servers) and (url.scheme == "https" or url.hostname in LOOPBACK) for url in places)
