@@ -1,13 +1,21 @@
 """`Admin`: one client for everything but producing and consuming. It works with any cluster that speaks Kafka's protocol."""
 
 from collections.abc import Iterable, Mapping
-from typing import Self
+from functools import cached_property
+from typing import TYPE_CHECKING, Self
 
 from .configs import Configs
 from .metadata import Metadata, read_metadata
 from .settings.servers import Servers, servers_of
 from .topics import Topics
 from .transport import Transport
+
+if TYPE_CHECKING:
+    from .acls import Acls
+    from .groups import Groups
+    from .quotas import Quotas
+    from .tokens import Tokens
+    from .users import Users
 
 TIMEOUT_S = 15.0  # longer than a fail-over and the election of a controller take
 
@@ -40,6 +48,41 @@ class Admin:
         self.transport = Transport(self.servers, client_id=client_id, timeout_s=timeout_s, needs_quorum=needs_quorum)
         self.topics = Topics(self.transport)
         self.configs = Configs(self.transport)
+
+    @cached_property
+    def groups(self) -> "Groups":
+        """Consumer groups and their offsets."""
+        from .groups import Groups
+
+        return Groups(self.transport)
+
+    @cached_property
+    def acls(self) -> "Acls":
+        """Access control lists."""
+        from .acls import Acls
+
+        return Acls(self.transport)
+
+    @cached_property
+    def quotas(self) -> "Quotas":
+        """How much users, clients and addresses may use."""
+        from .quotas import Quotas
+
+        return Quotas(self.transport)
+
+    @cached_property
+    def users(self) -> "Users":
+        """Users that log in with a password."""
+        from .users import Users
+
+        return Users(self.transport)
+
+    @cached_property
+    def tokens(self) -> "Tokens":
+        """Delegation tokens."""
+        from .tokens import Tokens
+
+        return Tokens(self.transport)
 
     def metadata(self, topics: Iterable[str] | None = None) -> Metadata:
         """The brokers in service, and these topics or all."""

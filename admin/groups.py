@@ -132,7 +132,9 @@ class Groups:
 
         def send(node: Node, ids: list[str]) -> dict[str, dict[TopicPartition, Commit] | AdminError]:
             def fetch(body: Mapping[str, object]) -> Struct:
-                return self._transport.send(ApiKey.OFFSET_FETCH, {**body, "require_stable": False}, node=node, versions=WITH_NAMES)
+                return self._transport.send(
+                    ApiKey.OFFSET_FETCH, {**body, "require_stable": False}, node=node, versions=WITH_NAMES
+                )
 
             wanted = {group: {"group_id": group, "topics": None} for group in ids}
             if (self._transport.version_of(ApiKey.OFFSET_FETCH, node=node) or 0) < 8:

@@ -20,7 +20,7 @@ UTF_8 = "utf-8"
 MARKS = {name: "\ufeff".encode(name) for name in ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be", UTF_8)}  # longest first
 CONTROL = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
 PLACE_IN_TOML = re.compile(r"(.*) \(at (?:line (\d+), column \d+|end of document)\)", re.DOTALL)
-LOOKALIKES = {"“”„‘’": 'typographic quotation marks; use "', "\xa0\u202f\u200b\ufeff": "an invisible character"}  # noqa: RUF001
+LOOKALIKES = {"“”„‘’": 'typographic quotation marks; use "', "\xa0\u202f\u200b\ufeff": "an invisible character"}
 
 
 class TextError(ValueError):

@@ -11,18 +11,18 @@ a port that was guessed.
 import functools
 import json
 import os
-from contextlib import closing
 import ssl
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from dataclasses import replace
 from typing import Any
 from urllib.parse import urlsplit
 
-from quorumlog.admin.settings.servers import LOOPBACK, OAUTHBEARER, Servers, token_source
 from quorumlog.admin.connection import Connection, NodeUnavailable, join_address, split_address
+from quorumlog.admin.schemas.registry import PROBE_TIMEOUT_S, Refusal, Registry, Unreachable
+from quorumlog.admin.settings.servers import LOOPBACK, OAUTHBEARER, Servers, token_source
 from quorumlog.wire.client.conversation import Request
 from quorumlog.wire.codes import ApiKey
-from quorumlog.admin.schemas.registry import PROBE_TIMEOUT_S, Refusal, Registry, Unreachable
 
 HTTP_PORT_OFFSET = 200  # of `quorumlog local`, and of the ports in the documentation
 FACTS = "quorumlog.node.facts"

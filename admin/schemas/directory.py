@@ -24,10 +24,9 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
 from typing import Any, TypeVar
 
-from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
-from quorumlog.admin.text import decode
-
+from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.schemas.references import owners_of
+from quorumlog.admin.text import decode
 
 MAPPING = "schemas.yaml"
 TYPES = {".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}

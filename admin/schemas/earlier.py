@@ -17,7 +17,7 @@ Place = tuple[str, int]
 def of_registry(registry: Registry, directory: Directory, wanted: Mapping[str, str]) -> tuple[State, Mapping[str, str]]:
     """The versions with which a new one is compared, and those to which these refer; and the levels of the subjects there.
 
-    `wanted` are levels that will apply instead. Raises ClickException.
+    `wanted` are levels that will apply instead. Raises AdminError.
     """
     subjects = {one.subject for one in directory.schemas}
     subjects |= {other for one in directory.schemas for other in one.references.values()}
@@ -63,7 +63,7 @@ def opinion_of(registry: Registry, subject: str, schema: Schema) -> list[str] | 
         return None
     except Refusal as error:
         if not error.is_unknown:
-            return [error.message]
+            return [str(error)]
     try:
         answer = registry.send("POST", "compatibility", "subjects", subject, "versions", body=body, verbose=True)
     except Refusal as error:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
+from quorumlog.admin.errors import AdminError, InvalidInput
 from quorumlog.admin.schemas.directory import MAPPING, SUFFIXES
 from quorumlog.admin.schemas.registry import Refusal, Registry, each
 from quorumlog.admin.schemas.subjects import schema_text

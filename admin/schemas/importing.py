@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
-from quorumlog.admin.schemas.directory import TYPES, Directory, Files, SchemaFile, files_in, in_order, wrong
+from quorumlog.admin.errors import AdminError
+from quorumlog.admin.schemas.directory import TYPES, Directory, Files, SchemaFile, in_order, wrong
 from quorumlog.admin.schemas.registry import Refusal, Registry, each
 from quorumlog.admin.schemas.subjects import request_body
 from quorumlog.registry.subjects import beside

@@ -12,7 +12,6 @@ import struct
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
-
 from quorumlog.admin.schemas.avro_values import native, spelled
 from quorumlog.admin.schemas.earlier import read_version
 from quorumlog.admin.schemas.registry import Refusal, Registry

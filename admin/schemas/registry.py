@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import quote, unquote, urlencode, urlsplit, urlunsplit
 
-from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
+from quorumlog.admin.errors import AdminError, InvalidInput, Unavailable
 from quorumlog.admin.settings.properties import without_password
 
 if TYPE_CHECKING:
@@ -70,7 +70,9 @@ class Registry:
         self._places = [_place(url, login) for url in urls]
         self._token = token
         handlers = [urllib.request.HTTPSHandler(context=context)] if context else []
-        self._opener = urllib.request.build_opener(_redirects(), *handlers, *([urllib.request.ProxyHandler({})] if is_direct else []))
+        self._opener = urllib.request.build_opener(
+            _redirects(), *handlers, *([urllib.request.ProxyHandler({})] if is_direct else [])
+        )
 
     def __str__(self) -> str:
         return self._places[0][0]

@@ -6,8 +6,7 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path, PurePosixPath
 
-from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
-
+from quorumlog.admin.errors import AdminError, InvalidInput
 from quorumlog.admin.schemas.directory import decoded, is_schema, is_searched
 
 GIT_TIMEOUT_S = 60.0

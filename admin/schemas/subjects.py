@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Unavailable
+from quorumlog.admin.errors import NotFound
 from quorumlog.admin.schemas.registry import Registry
 from quorumlog.admin.suggest import unknown
 

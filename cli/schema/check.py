@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 import click
 
+from quorumlog.admin.schemas.directory import Directory, Files, files_in, read_directory
+from quorumlog.admin.schemas.rules import RULES
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.options import bootstrap_option
 from quorumlog.cli.registry import registry_of, url_option
-from quorumlog.admin.schemas.directory import Directory, Files, files_in, read_directory
-from quorumlog.admin.schemas.rules import RULES
 
 if TYPE_CHECKING:
     from quorumlog.admin.schemas.checking import Outcome
@@ -74,6 +74,8 @@ def _check_with_git(directory: Path, revision: str, found: Directory, level: str
     from quorumlog.admin.schemas.checking import of_directory, with_levels
     from quorumlog.admin.schemas.revision import files_at
 
+    if revision.startswith("-"):
+        raise click.UsageError(f"{revision!r} is no revision of git")
     state = of_directory(read_directory(files_at(directory, revision)))
     state = with_levels(state, dict.fromkeys(("", *found.levels), level) if level else found.levels)
     return check_all(found, state, called=lambda _number: f"the schema in {revision}")

@@ -7,17 +7,17 @@ from typing import Any
 
 import click
 
-from quorumlog.cli.options import may_remove, removal_options
-from quorumlog.cli.output import listed, output_option, print_data, print_rows, printable
-from quorumlog.cli.schema.check import check, lint
-from quorumlog.cli.registry import registry_option
-from quorumlog.cli.schema.compatibility import compatibility
-from quorumlog.cli.schema.difference import diff
 from quorumlog.admin.schemas.directory import TYPES, decoded
-from quorumlog.cli.schema.transfer import export, import_schemas
 from quorumlog.admin.schemas.registry import Refusal, Registry, each
 from quorumlog.admin.schemas.subjects import request_body, schema_text, versions_of
+from quorumlog.cli.options import may_remove, removal_options
+from quorumlog.cli.output import listed, output_option, print_data, print_rows, printable
+from quorumlog.cli.registry import registry_option
+from quorumlog.cli.schema.check import check, lint
+from quorumlog.cli.schema.compatibility import compatibility
+from quorumlog.cli.schema.difference import diff
 from quorumlog.cli.schema.subjects import reference_option, subject_argument, type_option, version_option
+from quorumlog.cli.schema.transfer import export, import_schemas
 
 SHOWN_MAX = 10
 REFERENCE_EXISTS = 42206

@@ -6,12 +6,12 @@ from typing import Any
 
 import click
 
-from quorumlog.cli.output import output_option, print_data, print_rows, printable
-from quorumlog.cli.schema.check import LEVELS
-from quorumlog.cli.registry import registry_option
 from quorumlog.admin.schemas.directory import TYPES, decoded
 from quorumlog.admin.schemas.registry import Refusal, Registry, reasons_in
-from quorumlog.admin.schemas.subjects import request_body, schema_text, versions_of
+from quorumlog.admin.schemas.subjects import request_body, versions_of
+from quorumlog.cli.output import output_option, print_data, print_rows, printable
+from quorumlog.cli.registry import registry_option
+from quorumlog.cli.schema.check import LEVELS
 from quorumlog.cli.schema.subjects import reference_option, subject_argument, type_option, version_option
 
 INHERITED = "INHERITED"

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from quorumlog.cli.output import output_option, print_data, printable
-from quorumlog.cli.registry import registry_option
 from quorumlog.admin.schemas.directory import TYPES, decoded
 from quorumlog.admin.schemas.registry import Registry
 from quorumlog.admin.schemas.subjects import request_body, schema_text, versions_of
-from quorumlog.cli.schema.subjects import reference_option, subject_argument, type_option, version_option
+from quorumlog.cli.output import output_option, print_data, printable
+from quorumlog.cli.registry import registry_option
+from quorumlog.cli.schema.subjects import subject_argument
 
 if TYPE_CHECKING:
     from quorumlog.admin.schemas.checking import Problem

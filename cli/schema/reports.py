@@ -14,9 +14,9 @@ from typing import Any
 from urllib.parse import quote
 from xml.etree import ElementTree
 
-from quorumlog.cli.output import json_text, printable
 from quorumlog.admin.schemas.checking import BAD, Outcome, Problem
 from quorumlog.admin.schemas.rules import RULES
+from quorumlog.cli.output import json_text, printable
 
 FORMATS = ("text", "json", "sarif", "junit")
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"

@@ -1,15 +1,12 @@
 """What the commands for one subject have in common."""
 
-import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from typing import Any, TypeVar
 
 import click
 from click.shell_completion import CompletionItem
 
 from quorumlog.admin import AdminError
-from quorumlog.admin.suggest import unknown
-from quorumlog.admin.schemas.registry import Registry
 
 COMPLETION_TIMEOUT_S = 2.0
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -66,5 +63,3 @@ reference_option = click.option(
     metavar="NAME=SUBJECT:VERSION",
     help="A schema that this one uses, and how it calls it. Repeatable.",
 )
-
-

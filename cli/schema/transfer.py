@@ -63,5 +63,3 @@ def import_schemas(directory: Path, dry_run: bool, registry: Registry, output: s
     level = found.levels.get("", registry.level())
     if copies and level != registry.level():
         click.echo(f"the general level of compatibility was {level}, and is {registry.level()} in this registry", err=True)
-
-

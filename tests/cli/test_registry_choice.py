@@ -3,13 +3,12 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-import click
 import pytest
 
-from quorumlog.admin.settings.servers import Security, Servers
 from quorumlog.admin.schemas import choice
 from quorumlog.admin.schemas.choice import registry_of
 from quorumlog.admin.schemas.registry import Refusal, Registry, Unreachable
+from quorumlog.admin.settings.servers import Security, Servers
 from tests.cli.registries import FakeRegistry, running_registry
 
 SECURED = Servers("127.0.0.1:1,node.example:1", Security(protocol="SASL_PLAINTEXT", user="alice", password="a:b"))
