@@ -35,11 +35,13 @@ class Finding(Enum):
 
 
 class NodeUnavailable(Unavailable):
-    """One address cannot be used."""
+    """One address cannot be used. With `is_guess`, a refusal is only concluded from a closed connection, and may pass."""
 
-    def __init__(self, address: str, finding: Finding, detail: str = "") -> None:
+    was_sent = False  # the node may have received the request
+
+    def __init__(self, address: str, finding: Finding, detail: str = "", *, is_guess: bool = False) -> None:
         self.address, self.finding, self.detail = address, finding, detail
-        self.is_retriable = finding is not Finding.REFUSING
+        self.is_retriable = is_guess or finding is not Finding.REFUSING
         super().__init__(f"{address} {finding.value}{f' ({detail})' if detail else ''}")
 
 
@@ -83,8 +85,12 @@ class Connection:
 
     def send(self, request: Request, timeout_s: float) -> Struct:
         """The response, with whatever error codes it has. Raises NodeUnavailable, Unsupported and InvalidInput."""
-        with self._explained():
-            response = self._exchange(request, timeout_s, RESPONSE_BYTES_MAX)
+        try:
+            with self._explained():
+                response = self._exchange(request, timeout_s, RESPONSE_BYTES_MAX)
+        except NodeUnavailable as error:
+            error.was_sent = True
+            raise
         self.responses += 1
         self._used_at = time.monotonic()
         return response
@@ -104,7 +110,7 @@ class Connection:
                 raise NodeUnavailable(self.address, Finding.FOREIGN, _reason(error)) from error
             # With TLS 1.3 the client learns only now that its certificate is refused.
             detail = f"it closed the connection after the TLS handshake, {_reason(error)}: it may need a client certificate"
-            raise NodeUnavailable(self.address, Finding.REFUSING, detail) from error
+            raise NodeUnavailable(self.address, Finding.REFUSING, detail, is_guess=isinstance(error, ConnectionError)) from error
         with contextlib.suppress(StopIteration):
             while True:
                 response = self._exchange(opening.send(response), timeout_s, OPENING_BYTES_MAX)

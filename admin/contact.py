@@ -39,7 +39,8 @@ def examine(connection: Connection) -> Contact:
         response = connection.send(request, QUORUM_TIMEOUT_S)
     except NodeUnavailable as error:
         if isinstance(error.__cause__, ConnectionError) and not connection.responses:
-            raise NodeUnavailable(address, Finding.REFUSING, "it may need credentials: see --command-config") from error
+            detail = "it may need credentials: see --command-config"
+            raise NodeUnavailable(address, Finding.REFUSING, detail, is_guess=True) from error
         raise
     if not has_quorum or response.error_code == ErrorCode.cluster_authorization_failed:
         return Contact(address)
@@ -84,8 +85,8 @@ def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
     if leaderless := [one.address for one in failures if one.finding is Finding.LEADERLESS]:
         complaint = f"the cluster has no quorum: a majority of its voters must be up and reach each other. {details}"
         return Contact(leaderless[0], complaint=complaint)
-    if refusals := [str(one) for one in failures if one.finding is Finding.REFUSING]:
-        raise AdminError("; ".join(refusals))
+    if refusals := [one for one in failures if one.finding is Finding.REFUSING]:
+        raise (Unavailable if all(one.is_retriable for one in refusals) else AdminError)("; ".join(map(str, refusals)))
     if all(one.finding is Finding.FOREIGN for one in failures):
         raise Unavailable(f"{details}: is this the port for Kafka clients, and does it need TLS?")
     reasons, where = {one.detail for one in failures}, ",".join(one.address for one in failures)

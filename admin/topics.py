@@ -8,6 +8,7 @@ from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
+from .connection import NodeUnavailable
 from .errors import AdminError, NotFound, Refused, Unavailable, checked, error_in
 from .metadata import Topic, by_place, leaders, read_metadata, with_fields
 from .patience import persist
@@ -158,7 +159,9 @@ class Topics:
                 if error.code is done and is_doubtful:
                     return
                 error.is_retriable &= error.code is not done
-                is_doubtful |= not isinstance(error, Refused) or error.code is ErrorCode.request_timed_out
+                is_doubtful |= (
+                    isinstance(error, NodeUnavailable) and error.was_sent
+                ) or error.code is ErrorCode.request_timed_out
                 raise
 
         self._transport.persist(once)

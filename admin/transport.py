@@ -170,11 +170,15 @@ class Transport:
             return examine(connection)
 
     def _address_of(self, node: int) -> str:
-        if node not in self._addresses:
-            self.learn(self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100)).brokers)
-        if node not in self._addresses:
-            raise NotFound(f"broker {node} is not in service; in service are {', '.join(map(str, sorted(self._addresses)))}")
-        return self._addresses[node]
+        if (address := self._addresses.get(node)) is not None:
+            return address
+        brokers = self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100)).brokers
+        self.learn(brokers)
+        for one in brokers:
+            if one.node_id == node:
+                return join_address(one.host, one.port)
+        in_service = ", ".join(map(str, sorted(one.node_id for one in brokers)))
+        raise NotFound(f"broker {node} is not in service; in service are {in_service}")
 
     @contextmanager
     def _connection_to(self, node: Node) -> Iterator[Connection]:
@@ -185,6 +189,8 @@ class Transport:
         except NodeUnavailable:
             if self._contact is not None and self._contact.address == address:
                 self._contact = None
+            if node is not None:
+                self._addresses.pop(node, None)  # it may have another one now
             raise
 
     @contextmanager

@@ -48,6 +48,15 @@ def test_a_change_whose_response_was_lost_is_not_reported_as_a_failure(cluster, 
     assert admin.topics.find("orders") is None
 
 
+def test_a_request_that_never_left_has_changed_nothing(cluster):
+    with Admin(cluster.nodes[0].kafka) as admin:
+        admin.topics.create("orders")
+        admin.transport.close()  # the next request needs a new connection
+        cluster.kill(1)
+        with pytest.raises(Refused, match="TOPIC_ALREADY_EXISTS"):
+            admin.topics.create("orders")
+
+
 def test_the_client_follows_a_fail_over_also_of_its_only_address(cluster):
     topic = cluster.create_topic("orders", partitions=3)
     with Admin(cluster.nodes[0].kafka) as admin:
