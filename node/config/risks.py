@@ -4,6 +4,7 @@ An upgrade must not keep a node from starting. A risk is therefore refused only 
 version that refuses it (`raft/identity.py` numbers the generations of directories). On an older directory it is a warning.
 """
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -12,6 +13,8 @@ from quorumlog.host.peer_identity import is_loopback
 from .address import ConfigError, parse_address
 from .listeners import unguarded, unreachable
 from .node_config import NodeConfig
+
+ASCII_ONLY = re.compile(r"\\[wWdDsSbB]|\(\?[a-z]*i")  # in Java's regular expressions
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,10 +29,21 @@ def check_risks(config: NodeConfig, generation: int) -> list[str]:
     for risk in risks:
         if generation >= risk.refused_since:
             raise ConfigError(risk.message)
-    return [
+    return _changed_meanings(config, generation) + [
         f"UNSAFE SETTING: {risk.message}. The node starts only because an earlier version formatted {config.data_dir}; "
         f"on a new disk it would be refused"
         for risk in risks
+    ]
+
+
+def _changed_meanings(config: NodeConfig, generation: int) -> list[str]:
+    rules = config.tls_principal_mapping_rules
+    if generation >= 3 or not ASCII_ONLY.search(rules) or "(?U)" in rules:
+        return []
+    return [
+        "tls_principal_mapping_rules: \\w, \\d, \\s, \\b and (?i) cover only ASCII, as in Kafka, but covered all letters in "
+        f"the version that formatted {config.data_dir}. If names have other letters, begin each pattern with (?U): "
+        "otherwise two users may get the same name"
     ]
 
 

@@ -89,7 +89,8 @@ class SchemaRoutes:
         self.answers[answer.status] += 1
         if answer.status == NO_CONTENT:
             return Response(status_code=NO_CONTENT)
-        headers = {"www-authenticate": self._rules.challenge} if answer.status == Code.UNAUTHORIZED else None
+        is_challenged = answer.status == Code.UNAUTHORIZED and self._rules.challenge  # certificates have no scheme
+        headers = {"www-authenticate": self._rules.challenge} if is_challenged else None
         return Response(answer.body, answer.status, headers, media_type=content_type or DEFAULT_TYPE)
 
     async def _answer(self, request: HttpRequest) -> Answer:

@@ -127,3 +127,13 @@ def test_a_risk_is_a_warning_only_on_a_directory_of_a_version_that_accepted_it(s
     for generation in (2, 3):
         with pytest.raises(ConfigError, match=named):
             check_risks(config, generation)
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_changed"),
+    [(r"RULE:^CN=(\w+).*$/$1/", True), ("RULE:(?i)cn=(.*)/$1/", True), (r"RULE:(?U)CN=(\w+)/$1/", False), ("DEFAULT", False)],
+)
+def test_a_mapping_rule_that_an_earlier_version_read_differently_is_a_warning(rule, is_changed):
+    config = load_config(environment={}, overrides=LEAST | {"tls_principal_mapping_rules": rule})
+    assert ["(?U)" in warning for warning in check_risks(config, 2)] == [True] * is_changed
+    assert check_risks(config, 3) == []
