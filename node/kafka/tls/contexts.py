@@ -82,7 +82,8 @@ def _check_order(certificate: str, key: str) -> None:
     position = 0
     with suppress(OSError, ValueError, TypeError, UnsupportedAlgorithm):
         public_key = load_pem_private_key(Path(key).read_bytes(), password=None).public_key()
-        position = [one.public_key() for one in x509.load_pem_x509_certificates(Path(certificate).read_bytes())].index(public_key)
+        chain = x509.load_pem_x509_certificates(Path(certificate).read_bytes())
+        position = [one.public_key() == public_key for one in chain].index(True)
     if position:
         raise ConfigError(
             f"tls_certificate_file {certificate} cannot be used: "
