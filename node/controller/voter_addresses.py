@@ -198,7 +198,8 @@ class VoterAddresses:
             # Both, because the other node may know less than our own log: only a leader knows who the voters are.
             self._contact({*self._voters, *named})
             # No answer names a node that was removed. A voter that lacks the removal still needs it for an election.
-            if self._node_id in found and not self._is_misplaced:
+            # A node that was made a voter while it moved is known elsewhere before its own log says that it is one.
+            if self._node_id in found and not (self._is_misplaced or self._is_known_elsewhere):
                 break
 
     async def _exchange(self, node_id: NodeId) -> dict[NodeId, Address] | None:

@@ -301,3 +301,13 @@ def test_a_voter_that_moved_and_was_removed_is_found_by_one_that_still_counts_it
         place.addresses.on_voters(voters, {})
     let(5, one, two, three)
     assert two.looks[3] == 33
+
+
+def test_a_learner_that_became_a_voter_while_it_moved_announces_its_address_to_all():
+    """Its own log lacks the change, and only the leader, which is not the first voter, can send it."""
+    net = Net(n1=1, n2=22, n3=3)
+    one, two, three = (Place(net, node_id, n1=1, n3=3) for node_id in (1, 2, 3))
+    for place in (one, three):
+        place.addresses.on_voters([1, 2, 3], {2: "h:2"})
+    let(3, two)
+    assert three.looks[2] == 22
