@@ -12,9 +12,16 @@ from .transport import Transport
 
 if TYPE_CHECKING:
     from .acls import Acls
+    from .balance import Balance
+    from .features import Features
     from .groups import Groups
+    from .logs import Logs
+    from .moves import Moves
+    from .nodes import Nodes
+    from .quorum import Quorum
     from .quotas import Quotas
     from .tokens import Tokens
+    from .transactions import Transactions
     from .users import Users
 
 TIMEOUT_S = 15.0  # longer than a fail-over and the election of a controller take
@@ -83,6 +90,55 @@ class Admin:
         from .tokens import Tokens
 
         return Tokens(self.transport)
+
+    @cached_property
+    def moves(self) -> "Moves":
+        """Reassignments of partitions, their throttles, and elections of leaders."""
+        from .moves import Moves
+
+        return Moves(self)
+
+    @cached_property
+    def logs(self) -> "Logs":
+        """The logs on the disks, their compaction and their verification."""
+        from .logs import Logs
+
+        return Logs(self)
+
+    @cached_property
+    def transactions(self) -> "Transactions":
+        """Transactions and producers."""
+        from .transactions import Transactions
+
+        return Transactions(self.transport)
+
+    @cached_property
+    def nodes(self) -> "Nodes":
+        """The nodes, and whether they are in service."""
+        from .nodes import Nodes
+
+        return Nodes(self)
+
+    @cached_property
+    def quorum(self) -> "Quorum":
+        """The voters of the metadata quorum."""
+        from .quorum import Quorum
+
+        return Quorum(self.transport)
+
+    @cached_property
+    def features(self) -> "Features":
+        """The formats that the nodes use among themselves."""
+        from .features import Features
+
+        return Features(self.transport)
+
+    @cached_property
+    def balance(self) -> "Balance":
+        """An even load on the nodes."""
+        from .balance import Balance
+
+        return Balance(self)
 
     def metadata(self, topics: Iterable[str] | None = None) -> Metadata:
         """The brokers in service, and these topics or all."""

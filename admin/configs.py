@@ -9,17 +9,16 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from itertools import count, takewhile
-from typing import Any, NamedTuple, Self, TypeVar
+from typing import Any, NamedTuple, Self
 
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
-from .errors import AdminError, InvalidInput, PartialFailure, Refused, error_in
-from .suggest import no_such_setting
+from .errors import AdminError, InvalidInput, PartialFailure, Refused, checked, error_in
+from .suggest import refuse_unknown
 from .topics import METADATA_LAG_S
 from .transport import Node, Transport
 
-Outcome = TypeVar("Outcome")
 SOURCES = {1: "topic", 2: "broker", 3: "all brokers", 4: "static", 5: "default", 6: "logger", 7: "client metrics", 8: "group"}
 
 
@@ -113,7 +112,8 @@ class Configs:
         marked = _unknown_topics()
 
         def send(node: Node, some: list[Resource]) -> dict[Resource, Settings | AdminError]:
-            return {one: marked(found) for one, found in self._describe(node, some, names).items()}
+            results = self._describe(node, some, names)
+            return {_resource(one): marked(error_in(one, str(_resource(one)))) or _settings(one) for one in results}
 
         return self._transport.scatter(resources, send, lambda some: {one: _node_of(one) for one in some})
 
@@ -152,29 +152,27 @@ class Configs:
     def state(self, resource: Resource, name: str, *, node: Node = None, timeout_s: float | None = None) -> Any:
         """One attempt to read a state that a node describes as JSON. None if it has no such state.
 
-        A large one comes in pieces: NAME.part.0, NAME.part.1, ...
+        A large object comes in the pieces NAME.part.0, NAME.part.1, ...; a long list in several settings of the same name.
         """
-        found = self._describe(node, [resource], [name], timeout_s).get(resource, {})
-        if isinstance(found, AdminError):
-            raise found
-        return state_in({key: one.value for key, one in found.items()}, name)
+        (result,) = self._describe(node, [resource], [name], timeout_s)
+        entries = checked(result, str(resource)).configs
+        if len(lists := [one.value for one in entries if one.name == name]) > 1:
+            return [item for text in lists for item in state_in({name: text}, name)]
+        return state_in({one.name: one.value for one in entries}, name)
 
     def _describe(
         self, node: Node, resources: list[Resource], names: Collection[str] | None, timeout_s: float | None = None
-    ) -> dict[Resource, Settings | AdminError]:
+    ) -> Sequence[Struct]:
         keys = None if names is None else list(names)
         body = {"resources": [_named(one) | {"configuration_keys": keys} for one in resources]}
-        results = self._transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node, timeout_s=timeout_s).results
-        return {_resource(one): error_in(one, str(_resource(one))) or _settings(one) for one in results}
+        return tuple(self._transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node, timeout_s=timeout_s).results)
 
     def _refuse_unknown(self, resource: Resource, names: Iterable[str]) -> None:
         try:
             known = self.describe(resource)
         except Refused:  # the user may change settings, but not see them
             return
-        for name in names:
-            if known and name not in known:
-                raise InvalidInput(no_such_setting(resource.kind.name.lower(), name, known, lists_all=True))
+        refuse_unknown(resource.kind.name.lower(), names, known)
 
 
 def state_in(values: Mapping[str, str | None], name: str) -> Any:
@@ -187,14 +185,14 @@ def state_in(values: Mapping[str, str | None], name: str) -> Any:
         raise AdminError(f"the value of {name} is no JSON: {error}") from None
 
 
-def _unknown_topics() -> Callable[[Outcome], Outcome]:
+def _unknown_topics() -> Callable[[Refused | None], Refused | None]:
     """A function that marks the error of an unknown topic as final, once metadata has had the time to spread."""
     deadline = time.monotonic() + METADATA_LAG_S
 
-    def marked(outcome: Outcome) -> Outcome:
-        if isinstance(outcome, Refused) and outcome.code is ErrorCode.unknown_topic_or_partition:
-            outcome.is_retriable = time.monotonic() < deadline
-        return outcome
+    def marked(error: Refused | None) -> Refused | None:
+        if error is not None and error.code is ErrorCode.unknown_topic_or_partition:
+            error.is_retriable = time.monotonic() < deadline
+        return error
 
     return marked
 

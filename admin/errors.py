@@ -1,6 +1,6 @@
 """What `admin` raises. Each message is one sentence for an operator, and contains no secret."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from quorumlog.wire.codec import Struct
@@ -20,9 +20,10 @@ FAILURES_SHOWN = 3
 
 
 class AdminError(Exception):
-    """Base of all errors of `admin`. `code` is Kafka's error code, if a node has sent one."""
+    """Base of all errors of `admin`. `code` is Kafka's, if a node has sent one. `details` are lines after the sentence."""
 
     code: ErrorCode | None = None
+    details: Sequence[str] = ()
     is_retriable = False
 
     @property

@@ -52,6 +52,10 @@ class Topic:
             raise NotFound(f"topic {self.name!r} has partitions 0 to {len(known) - 1}, not {missing[0]}")
         return [TopicPartition(self.name, number) for number in chosen]
 
+    def leaders(self) -> dict[TopicPartition, int]:
+        """Those of the partitions that have one. A request about another partition would wait for an election."""
+        return {TopicPartition(self.name, one.number): one.leader for one in self.partitions if one.leader is not None}
+
 
 @dataclass(frozen=True, slots=True)
 class Metadata:
@@ -61,6 +65,7 @@ class Metadata:
     brokers: Mapping[int, Broker]
     topics: Mapping[str, Topic]
     errors: Mapping[str, Refused]
+    controller: int | None = None  # any broker that passes requests on to the controller
 
 
 def read_metadata(transport: Transport, topics: Iterable[str] | None = None, *, node: Node = None) -> Metadata:
@@ -76,6 +81,7 @@ def read_metadata(transport: Transport, topics: Iterable[str] | None = None, *, 
         {broker.id: broker for broker in sorted(brokers, key=lambda broker: broker.id)},
         {one.name: _topic(one) for one in found if not one.error_code},
         {one.name: Refused(one.error_code, subject=f"topic {one.name!r}") for one in found if one.error_code},
+        response.controller_id if response.controller_id >= 0 else None,
     )
 
 

@@ -2,7 +2,10 @@
 
 from collections.abc import Collection, Iterable
 
+from .errors import InvalidInput
+
 LISTS = {kind: f"`quorumlog {kind}s list` shows those that exist" for kind in ("topic", "group", "user")}
+LISTS["transactional id"] = "`quorumlog transactions list` shows those that exist"
 LISTS["subject"] = "`quorumlog schema list` shows those that exist"
 
 
@@ -12,11 +15,19 @@ def unknown(kind: str, name: str, known: Iterable[str]) -> str:
     return f"there is no {kind} {name!r}{f'; {hint}' if hint else ''}"
 
 
-def no_such_setting(kind: str, name: str, known: Collection[str], *, lists_all: bool = False) -> str:
+def no_such_setting(kind: str, name: str, known: Collection[str]) -> str:
     """The same for a setting of a topic, a broker or a group."""
     hint = _nearest(name, known)
-    sentence = f"{kind}s have no setting {name!r}{f'; {hint}' if hint else '.' * lists_all}"
-    return f"{sentence} There are: {', '.join(sorted(known))}" if lists_all else sentence
+    return f"{kind}s have no setting {name!r}{f'; {hint}' if hint else ''}"
+
+
+def refuse_unknown(kind: str, given: Iterable[str], known: Collection[str]) -> None:
+    """Raises InvalidInput for the first of the given settings that is not known. Its details list all names."""
+    for name in given:
+        if known and name not in known:
+            error = InvalidInput(no_such_setting(kind, name, known))
+            error.details = ["There are:", *(f"  {one}" for one in sorted(known))]
+            raise error
 
 
 def _nearest(name: str, known: Iterable[str]) -> str | None:

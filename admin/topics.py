@@ -8,17 +8,17 @@ from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
-from .connection import NodeUnavailable
-from .errors import AdminError, NotFound, Refused, Unavailable, checked, error_in
+from .errors import AdminError, NotFound, PartialFailure, Refused, Unavailable, checked, error_in, partly
 from .metadata import Topic, by_place, leaders, read_metadata, with_fields
 from .patience import persist
-from .suggest import unknown
+from .suggest import refuse_unknown, unknown
 from .transport import Node, Transport
 
 LATEST, EARLIEST = -1, -2  # in place of a timestamp
 CLUSTER_DEFAULT = -1
 TIMEOUT_MS = 10_000  # of the controller's decision
 METADATA_LAG_S = 1.0  # in which a node may not know what another one has created
+KNOWN = "known are "  # in the refusal of a setting, before all names
 UNDELETABLE = {  # the response to DeleteRecords has a code, and no message
     ErrorCode.invalid_topic_exception: "it is an internal topic",
     ErrorCode.policy_violation: "either its cleanup.policy lacks delete, or it is _schemas or the audit topic, and lacks "
@@ -79,21 +79,28 @@ class Topics:
             }
             body = {"topics": [topic], "timeout_ms": TIMEOUT_MS}
             attempt = partial(self._transport.send, ApiKey.CREATE_TOPICS, body)
-            self._change(lambda: checked(attempt().topics[0], f"topic {name!r}"), ErrorCode.topic_already_exists, exist_ok)
+            try:
+                self._transport.change(
+                    lambda: checked(attempt().topics[0], f"topic {name!r}"), ErrorCode.topic_already_exists, is_done_ok=exist_ok
+                )
+            except Refused as error:
+                if error.code is ErrorCode.invalid_config and KNOWN in error.message:
+                    refuse_unknown("topic", configs or (), [one.strip() for one in error.message.partition(KNOWN)[2].split(",")])
+                raise
         return self.wait_for_leaders(name)
 
     def delete(self, name: str) -> None:
         """Delete a topic and all its records."""
         body = {"topic_names": [name], "topics": [{"name": name}], "timeout_ms": TIMEOUT_MS}
         attempt = partial(self._transport.send, ApiKey.DELETE_TOPICS, body)
-        self._change(lambda: checked(attempt().responses[0], f"topic {name!r}"), ErrorCode.unknown_topic_or_partition, False)
+        self._transport.change(lambda: checked(attempt().responses[0], f"topic {name!r}"), ErrorCode.unknown_topic_or_partition)
 
     def add_partitions(self, name: str, count: int) -> Topic:
         """Increase the number of partitions to `count`, and wait until each has a leader."""
         self.describe(name)
         body = {"topics": [{"name": name, "count": count, "assignments": None}], "timeout_ms": TIMEOUT_MS}
         attempt = partial(self._transport.send, ApiKey.CREATE_PARTITIONS, body)
-        self._change(lambda: checked(attempt().results[0], f"topic {name!r}"), ErrorCode.invalid_partitions, False)
+        self._transport.change(lambda: checked(attempt().results[0], f"topic {name!r}"), ErrorCode.invalid_partitions)
         return self.wait_for_leaders(name, count)
 
     def delete_records(self, before: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
@@ -113,6 +120,16 @@ class Topics:
 
         return self._transport.scatter(before, send, partial(leaders, self._transport))
 
+    def eligible_leaders(self, place: TopicPartition) -> list[int]:
+        """The replicas that may lead when they return, although they have left the in-sync set (KIP-966)."""
+        cursor = {"topic_name": place.topic, "partition_index": place.partition}
+        body = {"topics": [{"name": place.topic}], "response_partition_limit": 1, "cursor": cursor}
+        if self._transport.version_of(ApiKey.DESCRIBE_TOPIC_PARTITIONS) is None:
+            return []
+        topics = self._transport.request(ApiKey.DESCRIBE_TOPIC_PARTITIONS, body).topics
+        found = [one for topic in topics for one in checked(topic, f"topic {place.topic!r}").partitions]
+        return sorted(node for one in found for node in one.eligible_leader_replicas or one.last_known_elr or ())
+
     def wait_for_leaders(self, name: str, partitions: int = 1) -> Topic:
         """The topic, when it has at least so many partitions and each has a leader."""
 
@@ -131,40 +148,36 @@ class Topics:
 
         With `committed`, the log ends where the first open transaction begins.
         """
+        return self._list(places, timestamp_ms, lambda one: one.offset if one.offset >= 0 else None, committed=committed)
 
+    def first_times(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, int | None]:
+        """The timestamp of the first record of each partition, and None if it has none."""
+        return self._list(places, 0, lambda one: one.timestamp if one.offset >= 0 else None)
+
+    def watermarks(self, places: Iterable[TopicPartition], *, committed: bool = False) -> dict[TopicPartition, Watermarks]:
+        """Where each partition starts and ends."""
+        starts, errors = partly(lambda: self.offsets(places, EARLIEST))
+        ends, more = partly(lambda: self.offsets(starts, LATEST, committed=committed))
+        found = {place: Watermarks(starts[place] or 0, end or 0) for place, end in ends.items()}
+        if errors or more:
+            raise PartialFailure(found, errors | more)
+        return found
+
+    def _list(
+        self,
+        places: Iterable[TopicPartition],
+        timestamp_ms: int,
+        value: Callable[[Struct], int | None],
+        *,
+        committed: bool = False,
+    ) -> dict[TopicPartition, int | None]:
         def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, int | AdminError | None]:
             topics = with_fields(some, lambda _: {"timestamp": timestamp_ms})
             body = {"replica_id": -1, "isolation_level": int(committed), "topics": topics}
             response = self._transport.send(ApiKey.LIST_OFFSETS, body, node=node, versions=range(2, 10))
-            found = by_place(response.topics)
-            return {place: error_in(one, str(place)) or (one.offset if one.offset >= 0 else None) for place, one in found.items()}
+            return {place: error_in(one, str(place)) or value(one) for place, one in by_place(response.topics).items()}
 
         return self._transport.scatter(places, send, partial(leaders, self._transport))
-
-    def watermarks(self, places: Iterable[TopicPartition], *, committed: bool = False) -> dict[TopicPartition, Watermarks]:
-        """Where each partition starts and ends."""
-        starts = self.offsets(places, EARLIEST)
-        ends = self.offsets(starts, LATEST, committed=committed)
-        return {place: Watermarks(start or 0, ends[place] or 0) for place, start in starts.items()}
-
-    def _change(self, attempt: Callable[[], object], done: ErrorCode, is_done_ok: bool) -> None:
-        """`done` is the error of a change that has been made. After a lost response, this client may have made it."""
-        is_doubtful = is_done_ok
-
-        def once() -> None:
-            nonlocal is_doubtful
-            try:
-                attempt()
-            except AdminError as error:
-                if error.code is done and is_doubtful:
-                    return
-                error.is_retriable &= error.code is not done
-                is_doubtful |= (
-                    isinstance(error, NodeUnavailable) and error.was_sent
-                ) or error.code is ErrorCode.request_timed_out
-                raise
-
-        self._transport.persist(once)
 
     def _awaited(self, name: str, is_ready: Callable[[Topic], bool], timeout_s: float) -> Topic | None:
         early = Unavailable(name)

@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from quorumlog.wire.client.conversation import ALL_VERSIONS, Request
 from quorumlog.wire.codec import Struct
-from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.encoding import Body
 
 from .connection import Connection, NodeUnavailable, join_address
@@ -67,6 +67,24 @@ class Transport:
         if not self._had_contact:
             self._healthy_contact()
         return persist(attempt, self.timeout_s)
+
+    def change(self, attempt: Callable[[], object], done: ErrorCode, *, is_done_ok: bool = False) -> None:
+        """As `persist`. The error `done` says that the change exists: after a lost response, this client may have made it."""
+        is_doubtful = is_done_ok
+
+        def once() -> None:
+            nonlocal is_doubtful
+            try:
+                attempt()
+            except AdminError as error:
+                if error.code is done and is_doubtful:
+                    return
+                error.is_retriable &= error.code is not done
+                was_sent = isinstance(error, NodeUnavailable) and error.was_sent
+                is_doubtful |= was_sent or error.code is ErrorCode.request_timed_out
+                raise
+
+        self.persist(once)
 
     def send(
         self, api: ApiKey, body: Body, *, node: Node = None, versions: range = ALL_VERSIONS, timeout_s: float | None = None
@@ -124,6 +142,19 @@ class Transport:
         """The result of the same attempt at each of these nodes. Raises PartialFailure."""
         return self.scatter(nodes, lambda _, keys: {keys[0]: attempt(keys[0])}, lambda keys: {node: node for node in keys})
 
+    def try_each(self, nodes: Iterable[int], attempt: Callable[[int], Value]) -> dict[int, Value]:
+        """One attempt at each node. Those that fail are left out; only a missing permission is raised."""
+
+        def once(node: int) -> dict[int, Value]:
+            try:
+                return {node: attempt(node)}
+            except AdminError as error:
+                if error.is_not_permitted:
+                    raise
+                return {}
+
+        return {node: value for found in in_parallel(once, list(nodes)) for node, value in found.items()}
+
     def coordinators(self, keys: Sequence[str], kind: int = GROUP) -> dict[str, Node | AdminError]:
         """The coordinator of each group or transactional id: a `locate` for `scatter`."""
         if (self.version_of(ApiKey.FIND_COORDINATOR) or 0) >= 4:
@@ -145,9 +176,18 @@ class Transport:
             contact = self._contact = make_contact([*addresses, *list(self._addresses.values())], self._examine)
         return contact
 
+    def renew_contact(self) -> Contact:
+        """The same, chosen now: a node may have lost or found the quorum since."""
+        self._contact = None
+        return self.contact()
+
+    def learn_addresses(self, addresses: Mapping[int, str]) -> None:
+        """Keep the addresses of brokers, by id."""
+        self._addresses.update(addresses)
+
     def learn(self, brokers: Iterable[Struct]) -> None:
         """Keep the addresses of the brokers that a response names."""
-        self._addresses.update({one.node_id: join_address(one.host, one.port) for one in brokers})
+        self.learn_addresses({one.node_id: join_address(one.host, one.port) for one in brokers})
 
     def responds(self, address: str, timeout_s: float) -> bool:
         """Whether a node accepts this client at the address now."""

@@ -27,7 +27,7 @@ def test_settings_are_set_reset_and_described_with_their_source(admin):
 
 
 def test_an_unknown_setting_is_answered_with_the_nearest_name(admin):
-    with pytest.raises(InvalidInput, match=r"topics have no setting 'retention.sm'; did you mean 'retention.ms'\? There are: "):
+    with pytest.raises(InvalidInput, match=r"topics have no setting 'retention.sm'; did you mean 'retention.ms'\?"):
         admin.configs.alter(ORDERS, {"retention.sm": "1"})
 
 

@@ -1,0 +1,103 @@
+"""An even load on the nodes: `Admin.balance`. The controller does the work, and describes it as a setting of all brokers."""
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from .configs import ALL_BROKERS
+from .errors import Unsupported
+from .observer import SILENT, Observer
+from .plain import typed
+from .waiting import STALLED_S, Stalled, Standstill
+
+if TYPE_CHECKING:
+    from .client import Admin
+
+STATE, RUN, CONTINUOUS = "quorumlog.balance.state", "quorumlog.balance.run", "quorumlog.balance.data.enable"
+CHECK_S = 2.0  # the controller makes a plan for each answer
+
+
+@dataclass(frozen=True, slots=True)
+class Load:
+    """What a node has. `leaders` counts the partitions of which it is the preferred leader."""
+
+    node_id: int
+    replicas: int
+    leaders: int
+    disk_bytes: int
+    traffic_bytes_per_s: int
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedMove:
+    """`target` has one node in the place of another, or another preferred leader."""
+
+    topic: str
+    partition: int
+    replicas: Sequence[int]
+    target: Sequence[int]
+    copied_bytes: int
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """`waits_for` says why nothing can move now, or is empty. If it `is_complete`, there are no more moves than these."""
+
+    is_continuous: bool
+    is_running: bool
+    waits_for: str
+    moving: Sequence[str]
+    before: Sequence[Load]
+    after: Sequence[Load]
+    moves: Sequence[PlannedMove]
+    is_complete: bool
+
+
+class Balance:
+    """Each method raises AdminError."""
+
+    def __init__(self, admin: "Admin") -> None:
+        self._admin = admin
+
+    def plan(self) -> Plan:
+        """What the controller does and would do. Raises Unsupported if the cluster has no such balancer."""
+        found = self._admin.transport.persist(lambda: self._admin.configs.state(ALL_BROKERS, STATE))
+        if found is None:
+            raise Unsupported(
+                "this cluster does not describe its balance: its nodes are not quorumlog, or older than this command"
+            )
+        lists = (("before", Load), ("after", Load), ("moves", PlannedMove))
+        return typed(Plan, found | {name: [typed(kind, one) for one in found[name]] for name, kind in lists})
+
+    def topics_of(self, plan: Plan) -> list[str]:
+        """The topics that will move: all, unless the plan is known to its end."""
+        if plan.is_complete and not plan.waits_for:
+            return sorted({move.topic for move in plan.moves})
+        return list(self._admin.topics.all())
+
+    def start(self, *, continuous: bool = False) -> None:
+        """Move replicas until the load is even; with `continuous`, also whenever it is uneven again."""
+        self._admin.configs.alter(ALL_BROKERS, dict.fromkeys([RUN, CONTINUOUS] if continuous else [RUN], "true"))
+
+    def stop(self) -> None:
+        """Turn the balance of replicas off, and cancel its moves in progress."""
+        self._admin.configs.alter(ALL_BROKERS, dict.fromkeys([RUN, CONTINUOUS]))
+
+    def wait(self, planned: int, observer: Observer = SILENT, stalled_s: float | None = STALLED_S) -> None:
+        """Return when a run of so many moves has ended. Raises Stalled if nothing moves for so long."""
+        standstill, reason, left = Standstill(stalled_s), "", planned
+        with observer.progress("balancing", planned) as advance:
+            while (plan := self.plan()).is_running:
+                if plan.waits_for not in ("", reason):
+                    observer.notify(f"waiting: {(reason := plan.waits_for)}")
+                copied = [one.size for one in self._admin.moves.copies().values()] if plan.moving else []
+                if standstill.is_over((plan.moving, copied, [(one.replicas, one.leaders) for one in plan.before])):
+                    raise Stalled(
+                        f"nothing has moved for {stalled_s:g} s: {plan.waits_for or '`quorumlog topics moves` shows the moves'}. "
+                        "The controller continues when it can, and a throttle stays. `quorumlog balance stop` ends the balance"
+                    )
+                advance(step := max(0, left - len(plan.moves) - len(plan.moving)))
+                left -= step
+                time.sleep(CHECK_S)

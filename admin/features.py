@@ -1,0 +1,91 @@
+"""The formats that the nodes of a cluster use among themselves: `Admin.features` (KIP-584)."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import IntEnum
+
+from quorumlog.wire.codes import ApiKey
+
+from .errors import Unsupported, checked
+from .metadata import read_metadata
+from .transport import Transport
+
+FEATURE = "quorumlog.version"
+TIMEOUT_MS = 7_000  # within the time that a node has to respond
+
+
+class Direction(IntEnum):
+    """An unsafe downgrade may lose settings that the older formats cannot express."""
+
+    UPGRADE = 1
+    SAFE_DOWNGRADE = 2
+    UNSAFE_DOWNGRADE = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Feature:
+    """The level of the cluster, and the least and the greatest one that a node supports."""
+
+    level: int
+    least: int
+    most: int
+
+
+@dataclass(frozen=True, slots=True)
+class Levels:
+    """`nodes` has the least and the greatest level of FEATURE that each node in service supports."""
+
+    features: Mapping[str, Feature]
+    nodes: Mapping[int, tuple[int, int]]
+
+    @property
+    def level(self) -> int:
+        """That of FEATURE. Raises Unsupported."""
+        if FEATURE not in self.features:
+            raise Unsupported(f"no node has the feature {FEATURE}: they run version 0.1, or another program than quorumlog")
+        return self.features[FEATURE].level
+
+    @property
+    def highest(self) -> int:
+        """The highest level that all nodes support; 0 if there is none."""
+        return min((most for _, most in self.nodes.values()), default=0)
+
+    def findings(self) -> list[str]:
+        """Which nodes have an older version, or else whether the level can rise."""
+        newest = max((most for _, most in self.nodes.values()), default=0)
+        old = [
+            f"node {node} runs an older version: it supports {least} to {most}"
+            for node, (least, most) in self.nodes.items()
+            if most < newest
+        ]
+        can_rise = FEATURE in self.features and self.level < newest
+        return old or [f"all nodes support level {newest} of {FEATURE}: quorumlog features upgrade"] * can_rise
+
+
+class Features:
+    """Each method raises AdminError."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def describe(self) -> Levels:
+        """All brokers in service must respond."""
+        nodes = self._transport.persist(lambda: {node: self._of(node) for node in read_metadata(self._transport, ()).brokers})
+        newest = max(nodes.values(), key=len, default={})
+        own = {node: found.get(FEATURE, Feature(1, 1, 1)) for node, found in nodes.items()}  # version 0.1 does not list it
+        return Levels(dict(sorted(newest.items())), {node: (one.least, one.most) for node, one in own.items()})
+
+    def update(self, level: int, direction: Direction, *, feature: str = FEATURE, validate_only: bool = False) -> None:
+        """Change the level of a feature."""
+        update = {"feature": feature, "max_version_level": level, "upgrade_type": int(direction)}
+        body = {"timeout_ms": TIMEOUT_MS, "feature_updates": [update], "validate_only": validate_only}
+        for result in self._transport.request(ApiKey.UPDATE_FEATURES, body, versions=range(1, 100)).results:
+            checked(result, feature)
+
+    def _of(self, node: int) -> dict[str, Feature]:
+        body = {"client_software_name": "quorumlog-admin", "client_software_version": "1"}
+        response = checked(self._transport.send(ApiKey.API_VERSIONS, body, node=node, versions=range(3, 100)))
+        levels = {one.name: one.max_version_level for one in response.finalized_features}
+        return {
+            one.name: Feature(levels.get(one.name, 0), one.min_version, one.max_version) for one in response.supported_features
+        }

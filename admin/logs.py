@@ -1,0 +1,201 @@
+"""The logs of replicas on the disks of the nodes, their compaction and their verification: `Admin.logs`.
+
+A setting of the topic requests a compaction or a verification. It reaches every replica, also those that are down now.
+"""
+
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, TypeVar
+
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.ids import TopicPartition
+
+from .configs import Resource
+from .errors import InvalidInput, checked, error_in
+from .metadata import by_place, by_topic
+from .observer import SILENT, Observer
+from .plain import typed
+from .waiting import BLOCKED_S, STALLED_S, Stalled, Standstill
+
+if TYPE_CHECKING:
+    from .client import Admin
+
+COMPACTION, SCRUB = "quorumlog.compaction", "quorumlog.scrub"  # each has the settings .request and .state
+COMPACTION_S = 3600.0  # for one pass over one replica, whose progress is not visible
+CHECK_S = 0.3
+
+
+@dataclass(frozen=True, slots=True)
+class Log:
+    """`behind` counts the records up to the high watermark."""
+
+    size: int
+    behind: int
+
+
+@dataclass(frozen=True, slots=True)
+class Directory:
+    """One directory of a node. Servers before Kafka 3.3 do not say how large its volume is. With an `error`, it lists no logs."""
+
+    node: int
+    path: str
+    total_bytes: int | None
+    free_bytes: int | None
+    logs: Mapping[TopicPartition, Log]
+    error: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Compaction:
+    """The state of one replica. `last_run_ms` is -1 if it was never compacted."""
+
+    partition: int
+    node: int
+    dirty_ratio: float
+    last_run_ms: int
+    request_met: int
+
+
+@dataclass(frozen=True, slots=True)
+class Verification:
+    """The state of one replica. A damaged one fetches its records again, unless it `is_irreplaceable`."""
+
+    partition: int
+    node: int
+    size: int
+    left_bytes: int
+    request: int
+    is_requested: bool
+    damaged_segments: int
+    is_irreplaceable: bool
+
+    @property
+    def result(self) -> str:
+        if self.is_irreplaceable:
+            return "damaged, and no other replica is complete"
+        return "repaired" if self.damaged_segments else "valid"
+
+
+State = TypeVar("State", Compaction, Verification)
+
+
+class Logs:
+    """Each method raises AdminError. Nodes that do not respond are left out of the results."""
+
+    def __init__(self, admin: "Admin") -> None:
+        self._admin, self._transport = admin, admin.transport
+
+    def directories(self, places: Iterable[TopicPartition] | None = None, nodes: Iterable[int] | None = None) -> list[Directory]:
+        """Those of these nodes or of all, with the logs of these partitions or of all."""
+        named = None if places is None else [{"topic": name, "partitions": ones} for name, ones in by_topic(places).items()]
+        found = self._transport.try_each(
+            self._admin.metadata(()).brokers if nodes is None else nodes,
+            lambda node: checked(self._transport.send(ApiKey.DESCRIBE_LOG_DIRS, {"topics": named}, node=node), "log directories"),
+        )
+        return [_directory(node, one) for node, response in found.items() for one in response.results]
+
+    def sizes(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, dict[int, int]]:
+        """The bytes of each partition, by node."""
+        found: dict[TopicPartition, dict[int, int]] = {place: {} for place in places}
+        for directory in self.directories(found):
+            for place in directory.logs.keys() & found.keys():
+                found[place][directory.node] = directory.logs[place].size
+        return found
+
+    def compactions(self, topic: str) -> list[Compaction]:
+        """The state of each replica of a topic, in order. Empty with Apache Kafka."""
+        return self._states(topic, COMPACTION, Compaction)
+
+    def compact(self, topic: str) -> int:
+        """Let each replica compact all records that it has now. Returns the number of the request."""
+        self._admin.topics.describe(topic)
+        if "compact" not in (policy := self._admin.configs.of_topic(topic)["cleanup.policy"]):
+            raise InvalidInput(f"topic {topic!r} is not compacted: its cleanup.policy is {policy or 'empty'}")
+        return self._request(topic, COMPACTION)
+
+    def wait_for_compaction(
+        self, topic: str, request: int, observer: Observer = SILENT, stalled_s: float | None = COMPACTION_S
+    ) -> list[Compaction]:
+        """The states when all replicas that respond have met the request. Raises Stalled if no pass ends for so long."""
+
+        def left(one: Compaction) -> int:
+            return int(one.request_met < request)
+
+        return self._wait(topic, lambda: self.compactions(topic), left, lambda one: one.last_run_ms, observer, stalled_s)
+
+    def verify(self, topic: str) -> int:
+        """Let each replica read its log and check every batch. Returns the number of the request."""
+        self._admin.topics.describe(topic)
+        return self._request(topic, SCRUB)
+
+    def wait_for_verification(
+        self, topic: str, request: int, observer: Observer = SILENT, stalled_s: float | None = STALLED_S
+    ) -> list[Verification]:
+        """The results when all replicas that respond have one. Raises Stalled if nothing is read for so long."""
+
+        def left(one: Verification) -> int:
+            if one.request < request:
+                return one.size + 1
+            return one.left_bytes + 1 if one.is_requested and not one.is_irreplaceable else 0
+
+        def read() -> list[Verification]:
+            return self._states(topic, SCRUB, Verification)
+
+        return self._wait(topic, read, left, lambda one: one.left_bytes, observer, stalled_s)
+
+    def _request(self, topic: str, work: str) -> int:
+        """The numbers of requests increase whatever the clocks say, so that a later request satisfies an earlier one."""
+        last = int(self._admin.configs.of_topic(topic).get(f"{work}.request") or 0)
+        request = max(int(time.time() * 1000), last + 1)
+        self._admin.configs.alter(Resource.topic(topic), {f"{work}.request": str(request)})
+        return request
+
+    def _states(self, topic: str, work: str, kind: type[State]) -> list[State]:
+        found = self._transport.try_each(
+            self._admin.metadata(()).brokers,
+            lambda node: self._admin.configs.state(Resource.topic(topic), f"{work}.state", node=node),
+        )
+        states = [typed(kind, one | {"node": node}) for node, ones in found.items() for one in ones or ()]
+        return sorted(states, key=lambda one: (one.partition, one.node))
+
+    def _wait(
+        self,
+        topic: str,
+        read: Callable[[], list[State]],
+        left: Callable[[State], int],
+        progress: Callable[[State], int],
+        observer: Observer,
+        stalled_s: float | None,
+    ) -> list[State]:
+        """`left` is the work that a replica still has. `progress` changes while it works."""
+        standstill, silence = Standstill(stalled_s), Standstill(stalled_s and min(stalled_s, BLOCKED_S))
+        rest = sum(map(left, states := read()))
+        with observer.progress(topic, rest) as advance:
+            while (busy := [one for one in states if left(one)]) or not states:
+                if silence.is_over(bool(states)) and not states:
+                    raise Stalled(f"no replica of {topic} responds. Each one does the work when its node returns")
+                if standstill.is_over([(one.partition, one.node, progress(one)) for one in busy]) and busy:
+                    raise Stalled(
+                        f"{len(busy)} replicas have not progressed for {stalled_s:g} s, such as {topic}-{busy[0].partition} on "
+                        f"node {busy[0].node}. The request stays; the log of that node may show the cause"
+                    )
+                time.sleep(CHECK_S)
+                self._admin.topics.describe(topic)  # it may have been deleted
+                advance(step := max(0, rest - sum(map(left, states := read()))))
+                rest -= step
+        if missing := self._without_state(topic, states):
+            observer.notify(f"the replicas on node {', '.join(map(str, missing))} do not respond; they do the work later")
+        return states
+
+    def _without_state(self, topic: str, states: Sequence[State]) -> list[int]:
+        nodes = {node for one in self._admin.topics.describe(topic).partitions for node in one.replicas}
+        return sorted(nodes - {one.node for one in states})
+
+
+def _directory(node: int, found: Struct) -> Directory:
+    total, free = (size if size >= 0 else None for size in (found.total_bytes, found.usable_bytes))
+    logs = {place: Log(one.partition_size, one.offset_lag) for place, one in by_place(found.topics).items()}
+    error = error_in(found, found.log_dir)
+    return Directory(node, found.log_dir, total, free, logs, str(error) if error else None)

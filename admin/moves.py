@@ -1,0 +1,202 @@
+"""Where partitions lie, and who leads them: `Admin.moves`.
+
+A throttle has the settings of kafka-reassign-partitions, so either tool can continue where the other stopped.
+"""
+
+import time
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from .configs import ALL_BROKERS, Changes, Resource
+from .errors import AdminError, NotFound, PartialFailure, Refused, checked, error_in
+from .metadata import Partition, by_place, by_topic, with_fields
+from .observer import SILENT, Observer
+from .topics import TIMEOUT_MS
+from .transport import Node
+from .waiting import STALLED_S, Stalled, Standstill
+
+if TYPE_CHECKING:
+    from .client import Admin
+
+LISTS = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
+RATES = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
+CHECK_S = 0.5
+METADATA_LAG_S = 5.0
+STEPS = 1000  # of the progress
+
+Assignment = Mapping[TopicPartition, Sequence[int]]  # the replicas of each partition; the first one is the preferred leader
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """A partition on its way from the replicas `origin` to `to`."""
+
+    to: Sequence[int]
+    adding: Sequence[int]
+    origin: Sequence[int] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    """How far a move is: the bytes on its new replicas, and their share of what is to be copied."""
+
+    move: Move
+    size: int
+    share: float
+
+
+class Moves:
+    """Each method raises AdminError; those about several partitions raise PartialFailure."""
+
+    def __init__(self, admin: "Admin") -> None:
+        self._admin, self._transport = admin, admin.transport
+
+    def all(self) -> dict[TopicPartition, Move]:
+        """The moves in progress, in order."""
+        body = {"timeout_ms": TIMEOUT_MS, "topics": None}
+        found = by_place(self._transport.request(ApiKey.LIST_PARTITION_REASSIGNMENTS, body).topics)
+        return {
+            place: Move(
+                to=[node for node in one.replicas if node not in one.removing_replicas],
+                adding=list(one.adding_replicas),
+                origin=[node for node in one.replicas if node not in one.adding_replicas],
+            )
+            for place, one in sorted(found.items())
+        }
+
+    def copies(self, places: Collection[TopicPartition] | None = None) -> dict[TopicPartition, Copy]:
+        """The progress of the moves of these partitions, or of all."""
+        moves = {place: move for place, move in self.all().items() if places is None or place in places}
+        sizes = self._admin.logs.sizes(moves) if moves else {}
+        return {place: copy_of(move, sizes[place]) for place, move in moves.items()}
+
+    def start(self, wanted: Assignment, *, bytes_per_s: int | None = None) -> None:
+        """Begin to move partitions to nodes that are in service. A throttle applies until `lift_throttles`."""
+        metadata = self._admin.metadata(by_topic(wanted))
+        if missing := [node for nodes in wanted.values() for node in nodes if node not in metadata.brokers]:
+            raise NotFound(f"broker {missing[0]} is not in service; in service are {', '.join(map(str, metadata.brokers))}")
+        if bytes_per_s is not None:
+            held = {place: one.replicas for place, one in self._partitions(wanted).items()}
+            self._admin.configs.alter_all(throttle_of(held, wanted, bytes_per_s, metadata.brokers))
+        self._alter(wanted)
+
+    def cancel(self, places: Collection[TopicPartition]) -> list[TopicPartition]:
+        """Cancel the moves of these partitions, and lift their throttles. Returns those that were moving."""
+        if moving := [place for place in self.all() if place in places]:
+            self._alter(dict.fromkeys(moving))
+            self.lift_throttles(by_topic(moving), ended=moving)
+        return moving
+
+    def wait(
+        self, wanted: Assignment, observer: Observer = SILENT, stalled_s: float | None = STALLED_S
+    ) -> dict[TopicPartition, Partition]:
+        """The partitions after their moves, which somebody may have changed. Raises Stalled if nothing is copied for so long."""
+        standstill, done = Standstill(stalled_s), 0
+        with observer.progress(f"moving {', '.join(by_topic(wanted))}", STEPS) as advance:
+            while copies := self.copies(wanted):
+                if standstill.is_over({place: one.size for place, one in copies.items()}):
+                    topic, number = next(iter(copies))
+                    raise Stalled(
+                        f"nothing was copied for {stalled_s:g} s. The moves continue when they can, and a throttle stays. "
+                        f"`quorumlog cluster explain {topic}:{number}` shows the cause"
+                    )
+                share = 1 - sum(1 - one.share for one in copies.values()) / len(wanted)
+                advance(step := max(0, int(STEPS * share) - done))
+                done += step
+                time.sleep(CHECK_S)
+        deadline = time.monotonic() + METADATA_LAG_S  # the broker that responds may learn the result late
+        while astray(wanted, found := self._partitions(wanted)) and time.monotonic() < deadline:
+            time.sleep(CHECK_S / 10)
+        return found
+
+    def elect(
+        self, places: Iterable[TopicPartition] | None = None, *, unclean: bool = False
+    ) -> dict[TopicPartition, Refused | None]:
+        """Make the preferred replicas the leaders. The result has None for each election, and else why there was none.
+
+        With `unclean`, any live replica is elected for a partition without a leader: records can be lost.
+        """
+        named = None if places is None else [{"topic": name, "partitions": ones} for name, ones in by_topic(places).items()]
+        body = {"election_type": int(unclean), "topic_partitions": named, "timeout_ms": TIMEOUT_MS}
+        response = self._transport.request(ApiKey.ELECT_LEADERS, body, versions=range(int(unclean), 100))
+        results = {
+            TopicPartition(topic.topic, one.partition_id): error_in(one)
+            for topic in response.replica_election_results
+            for one in topic.partition_result
+        }
+        if refusals := [error for error in results.values() if error is not None and error.is_not_permitted]:
+            raise refusals[0]
+        return dict(sorted(results.items()))
+
+    def throttle(self, topics: Iterable[str], bytes_per_s: int | None) -> None:
+        """Limit how fast each node copies any replica of these topics. None ends the limit."""
+        rate, replicas = (None, None) if bytes_per_s is None else (str(bytes_per_s), "*")
+        lists = {Resource.topic(name): dict.fromkeys(LISTS, replicas) for name in topics}
+        self._alter_existing({ALL_BROKERS: dict.fromkeys(RATES, rate)} | lists)
+
+    def lift_throttles(self, topics: Iterable[str], ended: Collection[TopicPartition] = ()) -> None:
+        """Remove the throttle of those topics that do not move. The rates of the nodes stay until no topic moves.
+
+        The moves of `ended` are over, even if the broker that responds does not know it yet.
+        """
+        moving = {place.topic for place in self.all() if place not in ended}
+        lifted: dict[Resource, Changes] = {Resource.topic(name): dict.fromkeys(LISTS) for name in topics if name not in moving}
+        if not moving:
+            lifted |= {Resource.broker(node): dict.fromkeys(RATES) for node in self._admin.metadata(()).brokers}
+        self._alter_existing(lifted)
+
+    def _alter(self, wanted: Mapping[TopicPartition, Sequence[int] | None]) -> None:
+        def send(_: Node, some: list[TopicPartition]) -> dict[TopicPartition, AdminError | None]:
+            topics = with_fields(some, lambda place: {"replicas": wanted[place]})
+            body = {"timeout_ms": TIMEOUT_MS, "allow_replication_factor_change": True, "topics": topics}
+            response = checked(self._transport.send(ApiKey.ALTER_PARTITION_REASSIGNMENTS, body))
+            return {place: error_in(one, str(place)) for place, one in by_place(response.responses).items()}
+
+        self._transport.scatter(wanted, send)
+
+    def _alter_existing(self, changes: Mapping[Resource, Changes]) -> None:
+        """A topic may have been deleted meanwhile."""
+        try:
+            self._admin.configs.alter_all(changes)
+        except PartialFailure as failure:
+            errors = {one: why for one, why in failure.errors.items() if why.code is not ErrorCode.unknown_topic_or_partition}
+            if errors:
+                raise PartialFailure(failure.results, errors) from None
+
+    def _partitions(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, Partition]:
+        topics = [(self._admin.topics.describe(name), numbers) for name, numbers in by_topic(places).items()]
+        return {place: topic.partitions[place.partition] for topic, numbers in topics for place in topic.places(numbers)}
+
+
+def spread(nodes: Sequence[int], places: Sequence[TopicPartition]) -> dict[TopicPartition, list[int]]:
+    """The nodes for each partition. Of several partitions each begins with the next node, so that not one leads them all."""
+    firsts = {place: place.partition % len(nodes) if len(places) > 1 else 0 for place in places}
+    return {place: [*nodes[first:], *nodes[:first]] for place, first in firsts.items()}
+
+
+def astray(wanted: Assignment, found: Mapping[TopicPartition, Partition]) -> list[TopicPartition]:
+    """The partitions that are not where they were to go."""
+    return [place for place, nodes in wanted.items() if list(found[place].replicas) != list(nodes)]
+
+
+def copy_of(move: Move, sizes: Mapping[int, int]) -> Copy:
+    """`sizes` are those of the partition, by node. The largest replica shows how much is to be copied."""
+    size, whole = sum(sizes.get(node, 0) for node in move.adding), max(sizes.values(), default=0) * len(move.adding)
+    return Copy(move, size, size / whole if whole else 0.0)
+
+
+def throttle_of(held: Assignment, wanted: Assignment, bytes_per_s: int, in_service: Collection[int]) -> dict[Resource, Changes]:
+    """Old replicas may lead, and new ones follow. Each of their nodes gets the rate for both."""
+    nodes = {node for assignment in (held, wanted) for replicas in assignment.values() for node in replicas if node in in_service}
+    changes: dict[Resource, Changes] = {Resource.broker(node): dict.fromkeys(RATES, str(bytes_per_s)) for node in sorted(nodes)}
+    new = {place: [node for node in replicas if node not in held[place]] for place, replicas in wanted.items()}
+    for name, numbers in by_topic(wanted).items():
+        changes[Resource.topic(name)] = {
+            key: ",".join(f"{number}:{node}" for number in numbers for node in side[TopicPartition(name, number)])
+            for key, side in zip(LISTS, (held, new), strict=True)
+        }
+    return changes

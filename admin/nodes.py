@@ -1,0 +1,125 @@
+"""The nodes of a cluster, and whether they are in service: `Admin.nodes`.
+
+Two lists in the settings of all brokers take nodes out of service. The controller obeys them.
+"""
+
+import time
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from quorumlog.wire.codes import ApiKey, ErrorCode
+
+from .configs import ALL_BROKERS, Change, Operation, state_in
+from .connection import join_address
+from .errors import AdminError, Unsupported, checked
+from .metadata import Broker
+from .transport import Node, in_parallel
+
+if TYPE_CHECKING:
+    from .client import Admin
+
+DRAINED, DECOMMISSIONED = "quorumlog.drained.nodes", "quorumlog.decommissioned.nodes"
+PLACES, FACTS = "quorumlog.node.places", "quorumlog.node.facts"
+FACTS_TIMEOUT_S = 3.0
+DAY_S = 86_400
+WARNING_DAYS = 14
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """`word` is "in service", "drained" or "decommissioned". Nodes of version 0.1 have no host and no rack."""
+
+    word: str = "in service"
+    host: str | None = None
+    rack: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Facts:
+    """What a node says about itself. Empty if it does not respond, or does not know the request."""
+
+    version: str | None = None
+    certificates: Mapping[str, int] = field(default_factory=dict)  # by use: the Unix time at which it expires
+    http_port: int | None = None
+    http_tls: bool = False
+
+    def days_left(self, now: float) -> dict[str, int]:
+        """By use. Negative for a certificate that has expired."""
+        return {use: int((at - now) // DAY_S) for use, at in self.certificates.items()}
+
+    def warnings(self, node: int, now: float) -> list[str]:
+        """A sentence for each certificate that expires soon."""
+        return [
+            f"the certificate of node {node} for {use} {'expires' if days >= 0 else 'expired'} on "
+            + time.strftime("%Y-%m-%d", time.gmtime(self.certificates[use]))
+            for use, days in self.days_left(now).items()
+            if days < WARNING_DAYS
+        ]
+
+
+class Nodes:
+    """Each method raises AdminError."""
+
+    def __init__(self, admin: "Admin") -> None:
+        self._admin, self._transport = admin, admin.transport
+
+    def all(self) -> dict[int, Broker]:
+        """The registered brokers by id. Fenced ones are missing before Kafka 4.0, and if the user may not see them."""
+        try:
+            body = {"endpoint_type": 1, "include_fenced_brokers": True}
+            found = self._transport.request(ApiKey.DESCRIBE_CLUSTER, body, versions=range(2, 100)).brokers
+        except AdminError as error:
+            if not (error.is_not_permitted or isinstance(error, Unsupported)):
+                raise
+            return dict(self._admin.metadata(()).brokers)
+        brokers = {
+            one.broker_id: Broker(one.broker_id, join_address(one.host, one.port), one.rack, one.is_fenced) for one in found
+        }
+        self._transport.learn_addresses({node: one.address for node, one in brokers.items()})
+        return dict(sorted(brokers.items()))
+
+    def facts(self, node: Node = None) -> Facts:
+        """Those of a node, or of the first one that responds at the client's addresses. Never raises, and waits briefly."""
+        try:
+            found = self._admin.configs.state(ALL_BROKERS, FACTS, node=node, timeout_s=FACTS_TIMEOUT_S) or {}
+        except AdminError:
+            return Facts()
+        http = found.get("http", {})
+        return Facts(found.get("version"), found.get("certificates", {}), http.get("port"), http.get("tls", False))
+
+    def facts_of_each(self, nodes: Iterable[int]) -> dict[int, Facts]:
+        """The same for several nodes at once."""
+        ids = list(nodes)
+        return dict(zip(ids, in_parallel(self.facts, ids), strict=True))
+
+    def services(self) -> dict[int, Service]:
+        """By node. One that is missing has the defaults of `Service`."""
+        settings = self._admin.configs.describe(ALL_BROKERS, [DRAINED, DECOMMISSIONED, PLACES])
+        values = {name: one.value or "" for name, one in settings.items()}
+        places = {int(node): place for node, place in (state_in(values, PLACES) or {}).items()}
+        lists = ((DRAINED, "drained"), (DECOMMISSIONED, "decommissioned"))
+        words = {int(node): word for key, word in lists for node in values.get(key, "").split(",") if node.strip().isdecimal()}
+        return {
+            node: Service(words.get(node, Service().word), places.get(node, {}).get("host"), places.get(node, {}).get("rack"))
+            for node in sorted({*places, *words})
+        }
+
+    def drain(self, node: int) -> None:
+        """Let the controller move the leaderships of a node to others."""
+        self._admin.configs.alter(ALL_BROKERS, [Change(DRAINED, Operation.APPEND, str(node))])
+
+    def decommission(self, node: int, *, validate_only: bool = False) -> None:
+        """Let the controller move the replicas of a node to others. `evacuation.wait_until_empty` waits for that."""
+        self._admin.configs.alter(ALL_BROKERS, [Change(DECOMMISSIONED, Operation.APPEND, str(node))], validate_only=validate_only)
+
+    def undrain(self, node: int) -> None:
+        """Return a drained or decommissioned node to service."""
+        self._admin.configs.alter(ALL_BROKERS, [Change(key, Operation.SUBTRACT, str(node)) for key in (DRAINED, DECOMMISSIONED)])
+
+    def unregister(self, node: int) -> None:
+        """Forget a broker. `evacuation.remove` first checks that it has stopped and has no replicas."""
+        self._transport.change(
+            lambda: checked(self._transport.send(ApiKey.UNREGISTER_BROKER, {"broker_id": node}), f"node {node}"),
+            ErrorCode.broker_id_not_registered,
+        )

@@ -1,0 +1,31 @@
+"""Between the results of `admin` and the values of JSON."""
+
+from collections.abc import Mapping
+from dataclasses import fields, is_dataclass
+from typing import Any, TypeVar
+from uuid import UUID
+
+from quorumlog.wire.ids import TopicPartition
+
+from .errors import Unsupported
+
+Result = TypeVar("Result")
+
+
+def plain(value: object) -> Any:
+    """A result as dictionaries, lists, numbers and text. A partition becomes its name, such as "orders-3"."""
+    if isinstance(value, TopicPartition | UUID):
+        return str(value)
+    if is_dataclass(value):
+        return {one.name: plain(getattr(value, one.name)) for one in fields(value)}
+    if isinstance(value, Mapping):
+        return {str(key): plain(item) for key, item in value.items()}
+    return [plain(item) for item in value] if isinstance(value, list | tuple) else value
+
+
+def typed(kind: type[Result], found: Mapping[str, Any]) -> Result:
+    """A dataclass from an object that a node has sent. Fields that a newer node has added are ignored."""
+    try:
+        return kind(**{one.name: found[one.name] for one in fields(kind) if one.name in found})  # type: ignore[arg-type]
+    except TypeError as error:
+        raise Unsupported(f"the node describes its state in a form that this version cannot read: {error}") from None

@@ -1,0 +1,189 @@
+"""The voters of the metadata quorum, and how they change: `Admin.quorum`."""
+
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
+
+from .connection import join_address, split_address
+from .contact import QUORUM
+from .errors import AdminError, InvalidInput, NotFound, Refused, checked, error_in
+from .metadata import read_metadata
+from .observer import SILENT, Observer
+from .transport import Transport
+from .waiting import Stalled
+from .wording import ids_text
+
+ATTEMPT_MS = 3_000  # within the time that a node has to respond
+PAUSE_S = 0.5
+COPY_S = 300.0
+START_S = 20.0  # for a node that was just started to begin copying the log
+
+Role = Literal["leader", "voter", "uncounted", "learner", "observer"]
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """A node as the leader of the quorum sees it. An "uncounted" voter has a new disk; a "learner" keeps the log."""
+
+    id: int
+    role: Role
+    entries_behind: int | None = None
+    address: str | None = None
+    storage_id: str | None = None
+    state: Literal["up", "down"] = "up"
+
+
+class Quorum:
+    """Each method raises AdminError."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def response(self) -> Struct:
+        """The response to DescribeQuorum as it is, for a bug report."""
+
+        def attempt() -> Struct:
+            response = checked(self._transport.send(ApiKey.DESCRIBE_QUORUM, QUORUM), "the quorum")
+            checked(response.topics[0].partitions[0], "the quorum")
+            return response
+
+        return self._transport.persist(attempt)
+
+    def members(self) -> list[Member]:
+        """The voters and the other nodes, by id."""
+        return members_of(self.response(), self._transport.persist(lambda: read_metadata(self._transport, ())).brokers)
+
+    def voters(self) -> list[int]:
+        """Their ids, including those that do not count for now."""
+        return voters_of(self.members())
+
+    def add(self, node: int, observer: Observer = SILENT, *, timeout_s: float = COPY_S, start_s: float = START_S) -> None:
+        """Make a node a voter as soon as it has the metadata log. It must begin to copy the log within `start_s`."""
+        body = {"cluster_id": None, "timeout_ms": ATTEMPT_MS, "voter_id": node, "listeners": []}
+        deadline, said = time.monotonic() + timeout_s, ""
+        while True:
+            self._wait_for_learner(node, min(deadline, time.monotonic() + start_s), observer)
+            error = error_in(
+                self._transport.persist(lambda: self._transport.send(ApiKey.ADD_RAFT_VOTER, body, versions=range(1)))
+            )
+            if error is None or error.code is ErrorCode.duplicate_voter:  # an earlier attempt has succeeded late
+                return
+            if error.code is not ErrorCode.request_timed_out:
+                raise error
+            if time.monotonic() > deadline:
+                raise Stalled(f"no result within {timeout_s:g} s: {error.message}")
+            if error.message != said:
+                observer.notify(said := error.message)
+            time.sleep(PAUSE_S)
+
+    def remove(self, node: int) -> None:
+        """Take a node out of the voters. It can be down."""
+        body = {"cluster_id": None, "voter_id": node}
+        error = error_in(self._transport.persist(lambda: self._transport.send(ApiKey.REMOVE_RAFT_VOTER, body)))
+        # If the leader changed meanwhile, the response can be an error although the change is committed.
+        if error is not None and (error.is_not_permitted or node in self.voters()):
+            raise error
+
+    def update(self, node: int, address: str) -> None:
+        """Give a voter another address for the other nodes. It must respond there already."""
+        if (place := split_address(address)) is None:
+            raise InvalidInput(f"the address is {address!r}; expected HOST:PORT")
+        body = {
+            "cluster_id": None,
+            "current_leader_epoch": -1,
+            "voter_id": node,
+            "listeners": [{"name": "CONTROLLER", "host": place[0], "port": place[1]}],
+            "k_raft_version_feature": {"min_supported_version": 0, "max_supported_version": 1},
+        }
+        reasons = {  # the response has a code, and no message
+            ErrorCode.invalid_request: f"voter {node} does not respond at {address}: its address stays as it is",
+            ErrorCode.unsupported_version: "at the cluster's level the metadata log has no addresses; first: "
+            "quorumlog features upgrade",
+            ErrorCode.request_timed_out: "the change is not confirmed: another one is under way, or the leader has changed. "
+            "Try again",
+        }
+        if code := self._transport.persist(lambda: self._transport.send(ApiKey.UPDATE_RAFT_VOTER, body)).error_code:
+            raise Refused(code, reasons.get(code))
+
+    def _wait_for_learner(self, node: int, deadline: float, observer: Observer) -> None:
+        """It may have just started. A request to add it would block other changes of the voters meanwhile."""
+        said = ""
+        while (reason := why_no_learner(self.members(), node)) is not None:
+            if time.monotonic() > deadline:
+                raise AdminError(f"{reason}. The voters have not changed")
+            if reason != said:
+                observer.notify(f"waiting up to {deadline - time.monotonic():.0f} s: {reason}")
+            said = reason
+            time.sleep(PAUSE_S)
+
+
+def members_of(response: Struct, in_service: Iterable[int]) -> list[Member]:
+    """In the response, `nodes` has all configured voters, and those that do not count are observers."""
+    (partition,) = response.topics[0].partitions
+    seats = {one.node_id: one.listeners for one in response.nodes}
+    counted, up = {one.replica_id for one in partition.current_voters}, {*in_service, partition.leader_id}
+    nodes = sorted([*partition.current_voters, *partition.observers], key=lambda one: one.replica_id)
+    end = max(one.log_end_offset for one in nodes)
+
+    def role(one: Struct) -> Role:
+        if one.replica_id in counted:
+            return "leader" if one.replica_id == partition.leader_id else "voter"
+        if one.replica_id in seats:
+            return "uncounted"
+        return "learner" if one.log_end_offset >= 0 else "observer"
+
+    return [
+        Member(
+            id=one.replica_id,
+            role=role(one),
+            entries_behind=end - one.log_end_offset if one.log_end_offset >= 0 else None,
+            address=next((join_address(seat.host, seat.port) for seat in seats.get(one.replica_id, ())), None),
+            storage_id=str(one.replica_directory_id),
+            state="up" if one.replica_id in up else "down",
+        )
+        for one in nodes
+    ]
+
+
+def voters_of(members: Iterable[Member]) -> list[int]:
+    """The ids of the voters, including those that do not count for now."""
+    return [one.id for one in members if one.role in ("leader", "voter", "uncounted")]
+
+
+def require_voter(node: int, voters: Sequence[int]) -> None:
+    """Raises NotFound."""
+    if node not in voters:
+        raise NotFound(f"node {node} is no voter; the voters are {ids_text(voters)}")
+
+
+def tolerance(count: int) -> str:
+    """What a quorum of so many voters survives."""
+    failures = (count - 1) // 2
+    sentence = "none can fail" if not failures else f"{failures} can fail"
+    return sentence if count % 2 else f"{sentence}, as with {count - 1}: use an odd number"
+
+
+def present_tolerance(members: Sequence[Member]) -> str:
+    """How many of the voters can fail, after those that are down or do not count."""
+    voters = voters_of(members)
+    missing = [one.id for one in members if one.id in voters and (one.state != "up" or one.role == "uncounted")]
+    if not missing:
+        return tolerance(len(voters))
+    more = max(0, (len(voters) - 1) // 2 - len(missing))
+    return f"down or uncounted: {ids_text(missing)}; {more or 'no'} more can fail"
+
+
+def why_no_learner(members: Sequence[Member], node: int) -> str | None:
+    """Why the node cannot become a voter. None if it copies the metadata log, or has it."""
+    member = next((one for one in members if one.id == node), None)
+    if member is None:
+        return f"there is no node {node}; there are {ids_text(one.id for one in members)}"
+    if member.role != "observer":
+        return None
+    if member.state != "up":
+        return f"node {node} is down"
+    return f"node {node} does not keep the metadata log; restart it with quorum_learner = true"

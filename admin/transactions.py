@@ -1,0 +1,192 @@
+"""Transactions and producers: `Admin.transactions` (KIP-664).
+
+A transaction hangs if a partition keeps it open and its coordinator does not know that. Readers of committed records then wait
+for it without end.
+"""
+
+import time
+from collections.abc import Iterable
+from dataclasses import dataclass
+from functools import partial
+
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from .errors import AdminError, NotFound, PartialFailure, checked, error_in, partly
+from .metadata import by_place, by_topic, leaders, read_metadata
+from .suggest import unknown
+from .transport import TRANSACTION, Node, Transport
+
+FENCING_TIMEOUT_MS = 10_000  # of the transactions of a producer that never begins one
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """`state` is Kafka's word, such as "Ongoing"."""
+
+    transactional_id: str
+    producer_id: int
+    state: str
+    coordinator: int
+
+
+@dataclass(frozen=True, slots=True)
+class Transaction:
+    """`began_ms` is a Unix time, and -1 without an open transaction."""
+
+    transactional_id: str
+    state: str
+    producer_id: int
+    producer_epoch: int
+    coordinator: int | None
+    timeout_ms: int
+    began_ms: int
+    partitions: tuple[TopicPartition, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Producer:
+    """What a partition knows of a producer. `start_offset` is that of its open transaction, if it has one."""
+
+    place: TopicPartition
+    producer_id: int
+    producer_epoch: int
+    coordinator_epoch: int
+    last_sequence: int
+    last_ms: int
+    start_offset: int | None
+
+
+class Transactions:
+    """Each method raises AdminError; those about several things raise PartialFailure."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def all(self, states: Iterable[str] = (), producer_ids: Iterable[int] = (), longer_ms: int | None = None) -> list[Listing]:
+        """The transactional ids that the user may describe, in order. All brokers must respond."""
+        body = {"state_filters": list(states), "producer_id_filters": list(producer_ids)}
+        versions = range(0 if longer_ms is None else 1, 100)
+        send = partial(
+            self._transport.send,
+            ApiKey.LIST_TRANSACTIONS,
+            body | {"duration_filter": -1 if longer_ms is None else longer_ms},
+            versions=versions,
+        )
+
+        def attempt() -> list[Listing]:
+            return [
+                Listing(one.transactional_id, one.producer_id, one.transaction_state, node)
+                for node in read_metadata(self._transport, ()).brokers
+                for one in checked(send(node=node)).transaction_states
+            ]
+
+        return sorted(self._transport.persist(attempt), key=lambda one: one.transactional_id)
+
+    def describe(self, transactional_id: str) -> Transaction:
+        """Raises NotFound."""
+        found, errors = partly(lambda: self.describe_each([transactional_id]))
+        if error := errors.get(transactional_id):
+            if error.code is ErrorCode.transactional_id_not_found:
+                raise NotFound(unknown("transactional id", transactional_id, ()))
+            raise error
+        return found[transactional_id]
+
+    def describe_each(self, transactional_ids: Iterable[str]) -> dict[str, Transaction]:
+        """The transactions of several ids."""
+
+        def send(node: Node, ids: list[str]) -> dict[str, Transaction | AdminError]:
+            found = self._transport.send(ApiKey.DESCRIBE_TRANSACTIONS, {"transactional_ids": ids}, node=node).transaction_states
+            return {
+                one.transactional_id: error_in(one, f"transactional id {one.transactional_id!r}") or _transaction(one, node)
+                for one in found
+            }
+
+        return self._transport.scatter(transactional_ids, send, self._coordinators)
+
+    def producers(self, places: Iterable[TopicPartition]) -> list[Producer]:
+        """The producers that the leaders of these partitions know."""
+
+        def send(node: Node, some: list[TopicPartition]) -> dict[TopicPartition, Struct | AdminError]:
+            topics = [{"name": name, "partition_indexes": numbers} for name, numbers in by_topic(some).items()]
+            response = self._transport.send(ApiKey.DESCRIBE_PRODUCERS, {"topics": topics}, node=node)
+            return {place: error_in(one, str(place)) or one for place, one in by_place(response.topics).items()}
+
+        found = self._transport.scatter(sorted(places), send, partial(leaders, self._transport))
+        return [_producer(place, one) for place, partition in found.items() for one in partition.active_producers]
+
+    def open_on(self, places: Iterable[TopicPartition]) -> list[Producer]:
+        """The producers that have an open transaction on these partitions."""
+        return [one for one in self.producers(places) if one.start_offset is not None]
+
+    def hanging(self, places: Iterable[TopicPartition], idle_ms: int) -> list[Producer]:
+        """Those of `open_on` that have been idle for so long, and whose coordinator does not count the partition."""
+        idle = [one for one in self.open_on(places) if 1000 * seconds_since(one.last_ms) >= idle_ms]
+        listed = self.all(producer_ids={one.producer_id for one in idle}) if idle else []
+        described = self.describe_each(one.transactional_id for one in listed).values()
+        known = {(one.producer_id, place) for one in described for place in one.partitions}
+        return [one for one in idle if (one.producer_id, one.place) not in known]
+
+    def abort(self, place: TopicPartition, start_offset: int) -> Producer:
+        """Abort the transaction that starts at an offset, on this partition only. Returns its producer."""
+        producer = next((one for one in self.open_on([place]) if one.start_offset == start_offset), None)
+        if producer is None:
+            raise NotFound(f"no transaction that begins at offset {start_offset} is open on {place.topic}:{place.partition}")
+        marker = {
+            "producer_id": producer.producer_id,
+            "producer_epoch": producer.producer_epoch,
+            "coordinator_epoch": producer.coordinator_epoch,
+            "transaction_result": False,
+            "topics": [{"name": place.topic, "partition_indexes": [place.partition]}],
+        }
+
+        def send(node: Node, _: list[TopicPartition]) -> dict[TopicPartition, AdminError | None]:
+            (result,) = self._transport.send(ApiKey.WRITE_TXN_MARKERS, {"markers": [marker]}, node=node).markers
+            return {place: error_in(one, str(place)) for place, one in by_place(result.topics).items()}
+
+        self._transport.scatter([place], send, partial(leaders, self._transport))
+        return producer
+
+    def fence(self, transactional_id: str) -> None:
+        """Abort the open transaction of an id, and refuse its present producer from now on."""
+        body = {"transactional_id": transactional_id, "transaction_timeout_ms": FENCING_TIMEOUT_MS}
+
+        def send(node: Node, _: list[str]) -> dict[str, AdminError | None]:
+            request = body | {"producer_id": -1, "producer_epoch": -1}
+            error = error_in(self._transport.send(ApiKey.INIT_PRODUCER_ID, request, node=node), repr(transactional_id))
+            if error is not None and error.code is ErrorCode.concurrent_transactions:  # the abort is in progress
+                error.is_retriable = True
+            return {transactional_id: error}
+
+        try:
+            self._transport.scatter([transactional_id], send, self._coordinators)
+        except PartialFailure as failure:
+            raise failure.errors[transactional_id] from None
+
+    def _coordinators(self, ids: list[str]) -> dict[str, Node | AdminError]:
+        return self._transport.coordinators(ids, TRANSACTION)
+
+
+def seconds_since(timestamp_ms: int) -> int:
+    """0 for -1, which is Kafka's value for no time."""
+    return max(0, int(time.time() - timestamp_ms / 1000)) if timestamp_ms >= 0 else 0
+
+
+def _transaction(one: Struct, coordinator: Node) -> Transaction:
+    return Transaction(
+        one.transactional_id,
+        one.transaction_state,
+        one.producer_id,
+        one.producer_epoch,
+        coordinator,
+        one.transaction_timeout_ms,
+        one.transaction_start_time_ms,
+        tuple(sorted(TopicPartition(topic.topic, number) for topic in one.topics for number in topic.partitions)),
+    )
+
+
+def _producer(place: TopicPartition, one: Struct) -> Producer:
+    start = one.current_txn_start_offset if one.current_txn_start_offset >= 0 else None
+    epoch = max(0, one.coordinator_epoch)
+    return Producer(place, one.producer_id, one.producer_epoch, epoch, one.last_sequence, one.last_timestamp, start)

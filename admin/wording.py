@@ -1,0 +1,27 @@
+"""Lists and numbers in sentences for people."""
+
+import time
+from collections.abc import Iterable, Sequence
+
+NAMED_MAX = 10  # partitions in one sentence
+
+
+def ids_text(nodes: Iterable[int]) -> str:
+    """1, 2, 3."""
+    return ", ".join(map(str, nodes)) or "none"
+
+
+def some_of(things: Sequence[object], most: int = NAMED_MAX) -> str:
+    """The first ones, and how many more there are."""
+    rest = f" and {len(things) - most} more" if len(things) > most else ""
+    return ", ".join(map(str, things[:most])) + rest
+
+
+def about_partitions(places: Sequence[object], what: str) -> list[str]:
+    """One sentence that counts and names the partitions, or none if there are none."""
+    return [f"{len(places)} partition{'s' * (len(places) != 1)} {what}: {some_of(places)}"] if places else []
+
+
+def utc_text(wall_ms: int) -> str:
+    """A Unix time in ISO 8601; "never" for -1."""
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(wall_ms // 1000)) if wall_ms >= 0 else "never"
