@@ -18,7 +18,7 @@ LARGEST = 2**63 - 1  # in Kafka's protocol
 def duration_ms(text: str) -> int:
     """Of 500ms, 90s, 15m, 1.5h or 7d. Units are in lower case: M could mean months."""
     if (found := _quantity(text, MILLISECONDS)) is None:
-        raise InvalidInput(f"{text!r} is no duration such as 90s, 15m, 2h or 7d")
+        raise InvalidInput(f"{text!r} is no duration such as 90m, 12h or 7d")
     return found
 
 

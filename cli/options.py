@@ -1,5 +1,6 @@
 """Options that several commands share, and how their text is read."""
 
+import functools
 import sys
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -11,9 +12,11 @@ from quorumlog.admin import Admin
 from quorumlog.admin.connection import split_address
 from quorumlog.admin.settings.choice import Source, choose
 from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.units import bytes_per_s
 from quorumlog.cli.stopping import limit_time
 
-UNITS = {"b": 1, "kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
+Value = TypeVar("Value")
+Target = tuple[str, tuple[int, ...]]  # a topic and some of its partitions; none means all
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 
@@ -128,14 +131,29 @@ def node_ids(text: str) -> list[int]:
     return ids
 
 
-def rate(text: str) -> int:
-    """Bytes a second, for `type=`: 500000, 10MB/s, 4MiB."""
-    words = text.strip().lower().removesuffix("/s")
-    digits = words.rstrip("bgikm")
-    factor = UNITS.get(words[len(digits) :].strip() or "b")
-    if factor is None or not digits.strip().isdecimal() or not int(digits) * factor:
-        raise click.BadParameter(f"{text!r} is no rate such as 500000, 10MB/s or 4MiB/s; the least is 1 byte a second")
-    return int(digits) * factor
+def parsed(parse: Callable[[str], Value]) -> Callable[[str], Value]:
+    """A parser of admin/, for `type=`. Old versions of click would drop its message."""
+
+    @functools.wraps(parse)
+    def checked(text: str) -> Value:
+        try:
+            return parse(text)
+        except ValueError as error:
+            raise click.BadParameter(str(error)) from error
+
+    return checked
+
+
+rate = parsed(bytes_per_s)
+
+
+def topic_partitions(text: str) -> Target:
+    """TOPIC or TOPIC:0,3, for `type=`."""
+    topic, colon, numbers = text.partition(":")
+    words = [word.strip() for word in numbers.split(",")] if colon else []
+    if not topic or not all(word.isdecimal() for word in words):
+        raise click.BadParameter(f"{text!r} is not TOPIC or TOPIC:PARTITION[,...]")
+    return topic, tuple(sorted(set(map(int, words))))
 
 
 def removal_options(command: Command) -> Command:

@@ -113,6 +113,11 @@ def size_text(size: float | None) -> str:
     return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
 
 
+def utc_text(wall_ms: int) -> str:
+    """For people; "never" for -1."""
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(wall_ms // 1000)) if wall_ms >= 0 else "never"
+
+
 def listed(names: Sequence[str], most: int) -> str:
     """For a sentence: the first ones, and how many more there are."""
     rest = f" and {len(names) - most} more" if len(names) > most else ""

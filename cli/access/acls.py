@@ -1,22 +1,12 @@
 """`quorumlog acls`: what users may do, and why."""
 
-from collections.abc import Callable, Sequence
-from functools import cache, partial
+from collections.abc import Sequence
 from typing import Any
 
 import click
-from confluent_kafka import KafkaError, KafkaException
 
-from quorumlog.admin.settings.servers import Servers
-from quorumlog.admin.suggest import unknown
-from quorumlog.cli.access import spelling
-from quorumlog.cli.access.acl_requests import create, delete, described
-from quorumlog.cli.clients import admin_client, cluster_at, metadata
-from quorumlog.cli.configs.described import broker_settings
-from quorumlog.cli.options import bootstrap_option
-from quorumlog.cli.output import output_option, print_data, print_rows, printable
-from quorumlog.security.authorizer import AccessPolicy, Decision, Question, allows_any, decide
-from quorumlog.security.vocabulary import (
+from quorumlog.admin import Servers
+from quorumlog.admin.acls import (
     CLUSTER_NAME,
     OPERATIONS,
     WILDCARD,
@@ -27,20 +17,20 @@ from quorumlog.security.vocabulary import (
     Permission,
     ResourceType,
 )
+from quorumlog.admin.diagnosis.access import UNNAMED_HOST, explain_access, read_policy, resource_text, sentence, word_of
+from quorumlog.admin.suggest import unknown
+from quorumlog.cli.access import spelling
+from quorumlog.cli.options import admin_of, bootstrap_option
+from quorumlog.cli.output import output_option, print_data, print_rows, printable
 
 Resource = tuple[ResourceType, str]
 
 TYPES = {one.name.lower().replace("_", "-"): one for one in ResourceType if one is not ResourceType.ANY}
 WORDS = {one.name.lower().replace("_", "-"): one for one in Operation if one is not Operation.ANY}
 COLUMNS = ("principal", "permission", "operation", "resource", "host")
-UNNAMED_HOST = "quorumlog.unnamed"  # an address that no ACL names
 NOT_ENFORCED = (
     "the cluster does not enforce ACLs. At its next start, each node needs a listener that authenticates, or authorization=none"
 )
-BY_CLUSTER = {  # for topics: the same permission for the cluster is enough for these requests, as in Kafka
-    Operation.CREATE: "which is enough to create any topic",
-    Operation.DELETE: "which is enough to delete any topic, though not single records",
-}
 
 
 def resource(text: str) -> Resource:
@@ -97,12 +87,11 @@ def list_acls(
     \b
     quorumlog acls list --resource topic:orders
     """
-    with cluster_at(bootstrap_servers):
-        found = described(bootstrap_servers, _filter(user, resource, operation))
+    found = admin_of(bootstrap_servers).acls.describe(_filter(user, resource, operation))
     print_rows([_row(acl) for acl in found], output, columns=COLUMNS)
     for acl in found:
         if problem := spelling.of_acl(acl):
-            click.echo(printable(f'warning: "{_sentence(acl)}" may never apply: {problem}'), err=True)
+            click.echo(printable(f'warning: "{sentence(acl)}" may never apply: {problem}'), err=True)
 
 
 @acls.command("create")
@@ -142,11 +131,11 @@ def create_acls(
         _check_meaning(acl)
         if not as_written:
             spelling.refuse(spelling.of_acl(acl))
-    with cluster_at(bootstrap_servers):
-        policy = _policy(bootstrap_servers)  # before: the new rules may take this permission away
-        create(bootstrap_servers, wanted)
+    admin = admin_of(bootstrap_servers)
+    policy = read_policy(admin)  # before: the new rules may take this permission away
+    admin.acls.create(wanted)
     for acl in wanted:
-        click.echo(_sentence(acl))
+        click.echo(printable(sentence(acl)))
     if policy is not None and not policy.is_enforced:
         click.echo(f"warning: {NOT_ENFORCED}", err=True)
     elif policy is not None and deny:
@@ -178,14 +167,14 @@ def delete_acls(
     """
     if is_all is bool(user or resource or operation):
         raise click.UsageError("give --user, --resource or --operation, or --all alone")
-    with cluster_at(bootstrap_servers):
-        found = described(bootstrap_servers, _filter(user, resource, operation))
-        if not found:
-            raise click.ClickException("there is no such ACL")
-        print_rows([_row(acl) for acl in found], output, columns=COLUMNS)
-        if not yes:
-            click.confirm(f"Delete {'this ACL' if len(found) == 1 else f'these {len(found)} ACLs'}?", abort=True, err=True)
-        delete(bootstrap_servers, found)
+    admin = admin_of(bootstrap_servers)
+    found = admin.acls.describe(_filter(user, resource, operation))
+    if not found:
+        raise click.ClickException("there is no such ACL")
+    print_rows([_row(acl) for acl in found], output, columns=COLUMNS)
+    if not yes:
+        click.confirm(f"Delete {'this ACL' if len(found) == 1 else f'these {len(found)} ACLs'}?", abort=True, err=True)
+    admin.acls.delete(found)
     click.echo(f"{len(found)} deleted", err=True)
 
 
@@ -204,68 +193,14 @@ def explain(user: str, operation: Operation, resource: Resource, host: str, boot
     """
     if host not in (UNNAMED_HOST, WILDCARD) and (problem := spelling.of_address(host)):
         raise click.UsageError(problem)
-    kind, name = resource
-    with cluster_at(bootstrap_servers):
-        policy, rules = _policy(bootstrap_servers), cache(partial(described, bootstrap_servers))
-        operations = OPERATIONS[kind] if operation is Operation.ALL else (operation,)
-        answers = [_explained(rules, policy, (user, host, one, kind, name)) for one in operations]
-    decision, reason = next((answer for answer in answers if not answer[0].is_allowed), answers[0])
+    decision, reason = explain_access(admin_of(bootstrap_servers), (user, host, operation, *resource))
     if output != "table":
         row = None if decision.acl is None else _row(decision.acl)
         print_data(output, {"is_allowed": decision.is_allowed, "reason": reason, "acl": row})
     else:
-        click.echo(f"{'allowed' if decision.is_allowed else 'denied'}: {reason}")
+        click.echo(f"{'allowed' if decision.is_allowed else 'denied'}: {printable(reason)}")
     if not decision.is_allowed:
         raise click.exceptions.Exit(1)
-
-
-def _explained(rules: Callable[[AclFilter], list[Acl]], policy: AccessPolicy | None, question: Question) -> tuple[Decision, str]:
-    """As the node decides: by the ACLs for the resource, or by another permission that is enough, too."""
-    user, host, operation, kind, name = question
-    assumed, about = policy or AccessPolicy(is_enforced=True), rules(AclFilter(kind, PatternType.MATCH, name))
-    decision = decide(about, assumed, question)
-    if not decision.is_allowed and kind is ResourceType.TOPIC and operation in BY_CLUSTER:
-        other, reason = _explained(rules, policy, (user, host, operation, ResourceType.CLUSTER, CLUSTER_NAME))
-        if other.is_allowed:
-            return other, f"{reason if other.acl else 'there is no ACL for the cluster'}, {BY_CLUSTER[operation]}"
-    if not decision.is_allowed and operation is Operation.IDEMPOTENT_WRITE:
-        of_topics = rules(AclFilter(ResourceType.TOPIC))
-        if allows_any(of_topics, assumed, user, host, Operation.WRITE):
-            return Decision(True), printable(f"{user} may write to a topic, which is enough")
-    reason = _reason(decision, policy, user, bool(about))
-    hosts = sorted({acl.host for acl in about} - {WILDCARD}) if host == UNNAMED_HOST else []
-    if others := [
-        one for one in hosts if decide(about, assumed, (user, one, operation, kind, name)).is_allowed is not decision.is_allowed
-    ]:
-        reason += printable(f"; but {'denied' if decision.is_allowed else 'allowed'} from {', '.join(others)}")
-    return decision, reason
-
-
-def _policy(servers: Servers) -> AccessPolicy | None:
-    """What the configuration of a node says; None if the client may not know it."""
-    client = admin_client(servers)
-    try:
-        settings = broker_settings(client, min(metadata(client).brokers))
-    except KafkaException as error:
-        if error.args[0].code() == KafkaError.CLUSTER_AUTHORIZATION_FAILED:
-            return None
-        raise
-    return AccessPolicy(
-        is_enforced=bool(settings["authorizer.class.name"].value),
-        super_users=frozenset(text.strip() for text in (settings["super.users"].value or "").split(";")),
-        allow_without_acl=settings["allow.everyone.if.no.acl.found"].value == "true",
-    )
-
-
-def _reason(decision: Decision, policy: AccessPolicy | None, user: str, has_acls: bool) -> str:
-    if decision.acl is not None:
-        return _sentence(decision.acl)
-    if policy is not None and not policy.is_enforced:
-        return "the cluster does not enforce ACLs (setting authorization)"
-    if decision.is_allowed:
-        return f"{user} is a super user" if policy and user in policy.super_users else "there is no ACL for this resource"
-    unsure = "" if policy else ", unless the user is a super user: only a client that may describe the cluster's settings knows"
-    return ("no ACL for this resource applies" if has_acls else "there is no ACL for this resource") + unsure
 
 
 def _filter(user: str | None, resource: Resource | None, operation: Operation | None) -> AclFilter:
@@ -277,38 +212,18 @@ def _check_meaning(acl: Acl) -> None:
     """Raises UsageError for an operation that no request performs on such a resource."""
     known = OPERATIONS[acl.resource_type]
     if acl.operation is not Operation.ALL and acl.operation not in known:
-        words = ", ".join(sorted(_word(one) for one in known))
-        raise click.UsageError(f"{_word(acl.operation)} has no meaning for a {_word(acl.resource_type)}: {words}, or all")
-
-
-def _word(one: Operation | ResourceType | Permission) -> str:
-    return one.name.lower().replace("_", "-")
-
-
-def _resource_text(acl: Acl) -> str:
-    if acl.resource_type is ResourceType.CLUSTER:
-        return _word(acl.resource_type)
-    suffix = "..." if acl.pattern_type is PatternType.PREFIXED else ""
-    return f"{_word(acl.resource_type)}:{acl.resource_name}{suffix}"
-
-
-def _sentence(acl: Acl) -> str:
-    place = "" if acl.host == WILDCARD else f" from {acl.host}"
-    is_allowed = acl.permission is Permission.ALLOW
-    action = _word(acl.operation)
-    if acl.operation is Operation.ALL:
-        action = "do everything with" if is_allowed else "do anything with"
-    return printable(f"{acl.principal} {'may' if is_allowed else 'may not'} {action} {_resource_text(acl)}{place}")
+        words = ", ".join(sorted(word_of(one) for one in known))
+        raise click.UsageError(f"{word_of(acl.operation)} has no meaning for a {word_of(acl.resource_type)}: {words}, or all")
 
 
 def _row(acl: Acl) -> dict[str, Any]:
     return {
         "principal": acl.principal,
-        "permission": _word(acl.permission),
-        "operation": _word(acl.operation),
-        "resource": _resource_text(acl),
+        "permission": word_of(acl.permission),
+        "operation": word_of(acl.operation),
+        "resource": resource_text(acl),
         "host": acl.host,
-        "resource_type": _word(acl.resource_type),
+        "resource_type": word_of(acl.resource_type),
         "resource_name": acl.resource_name,
         "pattern_type": acl.pattern_type.name.lower(),
     }

@@ -1,39 +1,23 @@
-"""`quorumlog quotas`: how much users, clients and addresses may use.
-
-Neither client library has calls for quotas, but kafka-python has the messages, and sends any message.
-"""
+"""`quorumlog quotas`: how much users, clients and addresses may use."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 import click
 
+from quorumlog.admin.quotas import Entity, Limit, Quotas
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.suggest import unknown
 from quorumlog.cli.access import spelling
-from quorumlog.cli.clients import cluster_at
-from quorumlog.cli.options import assignment, bootstrap_option, rate
-from quorumlog.cli.output import output_option, print_rows
-from quorumlog.cli.python_client import check, python_client, send
+from quorumlog.cli.options import admin_of, assignment, bootstrap_option, rate
+from quorumlog.cli.output import output_option, print_rows, printable
+from quorumlog.cli.python_client import check, send
 from quorumlog.security.authorizer import address_of
 
 BYTE_RATES = ("producer_byte_rate", "consumer_byte_rate")
 KEYS = (*BYTE_RATES, "request_percentage", "controller_mutation_rate", "connection_creation_rate")
 TYPES = ("user", "client-id", "ip")
 EACH = "(each)"
-EXACT, DEFAULT = 0, 1
-
-Entity = Mapping[str, str | None]  # type -> name; None: each
-
-
-@dataclass(frozen=True, slots=True)
-class Limit:
-    """One quota, as the node describes it."""
-
-    entity: Entity
-    key: str
-    value: float
 
 
 def entity_options(command: Any) -> Any:
@@ -108,9 +92,8 @@ def list_quotas(bootstrap_servers: Servers, output: str, **options: Any) -> None
     \b
     quorumlog quotas list --user alice
     """
-    with cluster_at(bootstrap_servers), python_client(bootstrap_servers) as client:
-        found = described(client, _stored(client, entity_of(options), is_strict=False), is_strict=False)
-    rows = [_row(limit) for limit in found]
+    client = admin_of(bootstrap_servers).quotas
+    rows = [_row(limit) for limit in client.describe(_stored(client, entity_of(options), is_strict=False))]
     print_rows(rows, output, columns=(*TYPES, "quota", "value"))
 
 
@@ -125,8 +108,7 @@ def set_quotas(limits: tuple[tuple[str, float], ...], as_written: bool, bootstra
     if not as_written:
         entity = as_node_knows(entity)
         check_spelling(entity)
-    with cluster_at(bootstrap_servers), python_client(bootstrap_servers) as client:
-        alter(client, entity, dict(limits))
+    admin_of(bootstrap_servers).quotas.alter(entity, dict(limits))
     click.echo(f"{_title(entity)}: {', '.join(f'{key} {value:g}' for key, value in limits)}")
 
 
@@ -140,13 +122,12 @@ def delete_quotas(keys: tuple[str, ...], bootstrap_servers: Servers, **options: 
     \b
     quorumlog quotas delete --user alice producer_byte_rate
     """
-    entity = _required(options)
-    with cluster_at(bootstrap_servers), python_client(bootstrap_servers) as client:
-        entity = _stored(client, entity, is_strict=True)
-        held = [limit.key for limit in described(client, entity, is_strict=True)]
-        if missing := [key for key in keys or held[:1] or ("quota",) if key not in held]:
-            raise click.ClickException(f"{_title(entity)} has no {missing[0]}")
-        alter(client, entity, dict.fromkeys(keys or held))
+    client = admin_of(bootstrap_servers).quotas
+    entity = _stored(client, _required(options), is_strict=True)
+    held = [limit.key for limit in client.describe(entity, strict=True)]
+    if missing := [key for key in keys or held[:1] or ("quota",) if key not in held]:
+        raise click.ClickException(f"{_title(entity)} has no {missing[0]}")
+    client.alter(entity, dict.fromkeys(keys or held))
     click.echo(f"{_title(entity)}: deleted {', '.join(keys or held)}")
 
 
@@ -157,10 +138,10 @@ def _required(options: Mapping[str, Any]) -> Entity:
     return entity
 
 
-def _stored(client: Any, entity: Entity, *, is_strict: bool) -> Entity:
+def _stored(client: Quotas, entity: Entity, *, is_strict: bool) -> Entity:
     """As it is written, if there are quotas under that name: they must stay removable."""
     known = as_node_knows(entity)
-    return entity if known == entity or described(client, entity, is_strict=is_strict) else known
+    return entity if known == entity or client.describe(entity, strict=is_strict) else known
 
 
 def _row(limit: Limit) -> dict[str, Any]:
@@ -169,9 +150,10 @@ def _row(limit: Limit) -> dict[str, Any]:
 
 
 def _title(entity: Entity) -> str:
-    return ", ".join(f"{kind} {name or EACH}" for kind, name in entity.items())
+    return printable(", ".join(f"{kind} {name or EACH}" for kind, name in entity.items()))
 
 
+EXACT, DEFAULT = 0, 1
 # --- requests
 
 

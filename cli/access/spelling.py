@@ -7,8 +7,8 @@ import re
 
 import click
 
+from quorumlog.admin.acls import WILDCARD, Acl, PatternType, ResourceType
 from quorumlog.security.authorizer import address_of
-from quorumlog.security.vocabulary import WILDCARD, Acl, PatternType, ResourceType
 
 as_written_option = click.option(
     "--as-written", is_flag=True, help="Accept a name that looks like a mistake, such as one with * or a comma in it."

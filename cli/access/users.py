@@ -1,31 +1,20 @@
 """`quorumlog users`: who can log in with a password."""
 
-import secrets
 import sys
-from collections.abc import Mapping, Sequence
-from typing import Any, TextIO
+from collections.abc import Sequence
+from typing import Any, BinaryIO
 
 import click
-from confluent_kafka.admin import (
-    AdminClient,
-    ScramCredentialInfo,
-    ScramMechanism,
-    UserScramCredentialAlteration,
-    UserScramCredentialDeletion,
-    UserScramCredentialUpsertion,
-)
+from confluent_kafka.admin import ScramMechanism
 
-from quorumlog.admin.settings.servers import Servers
-from quorumlog.admin.suggest import unknown
-from quorumlog.cli.clients import REQUEST_TIMEOUT_S, admin_client, cluster_at, patiently
-from quorumlog.cli.options import bootstrap_option
+from quorumlog.admin import Servers
+from quorumlog.admin.text import lines
+from quorumlog.admin.users import MECHANISMS
+from quorumlog.cli.options import admin_of, bootstrap_option
 from quorumlog.cli.output import output_option, print_rows, printable
 
-MECHANISMS = {"SCRAM-SHA-512": ScramMechanism.SCRAM_SHA_512, "SCRAM-SHA-256": ScramMechanism.SCRAM_SHA_256}
-NAMES = {mechanism: name for name, mechanism in MECHANISMS.items()}
-ITERATIONS = 4_096
-SALT_BYTES = 32
-RESULT_TIMEOUT_S = 2 * REQUEST_TIMEOUT_S
+NAMES = {one: one.name.replace("_", "-") for one in ScramMechanism}
+PASSWORD_BYTES_MAX = 1 << 16
 
 
 @click.group()
@@ -45,37 +34,26 @@ def list_users(bootstrap_servers: Servers, output: str) -> None:
     \b
     quorumlog users list
     """
-    with cluster_at(bootstrap_servers):
-        found = described(admin_client(bootstrap_servers))
-    rows = [{"user": user, "mechanisms": [NAMES.get(info.mechanism, "?") for info in infos]} for user, infos in found.items()]
-    print_rows(sorted(rows, key=lambda row: str(row["user"])), output, columns=("user", "mechanisms"))
+    rows = [{"user": user, "mechanisms": names} for user, names in admin_of(bootstrap_servers).users.all().items()]
+    print_rows(rows, output, columns=("user", "mechanisms"))
 
 
 @users.command()
 @click.argument("name")
 @click.option("--mechanism", "mechanisms", multiple=True, type=click.Choice(list(MECHANISMS)), help="Repeatable. Default: all.")
-@click.option("--password-file", type=click.File(), help="File with the password in its first line.")
+@click.option("--password-file", type=click.File("rb"), help="File with the password in its first line.")
 @click.option("--replace", is_flag=True, help="Give a user that exists another password. The old one ends for all mechanisms.")
 @bootstrap_option
-def create(name: str, mechanisms: Sequence[str], password_file: TextIO | None, replace: bool, bootstrap_servers: Servers) -> None:
+def create(
+    name: str, mechanisms: Sequence[str], password_file: BinaryIO | None, replace: bool, bootstrap_servers: Servers
+) -> None:
     """Create a user. The password is read from the terminal, or from the standard input if that is no terminal.
 
     \b
     quorumlog users create alice
     quorumlog users create alice --replace --password-file new-password
     """
-    password = _password(password_file)
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        held = described(client).get(name, ())
-        if bool(held) is not replace:
-            state = "does not exist; create it without --replace" if replace else "exists already; --replace changes its password"
-            raise click.ClickException(f"the user {name!r} {state}")
-        wanted = [MECHANISMS[mechanism] for mechanism in dict.fromkeys(mechanisms or MECHANISMS)]
-        infos = [ScramCredentialInfo(mechanism, ITERATIONS) for mechanism in wanted]
-        new = [UserScramCredentialUpsertion(name, one, password, secrets.token_bytes(SALT_BYTES)) for one in infos]
-        old = [UserScramCredentialDeletion(name, one.mechanism) for one in held if one.mechanism not in wanted]
-        _alter(client, [*old, *new])  # in one request: the node makes all changes of a user, or none
+    admin_of(bootstrap_servers).users.create(name, _password(password_file), mechanisms=mechanisms, replace=replace)
     click.echo(f"user {printable(name)}: {'changed' if replace else 'created'}")
 
 
@@ -88,34 +66,23 @@ def delete(name: str, bootstrap_servers: Servers) -> None:
     \b
     quorumlog users delete alice
     """
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        found = described(client)
-        if name not in found:
-            raise click.ClickException(unknown("user", name, found))
-        _alter(client, [UserScramCredentialDeletion(name, info.mechanism) for info in found[name]])
+    admin_of(bootstrap_servers).users.delete(name)
     click.echo(f"user {printable(name)}: deleted")
 
 
-def _password(file: TextIO | None) -> bytes:
+def _password(file: BinaryIO | None) -> str:
     """Never from the command line, which other users of the machine can read."""
     if file is None and sys.stdin.isatty():
         password = click.prompt("Password", hide_input=True, confirmation_prompt=True)
     else:
-        password = (file or sys.stdin).readline().rstrip("\r\n")
+        password = next(
+            lines(file or sys.stdin.buffer, getattr(file, "name", "the standard input"), bytes_max=PASSWORD_BYTES_MAX), ""
+        )
     if not password:
         raise click.UsageError("the password is empty")
-    return str(password).encode()
+    return str(password)
 
 
-def described(client: AdminClient) -> Mapping[str, Sequence[ScramCredentialInfo]]:
-    """The credentials of all users."""
-    found: Any = patiently(
-        lambda: client.describe_user_scram_credentials(request_timeout=REQUEST_TIMEOUT_S).result(RESULT_TIMEOUT_S)  # type: ignore[union-attr]
-    )
-    return {user: one.scram_credential_infos for user, one in found.items()}
-
-
-def _alter(client: AdminClient, changes: Sequence[UserScramCredentialAlteration]) -> None:
-    for future in client.alter_user_scram_credentials(list(changes), request_timeout=REQUEST_TIMEOUT_S).values():
-        future.result(RESULT_TIMEOUT_S)
+def described(client: Any) -> dict[str, Any]:
+    """For back-ups, with confluent-kafka's client."""
+    return {user: one.scram_credential_infos for user, one in client.describe_user_scram_credentials().result(20).items()}

@@ -1,10 +1,15 @@
 """What commands have in common that run until they are stopped."""
 
+import contextlib
 import time
+from collections.abc import Iterator
 
 import click
 
-from quorumlog.cli.connection.reach import split_address
+from quorumlog.admin import Servers, Unavailable
+from quorumlog.admin.connection import split_address
+from quorumlog.admin.records import clients
+from quorumlog.cli.output import printable
 from quorumlog.cli.stopping import StopSignals
 
 REPORT_S = 10.0  # between two lines about the progress
@@ -38,7 +43,7 @@ class Report:
             click.echo(state, err=True)
         if problem != self._problem:
             self._problem = problem
-            click.echo(f"problem: {problem}" if problem else "the problem is over", err=True)
+            click.echo(f"problem: {printable(problem)}" if problem else "the problem is over", err=True)
         elapsed_s = time.monotonic() - self._reported_at
         if elapsed_s >= REPORT_S and done > self._done:
             line = f"{doing}, {(done - self._done) / elapsed_s:.0f} per second"
@@ -52,3 +57,12 @@ def metrics_address(address: str) -> tuple[str, int]:
     if found is None:
         raise click.UsageError(f"--metrics: {address!r} is not HOST:PORT, such as 127.0.0.1:9465")
     return found
+
+
+@contextlib.contextmanager
+def cluster_at(servers: Servers) -> Iterator[None]:
+    """Raises AdminError unless the cluster has a quorum, and for the errors of confluent-kafka within the block."""
+    if reason := clients.complaint(servers):
+        raise Unavailable(reason)
+    with clients.translated(servers):
+        yield

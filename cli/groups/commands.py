@@ -1,30 +1,20 @@
 """`quorumlog groups`: consumer groups, their members, lag and offsets."""
 
 import time
-from collections.abc import Iterable
+from typing import Any
 
 import click
-from confluent_kafka import KafkaError, KafkaException
-from confluent_kafka.admin import (
-    AdminClient,
-    OffsetSpec,
-)
 
-from quorumlog.admin.settings.servers import Servers
-from quorumlog.cli.clients import REQUEST_TIMEOUT_S, admin_client, chosen_partitions, cluster_at, metadata, patiently
-from quorumlog.cli.groups.description import describe_group
-from quorumlog.cli.groups.explain import explain
-from quorumlog.cli.groups.findings import age
-from quorumlog.cli.groups.lags import EARLIEST, LATEST, RESULT_TIMEOUT_S, Place, offsets
-from quorumlog.cli.groups.listing import group_rows
-from quorumlog.cli.groups.lookup import find_group, list_all, no_group, refuse_active
-from quorumlog.cli.groups.offsets import Offsets, commit_offsets, committed_offsets
-from quorumlog.cli.groups.resets import Goal, goal, new_offsets
-from quorumlog.cli.options import bootstrap_option, may_remove, removal_options
-from quorumlog.cli.output import output_option, print_data, print_rows, watch_option
-from quorumlog.cli.python_client import python_client
-from quorumlog.cli.topics.moves import Target, topic_partitions
+from quorumlog.admin import Servers, TopicPartition
+from quorumlog.admin.diagnosis.groups import describe_group, group_rows
+from quorumlog.admin.records.positions import Goal, goal
+from quorumlog.admin.resets import plan_reset
+from quorumlog.admin.units import age
+from quorumlog.cli.options import Target, admin_of, bootstrap_option, may_remove, parsed, removal_options, topic_partitions
+from quorumlog.cli.output import output_option, print_data, print_rows, printable, watch_option
 
+SHOWN_MAX = 20
+EXPLAINED_COLUMNS = ("member", "client", "host", "partitions", "lag", "waiting", "last_commit")
 PARTITION_COLUMNS = ("topic", "partition", "committed", "log_end", "lag", "member")
 MEMBER_COLUMNS = ("member", "instance", "client", "host", "assigned")
 
@@ -36,9 +26,6 @@ target_option = click.option(
 @click.group()
 def groups() -> None:
     """List, describe and delete consumer groups, and reset their offsets."""
-
-
-groups.add_command(explain)
 
 
 @groups.command("list")
@@ -53,9 +40,7 @@ def list_groups(with_time: bool, bootstrap_servers: Servers, output: str) -> Non
     Groups with the oldest waiting records:
         quorumlog groups list --time
     """
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        rows = group_rows(client, bootstrap_servers, list_all(client), with_time=with_time)
+    rows = group_rows(admin_of(bootstrap_servers), with_time=with_time)
     if output == "table":
         rows = [row | {"waiting": age(row.get("waiting_s"))} for row in rows]
     print_rows(rows, output, columns=("group", "type", "state", "members", "lag", *(("waiting",) if with_time else ())))
@@ -72,14 +57,13 @@ def describe(group: str, bootstrap_servers: Servers, output: str) -> None:
     \b
     quorumlog groups describe billing --watch 2
     """
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        description = describe_group(client, bootstrap_servers, group).shown
+    description = describe_group(admin_of(bootstrap_servers), group).shown
     if output != "table":
         print_data(output, description)
         return
     members, coordinator = description["members"], description["coordinator"]
-    click.echo(f"{group}: {description['state']}, {description['type']}, coordinator {coordinator}, lag {description['lag']}")
+    state = f"{description['state']}, {description['type']}"
+    click.echo(printable(f"{group}: {state}, coordinator {coordinator}, lag {description['lag']}"))
     if members:
         print_rows(members, output, columns=MEMBER_COLUMNS)
         click.echo()
@@ -90,7 +74,7 @@ def describe(group: str, bootstrap_servers: Servers, output: str) -> None:
 @click.argument("group")
 @target_option
 @click.option("--all-topics", is_flag=True, help="All partitions with a committed offset.")
-@click.option("--to", "wanted", type=goal, required=True, metavar="earliest|latest|OFFSET|+N|-N|AGE|TIME")
+@click.option("--to", "wanted", type=parsed(goal), required=True, metavar="earliest|latest|OFFSET|+N|-N|AGE|TIME")
 @click.option("--execute", is_flag=True, help="Change the offsets. Without this option, the command only shows the new offsets.")
 @click.option("--create", is_flag=True, help="GROUP may be new: do not look for a group with a similar name.")
 @bootstrap_option
@@ -120,47 +104,22 @@ def reset(
     """
     if bool(targets) == all_topics:
         raise click.UsageError("give either --topic TOPIC[:PARTITION,...] or --all-topics")
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        exists = refuse_active(client, group)
-        if not exists and not create:
-            click.echo(no_group(client, group).message, err=True)  # it names a similar one, in case of a typing error
-        committed = committed_offsets(bootstrap_servers, group)
-        places = sorted(committed) if all_topics else _places(client, targets)
-        starts, ends = _bounds(client, places)
-        new = new_offsets(
-            wanted,
-            places,
-            committed=committed,
-            starts=starts,
-            ends=ends,
-            at_time=lambda timestamp_ms: offsets(client, places, OffsetSpec.for_timestamp(timestamp_ms)),
-            now_ms=round(time.time() * 1000),
-        )
-        if execute and new:
-            commit_offsets(bootstrap_servers, group, new)
-    rows = [
-        {"topic": topic, "partition": number, "committed": committed.get((topic, number)), "new": new[topic, number]}
-        for topic, number in places
-    ]
+    admin = admin_of(bootstrap_servers)
+    exists = admin.groups.require_idle(group)
+    if not exists and not create:
+        click.echo(printable(str(admin.groups.not_found(group))), err=True)  # it names a similar one, in case of a typing error
+    committed = admin.groups.offsets(group)
+    chosen = {place for topic, numbers in targets for place in admin.topics.describe(topic).places(numbers)}
+    places = sorted(committed if all_topics else chosen)
+    new = plan_reset(admin, wanted, places, committed, round(time.time() * 1000))
+    if execute and new:
+        admin.groups.commit(group, new)
+    rows = [place._asdict() | {"committed": committed.get(place), "new": new[place]} for place in places]
     print_rows(rows, output, columns=("topic", "partition", "committed", "new"))
     if not execute:
         click.echo(f"nothing was changed; add --execute to {'change the offsets' if exists else 'create the group'}", err=True)
     elif new and not exists:
         click.echo(f"created group {group!r}", err=True)
-
-
-def _bounds(client: AdminClient, places: list[Place]) -> tuple[Offsets, Offsets]:
-    """The start and the end of each partition. Raises ClickException if one is not available."""
-    starts, ends = offsets(client, places, EARLIEST), offsets(client, places, LATEST)
-    if missing := [f"{topic}:{number}" for topic, number in places if (topic, number) not in starts.keys() & ends.keys()]:
-        raise click.ClickException(f"no offsets are available for {', '.join(missing[:5])}; see `quorumlog cluster health`")
-    return starts, ends
-
-
-def _places(client: AdminClient, targets: Iterable[Target]) -> list[Place]:
-    found = {(topic, number) for topic, numbers in targets for number in chosen_partitions(client, topic, numbers)}
-    return sorted(found)
 
 
 @groups.command()
@@ -169,29 +128,13 @@ def _places(client: AdminClient, targets: Iterable[Target]) -> list[Place]:
 @bootstrap_option
 def delete(names: tuple[str, ...], dry_run: bool, yes: bool, bootstrap_servers: Servers) -> None:
     """Delete groups and their committed offsets. The groups must not have members. Example: quorumlog groups delete billing"""
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        for name in names:
-            find_group(client, name)
-        if not may_remove(f"the committed offsets of {', '.join(names)}", dry_run=dry_run, yes=yes):
-            return
-        for name in names:
-            _delete(client, name)
-            click.echo(f"deleted {name}")
-
-
-def _delete(client: AdminClient, group: str) -> None:
-    try:
-        patiently(
-            lambda: client.delete_consumer_groups([group], request_timeout=REQUEST_TIMEOUT_S)[group].result(RESULT_TIMEOUT_S)
-        )
-    except KafkaException as error:
-        match error.args[0].code():
-            case KafkaError.GROUP_ID_NOT_FOUND:
-                raise no_group(client, group) from None
-            case KafkaError.NON_EMPTY_GROUP:
-                raise click.ClickException(f"group {group!r} is in use; stop its members first") from None
-        raise
+    admin = admin_of(bootstrap_servers)
+    for name in names:
+        admin.groups.describe(name)
+    if may_remove(f"the committed offsets of {', '.join(names)}", dry_run=dry_run, yes=yes):
+        for name in dict.fromkeys(names):
+            admin.groups.delete(name)
+            click.echo(f"deleted {printable(name)}")
 
 
 @groups.command("delete-offsets")
@@ -206,20 +149,43 @@ def delete_offsets(group: str, targets: tuple[Target, ...], bootstrap_servers: S
     """
     if not targets:
         raise click.UsageError("give --topic TOPIC[:PARTITION,...]")
-    from kafka import TopicPartition as Partition  # librdkafka's Python client has no call for it
+    admin = admin_of(bootstrap_servers)
+    admin.groups.describe(group)
+    places: set[TopicPartition] = set()
+    for topic, numbers in targets:
+        places.update([TopicPartition(topic, number) for number in numbers] or admin.topics.describe(topic).places())
+    admin.groups.delete_offsets(group, sorted(places))
+    click.echo(f"{printable(group)}: deleted {len(places)} offsets")
 
-    with cluster_at(bootstrap_servers), python_client(bootstrap_servers) as client:
-        admin = admin_client(bootstrap_servers)
-        find_group(admin, group)
-        known = metadata(admin).topics
-        places = [
-            Partition(topic, number)
-            for topic, numbers in targets
-            for number in numbers or (sorted(known[topic].partitions) if topic in known else ())
-        ]
-        if not places:
-            raise click.ClickException(f"there is no topic {targets[0][0]!r}")
-        results = client.delete_group_offsets(group, places)
-    if refused := [f"{place.topic}:{place.partition}: {error.__name__}" for place, error in results.items() if error.errno]:
-        raise click.ClickException("; ".join(sorted(refused)))
-    click.echo(f"{group}: deleted {len(results)} offsets")
+
+@groups.command()
+@click.argument("group")
+@bootstrap_option
+@output_option
+def explain(group: str, bootstrap_servers: Servers, output: str) -> None:
+    """Say in plain words what holds GROUP back, and show how far behind each member is.
+
+    \b
+    waiting       age of the oldest record that is not read yet
+    last commit   as far as `__consumer_offsets` shows it
+
+    \b
+    Why does the group `billing` lag?
+        quorumlog groups explain billing
+    """
+    from quorumlog.admin.diagnosis.groups_explained import explain_group
+
+    report = explain_group(admin_of(bootstrap_servers), group)
+    if output != "table":
+        print_data(output, report)
+        return
+    click.echo("\n".join(printable(sentence) for sentence in report["findings"]))
+    if report["members"]:
+        click.echo()
+        rows = [_shown(member) for member in sorted(report["members"], key=lambda one: -one["lag"])]
+        print_rows(rows[:SHOWN_MAX], "table", columns=EXPLAINED_COLUMNS)
+
+
+def _shown(member: dict[str, Any]) -> dict[str, Any]:
+    times = {"waiting": age(member["waiting_s"]), "last_commit": age(member["last_commit_s"])}
+    return member | times | {"partitions": len(member["assigned"])}

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 import click
 
-from quorumlog.cli.groups.resets import UNITS_S
+from quorumlog.admin.units import duration_ms
 from quorumlog.cli.machine import measured
-from quorumlog.cli.options import rate
+from quorumlog.cli.options import parsed, rate
 from quorumlog.cli.output import output_option, print_data, print_rows, size_text
 
 MB, MIB = 10**6, 2**20
@@ -136,10 +136,9 @@ def written(load: Load) -> float:
 
 def duration(text: str) -> int:
     """Seconds, for `type=`: 12h, 7d."""
-    number, unit = text[:-1], text[-1:]
-    if not number.isdecimal() or not int(number) or unit not in UNITS_S:
+    if not (seconds := parsed(duration_ms)(text) // 1000):
         raise click.BadParameter(f"{text!r} is no duration such as 90m, 12h or 7d")
-    return int(number) * UNITS_S[unit]
+    return seconds
 
 
 @click.command()

@@ -3,10 +3,11 @@
 import click
 import pytest
 
+from quorumlog.admin.acls import Acl, AclFilter, Acls, Operation, PatternType, Permission, ResourceType
+from quorumlog.admin.diagnosis import access
 from quorumlog.cli.access import acls
 from quorumlog.metadata.access.acls import selected
 from quorumlog.security.authorizer import AccessPolicy
-from quorumlog.security.vocabulary import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from tests.cli.conftest import Run
 
 ENFORCED = AccessPolicy(is_enforced=True, super_users=frozenset({"User:root"}))
@@ -66,13 +67,12 @@ def test_the_reason_is_given(
     """The rule that decides, or why none does; scripts read the exit status."""
     asked: list[AclFilter] = []
 
-    def described(_servers: object, wanted: AclFilter) -> list[Acl]:
+    def described(_self: object, wanted: AclFilter) -> list[Acl]:
         asked.append(wanted)
         return rules
 
-    monkeypatch.setattr("quorumlog.cli.connection.reach.complaint", lambda _servers: None)
-    monkeypatch.setattr(acls, "_policy", lambda _servers: policy)
-    monkeypatch.setattr(acls, "described", described)
+    monkeypatch.setattr(access, "read_policy", lambda _admin: policy)
+    monkeypatch.setattr(Acls, "describe", described)
     words = ("--user", user, "--host", host, "--operation", "read", "--resource", "topic:orders")
     result = run("acls", "explain", *words)
     assert result.output.startswith(expected)
@@ -84,10 +84,10 @@ def test_the_reason_is_given(
 def held(monkeypatch: pytest.MonkeyPatch) -> list[Acl]:
     """The ACLs of a cluster that enforces them."""
     rules: list[Acl] = []
-    monkeypatch.setattr("quorumlog.cli.connection.reach.complaint", lambda _servers: None)
-    monkeypatch.setattr(acls, "_policy", lambda _servers: ENFORCED)
-    monkeypatch.setattr(acls, "described", lambda _servers, wanted: selected(rules, wanted))
-    monkeypatch.setattr(acls, "create", lambda _servers, wanted: rules.extend(wanted))
+    for module in (acls, access):
+        monkeypatch.setattr(module, "read_policy", lambda _admin: ENFORCED)
+    monkeypatch.setattr(Acls, "describe", lambda _self, wanted: selected(rules, wanted))
+    monkeypatch.setattr(Acls, "create", lambda _self, wanted: rules.extend(wanted))
     return rules
 
 

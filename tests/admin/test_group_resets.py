@@ -5,9 +5,10 @@ from collections.abc import Mapping
 from typing import Any
 
 import pytest
-from click import BadParameter, ClickException
 
-from quorumlog.cli.groups.resets import Ago, At, Earliest, Exactly, Goal, Latest, Shift, goal, new_offsets
+from quorumlog.admin import InvalidInput
+from quorumlog.admin.records.positions import Ago, At, Earliest, Exactly, Goal, Latest, Shift, goal
+from quorumlog.admin.resets import new_offsets
 
 A, B = ("orders", 0), ("orders", 1)
 
@@ -39,7 +40,7 @@ def test_what_can_be_said(text: str, meant: Goal) -> None:
 @pytest.mark.parametrize("text", ["", "first", "5x", "1.5", "--5", "99999999999999999999", "2025-13-01", "h"])
 def test_anything_else_is_refused_with_what_is_allowed(text: str) -> None:
     """The message shows an example of each form."""
-    with pytest.raises(BadParameter, match=r"'earliest', 'latest', an offset, a shift like -100, an age like 2h"):
+    with pytest.raises(InvalidInput, match=r"'earliest', 'latest', an offset, a shift like -100, an age like 2h"):
         goal(text)
 
 
@@ -84,5 +85,5 @@ def test_offsets_stay_within_the_log(wanted: Goal, first: int, second: int) -> N
 
 def test_a_shift_needs_something_to_shift_from() -> None:
     """The partition without a commit is named."""
-    with pytest.raises(ClickException, match="orders:1"):
+    with pytest.raises(InvalidInput, match="orders:1"):
         moved(Shift(1), committed={A: 15})

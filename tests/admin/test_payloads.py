@@ -99,12 +99,13 @@ def test_protobuf_names_the_message(registry: FakeRegistry) -> None:
     assert ProtobufDeserializer(kind, settings, other)(encoder.encode(b"{}"), CONTEXT) == kind()
 
 
-def test_other_records_stay_as_they_are(registry: FakeRegistry, capsys: pytest.CaptureFixture[str]) -> None:
+def test_other_records_stay_as_they_are(registry: FakeRegistry) -> None:
     """Without a schema, with an unknown one (which is said once), and damaged ones."""
-    payloads = Payloads(Registry([registry.url]))
+    notes = []
+    payloads = Payloads(Registry([registry.url]), notes.append)
     for content in (None, b"", b"text", b"\0abc", b"\0\0\0\0\7x", b"\0\0\0\0\7y"):
         assert payloads.text_of(content) == content
-    assert capsys.readouterr().err.count("no schema 7") == 1
+    assert "".join(notes).count("no schema 7") == 1
     SchemaRegistryClient({"url": registry.url}).register_schema("a", Schema('"string"', "AVRO"))
     with pytest.raises(PayloadError, match="schema 1"):
         payloads.text_of(b"\0\0\0\0\1\x20abc")

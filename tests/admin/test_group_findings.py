@@ -5,9 +5,10 @@ from typing import Any
 
 import pytest
 
-from quorumlog.cli.groups.commits import committed_place, java_hash
-from quorumlog.cli.groups.findings import age, findings
-from quorumlog.cli.groups.lags import waiting_s
+from quorumlog.admin.diagnosis.groups import waiting_s
+from quorumlog.admin.diagnosis.groups_explained import committed_place, java_hash
+from quorumlog.admin.diagnosis.groups_findings import findings
+from quorumlog.admin.units import age
 
 
 def row(number: int, member: str | None = "m", **changes: Any) -> dict[str, Any]:

@@ -1,0 +1,104 @@
+"""Whether a user may do something, and why: the decision of a node, repeated with the ACLs that it describes."""
+
+from collections.abc import Callable
+from functools import cache
+
+from quorumlog.admin.acls import (
+    CLUSTER_NAME,
+    OPERATIONS,
+    WILDCARD,
+    Acl,
+    AclFilter,
+    Operation,
+    PatternType,
+    Permission,
+    ResourceType,
+)
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import AdminError
+from quorumlog.security.authorizer import AccessPolicy, Decision, Question, allows_any, decide
+
+UNNAMED_HOST = "quorumlog.unnamed"  # an address that no ACL names
+BY_CLUSTER = {  # for topics: the same permission for the cluster is enough for these requests, as in Kafka
+    Operation.CREATE: "which is enough to create any topic",
+    Operation.DELETE: "which is enough to delete any topic, though not single records",
+}
+
+
+def explain_access(admin: Admin, question: Question) -> tuple[Decision, str]:
+    """The decision and its reason. Operation.ALL is allowed if each operation is. Raises AdminError."""
+    user, host, operation, kind, name = question
+    policy, rules = read_policy(admin), cache(admin.acls.describe)
+    operations = OPERATIONS[kind] if operation is Operation.ALL else (operation,)
+    answers = [_explained(rules, policy, (user, host, one, kind, name)) for one in operations]
+    return next((answer for answer in answers if not answer[0].is_allowed), answers[0])
+
+
+def _explained(rules: Callable[[AclFilter], list[Acl]], policy: AccessPolicy | None, question: Question) -> tuple[Decision, str]:
+    """As the node decides: by the ACLs for the resource, or by another permission that is enough, too."""
+    user, host, operation, kind, name = question
+    assumed, about = policy or AccessPolicy(is_enforced=True), rules(AclFilter(kind, PatternType.MATCH, name))
+    decision = decide(about, assumed, question)
+    if not decision.is_allowed and kind is ResourceType.TOPIC and operation in BY_CLUSTER:
+        other, reason = _explained(rules, policy, (user, host, operation, ResourceType.CLUSTER, CLUSTER_NAME))
+        if other.is_allowed:
+            return other, f"{reason if other.acl else 'there is no ACL for the cluster'}, {BY_CLUSTER[operation]}"
+    if not decision.is_allowed and operation is Operation.IDEMPOTENT_WRITE:
+        of_topics = rules(AclFilter(ResourceType.TOPIC))
+        if allows_any(of_topics, assumed, user, host, Operation.WRITE):
+            return Decision(True), f"{user} may write to a topic, which is enough"
+    reason = _reason(decision, policy, user, bool(about))
+    hosts = sorted({acl.host for acl in about} - {WILDCARD}) if host == UNNAMED_HOST else []
+    if others := [
+        one for one in hosts if decide(about, assumed, (user, one, operation, kind, name)).is_allowed is not decision.is_allowed
+    ]:
+        reason += f"; but {'denied' if decision.is_allowed else 'allowed'} from {', '.join(others)}"
+    return decision, reason
+
+
+def read_policy(admin: Admin) -> AccessPolicy | None:
+    """What the configuration of a node says; None if the client may not know it."""
+    try:
+        settings = admin.configs.describe(Resource.broker(min(admin.metadata(()).brokers)))
+    except AdminError as error:
+        if error.is_not_permitted:
+            return None
+        raise
+    values = {name: setting.value or "" for name, setting in settings.items()}
+    return AccessPolicy(
+        is_enforced=bool(values.get("authorizer.class.name")),
+        super_users=frozenset(text.strip() for text in values.get("super.users", "").split(";")),
+        allow_without_acl=values.get("allow.everyone.if.no.acl.found") == "true",
+    )
+
+
+def _reason(decision: Decision, policy: AccessPolicy | None, user: str, has_acls: bool) -> str:
+    if decision.acl is not None:
+        return sentence(decision.acl)
+    if policy is not None and not policy.is_enforced:
+        return "the cluster does not enforce ACLs (setting authorization)"
+    if decision.is_allowed:
+        return f"{user} is a super user" if policy and user in policy.super_users else "there is no ACL for this resource"
+    unsure = "" if policy else ", unless the user is a super user: only a client that may describe the cluster's settings knows"
+    return ("no ACL for this resource applies" if has_acls else "there is no ACL for this resource") + unsure
+
+
+def word_of(one: Operation | ResourceType | Permission) -> str:
+    return one.name.lower().replace("_", "-")
+
+
+def resource_text(acl: Acl) -> str:
+    if acl.resource_type is ResourceType.CLUSTER:
+        return word_of(acl.resource_type)
+    suffix = "..." if acl.pattern_type is PatternType.PREFIXED else ""
+    return f"{word_of(acl.resource_type)}:{acl.resource_name}{suffix}"
+
+
+def sentence(acl: Acl) -> str:
+    place = "" if acl.host == WILDCARD else f" from {acl.host}"
+    is_allowed = acl.permission is Permission.ALLOW
+    action = word_of(acl.operation)
+    if acl.operation is Operation.ALL:
+        action = "do everything with" if is_allowed else "do anything with"
+    return f"{acl.principal} {'may' if is_allowed else 'may not'} {action} {resource_text(acl)}{place}"

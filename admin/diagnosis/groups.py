@@ -1,0 +1,171 @@
+"""How many records groups have still to read, and since when. The rows are those that `quorumlog groups` prints as JSON."""
+
+import time
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import closing
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import partly
+from quorumlog.admin.groups import Group
+from quorumlog.admin.metadata import Topic
+from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.topics import EARLIEST, LATEST
+from quorumlog.wire.ids import TopicPartition
+
+FIRST_UNREAD_TIMEOUT_S = 3.0
+POLL_S = 0.1
+# One record of each partition is wanted. If retention has deleted it, the next one.
+ONE_RECORD = {"queued.min.messages": 1, "fetch.message.max.bytes": 1000, "fetch.wait.max.ms": 50, "auto.offset.reset": "earliest"}
+
+Value = TypeVar("Value")
+Offsets = Mapping[TopicPartition, int]
+Row = dict[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Logs:
+    """Where partitions begin and end. One without a leader is missing."""
+
+    starts: Offsets
+    ends: Offsets
+
+
+@dataclass(frozen=True, slots=True)
+class Description:
+    """One group. `shown` has its members, its partitions and their lag."""
+
+    shown: Row
+    logs: Logs
+    topics: Mapping[str, Topic]
+
+
+def group_rows(admin: Admin, *, with_time: bool = False) -> list[Row]:
+    """Each group with its members and its lag. `with_time` adds the age of the oldest unread record, by reading it."""
+    listed = admin.groups.all()
+    described, commits = _permitted(lambda: admin.groups.find_each(listed)), _permitted(lambda: admin.groups.commits(listed))
+    topics = admin.topics.all()
+    owners = {group: found.owners if (found := described.get(group)) else {} for group in listed}
+    committed = {group: {place: one.offset for place, one in commits.get(group, {}).items()} for group in listed}
+    places = {group: _places_read({*owners[group], *committed[group]}, topics) for group in listed}
+    logs = read_logs(admin, {place for some in places.values() for place in some}, topics)
+    rows = []
+    for group, one in listed.items():
+        partitions = [_partition_row(place, committed[group], logs, owners[group]) for place in places[group]]
+        members = len(found.members) if (found := described.get(group)) else None
+        row = {"group": group, "type": one.type, "state": one.state, "members": members, "lag": lag_of(partitions)}
+        if with_time:
+            seconds = waiting_s(partitions, first_unread(admin.servers, unread_offsets(partitions, logs)), time.time())
+            row["waiting_s"] = None if seconds is None else round(seconds, 1)
+        rows.append(row)
+    return rows
+
+
+def describe_group(admin: Admin, group: str) -> Description:
+    """Raises NotFound if there is no such group."""
+    found, committed, topics = admin.groups.describe(group), admin.groups.offsets(group), admin.topics.all()
+    owners = found.owners
+    places = _places_read({*owners, *committed}, topics)
+    logs = read_logs(admin, places, topics)
+    partitions = [_partition_row(place, committed, logs, owners) for place in places]
+    shown = {
+        "group": group,
+        "state": found.state,
+        "type": found.type,
+        "assignor": found.assignor,
+        "coordinator": found.coordinator,
+    }
+    return Description(
+        shown | {"lag": lag_of(partitions), "members": _member_rows(found), "partitions": partitions}, logs, topics
+    )
+
+
+def read_logs(admin: Admin, places: Iterable[TopicPartition], topics: Mapping[str, Topic] | None = None) -> Logs:
+    """Partitions without a leader are left out, and not waited for. `topics` saves a request."""
+    topics = admin.topics.all() if topics is None else topics
+    led = {
+        TopicPartition(name, one.number) for name, topic in topics.items() for one in topic.partitions if one.leader is not None
+    }
+    starts = known_offsets(admin, sorted(led.intersection(places)), EARLIEST)
+    return Logs(starts, known_offsets(admin, starts, LATEST))
+
+
+def known_offsets(admin: Admin, places: Iterable[TopicPartition], timestamp_ms: int, *, committed: bool = False) -> Offsets:
+    """As `Topics.offsets`, but only those that are available."""
+    found, _ = partly(lambda: admin.topics.offsets(places, timestamp_ms, committed=committed))
+    return {place: offset for place, offset in found.items() if offset is not None}
+
+
+def first_unread(servers: Servers, unread: Offsets) -> dict[TopicPartition, int]:
+    """When the record at each offset was written, in Unix milliseconds, as far as the records arrive soon."""
+    if not unread:
+        return {}
+    import confluent_kafka
+
+    from quorumlog.admin.records import clients
+    from quorumlog.admin.records.reading import place_of
+
+    found: dict[TopicPartition, int] = {}
+    with clients.translated(servers), closing(clients.consumer(servers, ONE_RECORD)) as consumer:
+        consumer.assign([confluent_kafka.TopicPartition(*place, offset) for place, offset in unread.items()])
+        deadline = time.monotonic() + FIRST_UNREAD_TIMEOUT_S
+        while len(found) < len(unread) and time.monotonic() < deadline:
+            message = consumer.poll(POLL_S)
+            if message is not None and not message.error() and (place := place_of(message)) not in found:
+                found[place] = message.timestamp()[1]
+                consumer.incremental_unassign([confluent_kafka.TopicPartition(*place)])
+    return found
+
+
+def unread_offsets(rows: Iterable[Row], logs: Logs) -> Offsets:
+    """The first unread offset of each partition that has one."""
+    places = {place_in(row): row["committed"] for row in rows if row["lag"]}
+    return {place: logs.starts[place] if committed is None else committed for place, committed in places.items()}
+
+
+def waiting_s(rows: Iterable[Row], written_ms: Mapping[TopicPartition, int], now_s: float) -> float | None:
+    """The time for which the oldest unread record has been waiting: 0 without one, None if it is not known."""
+    lagging = [place_in(row) for row in rows if row["lag"]]
+    known = [written_ms[place] for place in lagging if place in written_ms]
+    if lagging and not known:
+        return None
+    return max((max(0.0, now_s - one / 1000) for one in known), default=0.0)
+
+
+def lag_of(rows: Iterable[Row]) -> int:
+    return sum(row["lag"] or 0 for row in rows)
+
+
+def place_in(row: Row) -> TopicPartition:
+    return TopicPartition(row["topic"], row["partition"])
+
+
+def _permitted(request: Callable[[], Mapping[str, Value]]) -> dict[str, Value]:
+    """Without the groups that the user may list, but not describe."""
+    found, errors = partly(request)
+    if others := [error for error in errors.values() if not error.is_not_permitted]:
+        raise others[0]
+    return found
+
+
+def _places_read(known: Collection[TopicPartition], topics: Mapping[str, Topic]) -> list[TopicPartition]:
+    """All partitions of the topics that a group reads: one in which it has committed nothing is read too."""
+    read = {place.topic for place in known} & topics.keys()
+    return sorted({*known, *(place for name in read for place in topics[name].places())})
+
+
+def _partition_row(place: TopicPartition, committed: Offsets, logs: Logs, owners: Mapping[TopicPartition, str]) -> Row:
+    """Where nothing is committed, everything is still to be read."""
+    offset, end = committed.get(place), logs.ends.get(place)
+    done = offset if offset is not None else logs.starts.get(place)
+    lag = max(0, end - done) if done is not None and end is not None else None
+    return place._asdict() | {"committed": offset, "log_end": end, "lag": lag, "member": owners.get(place)}
+
+
+def _member_rows(group: Group) -> list[Row]:
+    return [
+        {"member": one.id, "instance": one.instance, "client": one.client, "host": one.host}
+        | {"assigned": [f"{topic}:{number}" for topic, number in one.assigned]}
+        for one in group.members
+    ]

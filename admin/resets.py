@@ -1,0 +1,62 @@
+"""The offsets that a group gets when it is reset to a position."""
+
+from collections.abc import Callable, Mapping, Sequence
+
+from quorumlog.wire.ids import TopicPartition
+
+from .client import Admin
+from .diagnosis.groups import Offsets, read_logs
+from .errors import InvalidInput, Unavailable
+from .records.positions import Ago, At, Earliest, Exactly, Goal, Latest, Shift
+
+NAMED_MAX = 5
+
+
+def plan_reset(admin: Admin, wanted: Goal, places: Sequence[TopicPartition], committed: Offsets, now_ms: int) -> Offsets:
+    """The offsets for `Groups.commit`. Raises AdminError."""
+    logs = read_logs(admin, places)
+    if missing := _missing(places, logs.ends):
+        raise Unavailable(f"no offsets are available for {missing}; see `quorumlog cluster health`")
+    return new_offsets(
+        wanted,
+        places,
+        committed=committed,
+        starts=logs.starts,
+        ends=logs.ends,
+        at_time=lambda timestamp_ms: admin.topics.offsets(places, max(0, timestamp_ms)),  # a negative time has another meaning
+        now_ms=now_ms,
+    )
+
+
+def new_offsets(
+    wanted: Goal,
+    places: Sequence[TopicPartition],
+    *,
+    committed: Offsets,
+    starts: Offsets,
+    ends: Offsets,
+    at_time: Callable[[int], Mapping[TopicPartition, int | None]],
+    now_ms: int,
+) -> Offsets:
+    """The offset for each partition, never outside its log. Raises InvalidInput where there is nothing to shift from."""
+    found: Mapping[TopicPartition, int | None]
+    match wanted:
+        case Earliest():
+            found = starts
+        case Latest():
+            found = ends
+        case Exactly(offset=offset):
+            found = dict.fromkeys(places, offset)
+        case Shift(count=count):
+            if missing := _missing(places, committed):
+                raise InvalidInput(f"nothing is committed to shift from in {missing}")
+            found = {one: committed[one] + count for one in places}
+        case At(timestamp_ms=timestamp_ms):
+            found = at_time(timestamp_ms)
+        case Ago(seconds=seconds):
+            found = at_time(now_ms - round(1000 * seconds))
+    return {one: ends[one] if (at := found.get(one)) is None else min(max(at, starts[one]), ends[one]) for one in places}
+
+
+def _missing(places: Sequence[TopicPartition], known: Offsets) -> str:
+    return ", ".join([f"{topic}:{number}" for topic, number in places if (topic, number) not in known][:NAMED_MAX])
