@@ -26,7 +26,7 @@ def decode(data: bytes, name: str) -> str:
 def read_toml(path: str | PathLike[str]) -> dict[str, Any]:
     """The content of a small file of TOML."""
     with _explained():
-        return text.read_toml(path)
+        return text.parse_toml(text.read_text(path), str(path))
 
 
 def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[str]:

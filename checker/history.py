@@ -23,11 +23,13 @@ from quorumlog.checker.collector import collector_paused
 from quorumlog.checker.events import is_event, read_events
 from quorumlog.checker.lines import HistoryError, Line, are_records, as_text, is_number, is_offset, is_whole, json_lines
 from quorumlog.checker.operations import Operation, Outcome, Poll, Send
+from quorumlog.host import text
 
 __all__ = ["KINDS", "HistoryError", "HistoryWriter", "Operation", "Outcome", "Poll", "Send", "read_history", "to_json"]
 
 KINDS = ("assign", "poll", "seek", "send", "subscribe", "txn")
 OUTCOMES = {outcome.value: outcome for outcome in Outcome}
+LINE_BYTES_MAX = 256 << 20  # a poll can have many records
 NAMES = "a list of strings"
 
 
@@ -86,11 +88,11 @@ def _step_fields(step: Send | Poll) -> dict[str, Any]:
 
 def read_history(path: Path | str) -> list[Operation]:
     """The operations of a file, in its order. Raises HistoryError, which names the line, and OSError."""
-    with collector_paused(), open(path, encoding="utf-8") as file:
+    with collector_paused(), open(path, "rb") as file:
         try:
-            return _operations(json_lines(file, str(path)))
-        except UnicodeDecodeError as error:
-            raise HistoryError(f"{path}: not text in UTF-8: {error}") from error
+            return _operations(json_lines(text.lines(file, str(path), bytes_max=LINE_BYTES_MAX), str(path)))
+        except text.TextError as error:
+            raise HistoryError(str(error)) from error
 
 
 def _operations(lines: Iterable[Line]) -> list[Operation]:

@@ -12,7 +12,7 @@ from quorumlog.checker.analysis import check as judge
 from quorumlog.checker.anomalies import MEANINGS, Anomaly, Verdict
 from quorumlog.checker.excerpt import describe, excerpt
 from quorumlog.checker.history import HistoryError, Operation, read_history, to_json
-from quorumlog.cli.output import output_option, print_data
+from quorumlog.cli.output import output_option, print_data, printable
 
 ANOMALIES_STATUS = 1
 
@@ -33,7 +33,7 @@ def check(context: click.Context, history: Path, report: Path | None, limit: int
     """Check HISTORY for anomalies: a file of JSON lines with the operations of clients and their results.
 
     \b
-    Exit status: 0 no anomalies, 1 anomalies, 2 the history cannot be read.
+    Exit status: 0 no anomalies, 1 anomalies, 2 the history cannot be read or is empty.
     docs/checker.md describes the format and the anomalies. Clients of any Kafka-compatible cluster can write it.
 
     \b
@@ -42,7 +42,9 @@ def check(context: click.Context, history: Path, report: Path | None, limit: int
     try:
         operations = read_history(history)
     except (HistoryError, OSError) as error:
-        raise BadInput(str(error)) from error
+        raise BadInput(printable(str(error))) from error
+    if not operations:
+        raise BadInput(f"{history} has no operations, so nothing was checked")
     verdict = judge(operations)
     if report is not None:
         _draw(report, operations, verdict, title=history.name)
@@ -59,7 +61,7 @@ def _draw(path: Path, operations: Sequence[Operation], verdict: Verdict, title: 
     try:
         write_report(path, operations, (), verdict, title=title)
     except (ReportError, OSError) as error:
-        raise BadInput(str(error)) from error
+        raise BadInput(printable(str(error))) from error
 
 
 def _as_json(operations: Sequence[Operation], verdict: Verdict) -> dict[str, Any]:
@@ -95,7 +97,7 @@ def _print(operations: Sequence[Operation], verdict: Verdict, limit: int) -> Non
     for kind, count in Counter(anomaly.kind for anomaly in verdict.allowed).items():
         click.echo(f"allowed: {count} {kind} ({MEANINGS[kind]})")
     for note in verdict.notes:
-        click.echo(f"note: {note}")
+        click.echo(f"note: {printable(note)}")
     processes = len({operation.process for operation in operations})
     total = counts.total()
     click.echo(
@@ -105,6 +107,6 @@ def _print(operations: Sequence[Operation], verdict: Verdict, limit: int) -> Non
 
 def _print_anomaly(operations: Sequence[Operation], anomaly: Anomaly) -> None:
     where = f"{anomaly.key}: " if anomaly.key is not None else ""
-    click.echo(f"  {where}{anomaly.message}")
+    click.echo(printable(f"  {where}{anomaly.message}"))
     for place, operation in excerpt(operations, anomaly):
-        click.echo(f"    {describe(place, operation)}")
+        click.echo(f"    {printable(describe(place, operation))}")

@@ -7,6 +7,7 @@ errors       name the file, the line and the cause, and never the content, which
 
 import codecs
 import io
+import os
 import re
 from collections.abc import Iterator
 from os import PathLike
@@ -54,11 +55,6 @@ def decode(data: bytes, name: str, *, fallback: str | None = None) -> str:
         raise _undecodable(name, data.count(b"\n", 0, error.start) + 1, error) from None
 
 
-def read_toml(path: str | PathLike[str]) -> dict[str, Any]:
-    """Raises TextError."""
-    return parse_toml(read_text(path), str(path))
-
-
 def parse_toml(text: str, name: str) -> dict[str, Any]:
     """Raises TextError."""
     import tomllib
@@ -73,11 +69,22 @@ def parse_toml(text: str, name: str) -> dict[str, Any]:
         raise TextError(f"{name} is not TOML: line {number}: {place[1]}{_hint(rows[number - 1])}") from None
 
 
-def place_of(key: str, text: str, name: str) -> str:
-    """For a message about a key of TOML or of properties: the file, and the line if only one line sets such a key."""
-    setting = re.compile(rf"""\s*\[*["']?{re.escape(key)}["']?\s*[=:.\]]""")
-    found = [number for number, line in enumerate(text.split("\n"), start=1) if setting.match(line)]
-    return f"{name}, line {found[0]}" if len(found) == 1 else name
+def located(message: str, text: str, name: str) -> str:
+    """A message about a key of TOML or of properties, behind the file and, if only one line sets such a key, that line.
+
+    The key is the first word of the message, or the first one in quotation marks.
+    """
+    for key in (*re.findall(r"^[\w.]+", message), *re.findall(r"'([^']+)'", message)[:1]):
+        setting = re.compile(rf"""\s*\[*["']?{re.escape(key)}["']?\s*[=:\]]""")
+        found = [number for number, line in enumerate(text.split("\n"), start=1) if setting.match(line)]
+        if len(found) == 1:
+            return f"{name}, line {found[0]}: {message}"
+    return f"{name}: {message}"
+
+
+def meant_path(text: str) -> str:
+    """A path from a file or a variable, without blanks around it, and with ~ expanded. One that exists as written stays."""
+    return text if os.path.lexists(text) else os.path.expanduser(text.strip())
 
 
 def lines(file: BinaryIO, name: str, *, bytes_max: int = LINE_BYTES_MAX, encoding: str | None = None) -> Iterator[str]:

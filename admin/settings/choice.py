@@ -15,8 +15,11 @@ from pathlib import Path
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.settings.profiles import Profiles
 from quorumlog.admin.settings.properties import PropertyError, parse_properties
-from quorumlog.admin.settings.servers import ADDRESSES, REGISTRY, REGISTRY_LOGIN, Servers, canonical, read_security
+from quorumlog.admin.settings.servers import ADDRESSES, REGISTRY, REGISTRY_LOGIN, Servers, canonical, read_security, relevant
+from quorumlog.admin.text import read_text
+from quorumlog.host.text import located, meant_path
 
+JAVA_ENCODING = "latin-1"  # of properties that are not UTF-8
 VARIABLES = {
     "QUORUMLOG_SECURITY_PROTOCOL": "security.protocol",
     "QUORUMLOG_SASL_MECHANISM": "sasl.mechanism",
@@ -38,15 +41,21 @@ class Source:
 
     def read(self) -> dict[str, str]:
         """Raises AdminError."""
-        return dict(Profiles.load().get(self.name)) if self.is_profile else read_file(Path(self.name))
+        return canonical(Profiles.load().get(self.name)) if self.is_profile else read_file(Path(self.name))
+
+    def locate(self, error: PropertyError) -> str:
+        """The message with the name of this source, and the line of a file. A pipe cannot be read again."""
+        is_file = not self.is_profile and os.path.isfile(self.name)
+        return located(str(error), read_text(self.name, fallback=JAVA_ENCODING) if is_file else "", self.name)
 
 
 def read_file(path: Path) -> dict[str, str]:
-    """Raises AdminError for a file that cannot be read, or contains unknown properties."""
+    """The properties that concern the connection. Raises InvalidInput."""
+    text = read_text(meant_path(str(path)), fallback=JAVA_ENCODING)
     try:
-        return canonical(parse_properties(path.read_text(encoding="utf-8")))
-    except (OSError, ValueError) as error:
-        raise InvalidInput(f"{path}: {getattr(error, 'strerror', None) or error}") from error
+        return relevant(parse_properties(text))
+    except PropertyError as error:
+        raise InvalidInput(located(str(error), text, str(path))) from error
 
 
 def choose(addresses: str, *, are_given: bool, source: Source | None, overrides: Mapping[str, str] | None = None) -> Servers:
@@ -62,7 +71,7 @@ def choose(addresses: str, *, are_given: bool, source: Source | None, overrides:
     try:
         security = read_security(properties)
     except PropertyError as error:
-        raise InvalidInput(f"{source.name}: {error}" if source else str(error)) from error
+        raise InvalidInput(source.locate(error) if source else str(error)) from error
     return Servers(addresses, security, properties.get(REGISTRY, ""), properties.get(REGISTRY_LOGIN, ""))
 
 

@@ -7,16 +7,17 @@ current = "production"
 "sasl.username" = "alice"
 """
 
+import contextlib
 import json
 import os
-import tomllib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
-from quorumlog.admin.errors import InvalidInput, NotFound
+from quorumlog.admin.errors import AdminError, InvalidInput, NotFound
 from quorumlog.admin.suggest import unknown
+from quorumlog.admin.text import read_toml
 
 
 @dataclass(slots=True)
@@ -32,13 +33,16 @@ class Profiles:
         """Empty if there is no file. Raises InvalidInput if it cannot be read."""
         path = path or default_path()
         try:
-            content = tomllib.loads(path.read_text(encoding="utf-8"))
-            by_name = {name: {key: str(value) for key, value in held.items()} for name, held in content["profiles"].items()}
-            return cls(path, str(content.get("current", "")), by_name)
-        except FileNotFoundError:
+            path.stat()
+        except (FileNotFoundError, NotADirectoryError):
             return cls(path)
-        except (OSError, ValueError, KeyError, AttributeError) as error:
-            raise InvalidInput(f"cannot read the profiles in {path}: {error}") from error
+        except OSError as error:
+            raise InvalidInput(f"cannot read {path}: {error.strerror}") from error
+        content = read_toml(path)
+        current, tables = content.pop("current", ""), content.pop("profiles", {})
+        if content or not isinstance(tables, dict) or not all(isinstance(held, dict) for held in tables.values()):
+            raise InvalidInput(f"{path}: expected only `current`, and a table [profiles.NAME] for each profile")
+        return cls(path, str(current), {name: dict(_flat(held)) for name, held in tables.items()})
 
     def get(self, name: str) -> Mapping[str, str]:
         """Raises NotFound for a profile that does not exist."""
@@ -48,11 +52,21 @@ class Profiles:
 
     def save(self) -> None:
         """Replace the file. At no time can others read it."""
-        self.path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         draft = self.path.with_name(f".{self.path.name}.{os.getpid()}")
-        with os.fdopen(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
-            file.write(self._text())
-        draft.replace(self.path)
+        try:
+            data = self._text().encode()
+            self.path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+            with os.fdopen(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+                file.write(data)
+                file.flush()
+                os.fsync(file.fileno())
+            draft.replace(self.path)
+        except UnicodeError:
+            raise InvalidInput("a name or a value of the profile is not UTF-8") from None
+        except OSError as error:
+            with contextlib.suppress(OSError):
+                draft.unlink()
+            raise AdminError(f"cannot write {self.path}: {error.strerror}") from error
 
     def _text(self) -> str:
         tables = [f"current = {_quoted(self.current)}\n", "[profiles]\n"]
@@ -65,6 +79,15 @@ class Profiles:
 def default_path() -> Path:
     base = os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config"
     return Path(base) / "quorumlog" / "profiles.toml"
+
+
+def _flat(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
+    """Without quotation marks, a name with dots is a nest of tables in TOML. A list means values with commas between them."""
+    for key, value in table.items():
+        if isinstance(value, dict):
+            yield from _flat(value, f"{prefix}{key}.")
+        else:
+            yield prefix + key, ",".join(map(str, value)) if isinstance(value, list) else str(value)
 
 
 def _quoted(text: str) -> str:

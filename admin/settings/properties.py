@@ -8,10 +8,13 @@ from quorumlog.admin.errors import InvalidInput
 ESCAPED = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 CHARACTERS = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 ENTRY = re.compile(r"((?:\\.|[^\\=:\s])*)\s*[=:]?\s*(.*)", re.DOTALL)  # key and value
-CONTINUED = re.compile(r"(?<!\\)(?:\\\\)*\\$")  # an odd number of backslashes at the end
 LOGIN_IN_URL = re.compile(r"^(\s*\w+://)?.*@", re.DOTALL)
-LOGIN_MODULE = re.compile(r"\s*[\w.$]+\s+(?:required|requisite|sufficient|optional)\b(.*?);?\s*", re.DOTALL)
-LOGIN_OPTION = re.compile(r'\s*([\w.-]+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|([^\s;"]+))', re.DOTALL)
+QUOTED = r""""(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'"""
+LOGIN_COMMENT = re.compile(rf"({QUOTED})|/\*.*?\*/|(?<![^\s;])//.*", re.DOTALL)
+LOGIN_MODULE = re.compile(r"[\w.$]+\s+(?:required|requisite|sufficient|optional)\b(.*)", re.DOTALL | re.IGNORECASE)
+LOGIN_OPTION = re.compile(rf"""\s*([\w.-]+)\s*=\s*(?:({QUOTED})|([^\s;"'][^\s;"]*))""", re.DOTALL)
+LOGIN = "sasl.jaas.config"
+BLANKS = " \t\f"
 
 
 class PropertyError(InvalidInput):
@@ -19,24 +22,26 @@ class PropertyError(InvalidInput):
 
 
 def parse_properties(text: str) -> dict[str, str]:
-    """The properties by name. Of two with the same name the last one counts."""
+    """The properties by name, without blanks around their values. Of two with the same name the last one counts."""
     found = {}
     for line in _logical_lines(text):
         match = ENTRY.fullmatch(line)
         assert match is not None  # each part may be empty
-        found[_unescaped(match[1])] = _unescaped(match[2])
+        found[_unescaped(match[1])] = _unescaped(match[2]).strip(BLANKS)
     return found
 
 
 def _logical_lines(text: str) -> Iterator[str]:
     """Without comments and empty lines. A backslash at the end of a line continues it."""
     held = ""
-    for line in text.splitlines():
+    for line in re.split(r"\r\n|[\r\n]", text):
         stripped = line.lstrip()
         if not held and (not stripped or stripped[0] in "#!"):
             continue
         held += stripped
-        if CONTINUED.search(held):
+        if held.startswith(LOGIN):  # nobody sees a blank behind the backslash, and here it has no other meaning
+            held = held.rstrip() if held.rstrip().endswith("\\") else held
+        if (len(held) - len(held.rstrip("\\"))) % 2:
             held = held[:-1]
         else:
             yield held
@@ -50,16 +55,17 @@ def _unescaped(text: str) -> str:
         code = match[1]
         return chr(int(code[1:], 16)) if len(code) == 5 else CHARACTERS.get(code, code)
 
-    return ESCAPED.sub(character, text)
+    # Java writes a character beyond the BMP as two escapes.
+    return ESCAPED.sub(character, text).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
 def parse_login(text: str) -> dict[str, str]:
     """The options of a login module: `MODULE required username="alice" password="...";`. Raises PropertyError."""
-    module = LOGIN_MODULE.fullmatch(text)
-    rest = module[1] if module else ""
+    module = LOGIN_MODULE.fullmatch(LOGIN_COMMENT.sub(lambda match: match[1] or " ", text).strip())
+    rest = module[1].removesuffix(";") if module else ""
     found = {}
     while option := LOGIN_OPTION.match(rest):
-        found[option[1]] = option[3] if option[2] is None else _unescaped(option[2])
+        found[option[1]] = option[3] if option[2] is None else _unescaped(option[2][1:-1])
         rest = rest[option.end() :]
     if module is None or rest.strip():
         raise PropertyError('sasl.jaas.config is not MODULE required username="..." password="...";')

@@ -5,6 +5,8 @@ Security      what they say, in one form
 settings      the same for confluent-kafka
 """
 
+import os
+import re
 import ssl
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -13,14 +15,18 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from quorumlog.admin.settings.oauth import TokenSource
-from quorumlog.admin.settings.properties import PropertyError, parse_login
+from quorumlog.admin.settings.properties import LOGIN, PropertyError, parse_login, without_password
+from quorumlog.host.text import meant_path
 
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 OAUTHBEARER = "OAUTHBEARER"
 MECHANISMS = ("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN", OAUTHBEARER)
-ADDRESSES, LOGIN = "bootstrap.servers", "sasl.jaas.config"
+ADDRESSES, HOST_CHECK, IS_TOKEN = "bootstrap.servers", "ssl.endpoint.identification.algorithm", "sasl.scram.tokenauth"
 REGISTRY, REGISTRY_LOGIN = "schema.registry.url", "basic.auth.user.info"
 OTHER_NAMES = {  # of the same property
+    "metadata.broker.list": ADDRESSES,
+    "schema.registry.basic.auth.user.info": REGISTRY_LOGIN,
+    "ssl.truststore.certificates": "ssl.ca.pem",
     "sasl.mechanisms": "sasl.mechanism",
     "ssl.truststore.location": "ssl.ca.location",
     "ssl.keystore.location": "ssl.certificate.location",
@@ -33,10 +39,21 @@ NAMES = (
     *(ADDRESSES, "security.protocol", "sasl.mechanism", "sasl.username", "sasl.password", LOGIN),
     *("ssl.ca.location", "ssl.certificate.location", "ssl.key.location", "ssl.key.password"),
     *("sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.client.id", "sasl.oauthbearer.client.secret"),
-    *("sasl.oauthbearer.scope", "ssl.endpoint.identification.algorithm", *OTHER_NAMES, *STORE_TYPES, *WITHOUT_EFFECT),
+    *("sasl.oauthbearer.scope", HOST_CHECK, IS_TOKEN, "ssl.ca.pem", *OTHER_NAMES, *STORE_TYPES, *WITHOUT_EFFECT),
     *("sasl.oauthbearer.audience", REGISTRY, REGISTRY_LOGIN),
 )
+UNSUPPORTED = {  # to ignore them would change who the client is, or whom it trusts
+    **dict.fromkeys(("ssl.keystore.key", "ssl.key.pem"), "put the key into a file, and name it in ssl.key.location"),
+    **dict.fromkeys(
+        ("ssl.keystore.certificate.chain", "ssl.certificate.pem"), "put it into a file, and name it in ssl.certificate.location"
+    ),
+    "ssl.crl.location": "revocation lists are not checked",
+}
+SIMILAR = ("sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.expected.audience")  # of Kafka, and no typing errors
+TYPO_SIMILARITY = 0.88
+PROPERTY_NAME = re.compile(r"[a-z]+(\.[a-z0-9_]+)+")  # other text may be part of a secret
 LOGIN_NAMES = {
+    "tokenauth": IS_TOKEN,
     "username": "sasl.username",
     "password": "sasl.password",
     "clientId": "sasl.oauthbearer.client.id",
@@ -71,6 +88,7 @@ class Security:
     token_url: str = ""  # with OAUTHBEARER; user and password are those of the client at the identity provider
     token_scope: str = ""
     token_audience: str = ""
+    ca_text: str = field(default="", repr=False)  # authorities in PEM, beside those of ca_file
 
     @property
     def uses_tls(self) -> bool:
@@ -82,7 +100,9 @@ class Security:
 
     def tls_context(self) -> ssl.SSLContext:
         """Raises OSError (also ssl.SSLError) for files that cannot be used."""
-        context = ssl.create_default_context(cafile=self.ca_file)
+        file, folder = (None, self.ca_file) if os.path.isdir(self.ca_file or "") else (self.ca_file, None)
+        context = ssl.create_default_context(cafile=file, capath=folder, cadata=self.ca_text or None)
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # as in Java and librdkafka: an authority need not have keyUsage
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: the authority need not be a root
         context.check_hostname = self.verifies_host
         if self.certificate_file:
@@ -112,9 +132,31 @@ class Servers:
         return replace(self, addresses=",".join(addresses))
 
 
+def relevant(given: Mapping[str, str]) -> dict[str, str]:
+    """Of the properties of a Kafka client, those that concern the connection, as `canonical` returns them.
+
+    Kafka's tools ignore the others, too. Raises PropertyError for a name that looks like a typing error of one that counts.
+    """
+    import difflib
+
+    counting = [name for name in NAMES if name not in WITHOUT_EFFECT]
+    for name in given:
+        if name not in (*NAMES, *UNSUPPORTED, *SIMILAR) and not name.endswith(tuple(f".{one}" for one in NAMES)):
+            for meant in difflib.get_close_matches(re.sub("[_-]", ".", name.lower()), counting, 1, TYPO_SIMILARITY):
+                raise PropertyError(f"unknown property {name!r}; did you mean {meant!r}?")
+    found = canonical({name: value.strip() for name, value in given.items() if name in NAMES or name in UNSUPPORTED})
+    if found.get(HOST_CHECK) == "":  # as Java turns it off; a profile keeps no empty values
+        found[HOST_CHECK] = "none"
+    if ADDRESSES in found:
+        found[ADDRESSES] = ",".join(one.strip().rpartition("://")[2] for one in found[ADDRESSES].split(",") if one.strip())
+    return found
+
+
 def canonical(given: Mapping[str, str]) -> dict[str, str]:
     """The properties under one name each, and `sasl.jaas.config` as its parts. Raises PropertyError for unknown ones."""
-    if unknown := sorted(set(given) - set(NAMES)):
+    if unsupported := sorted(given.keys() & UNSUPPORTED.keys()):
+        raise PropertyError(f"{unsupported[0]} is not supported: {UNSUPPORTED[unsupported[0]]}")
+    if unknown := sorted({name if PROPERTY_NAME.fullmatch(name) else "(hidden)" for name in given if name not in NAMES}):
         raise PropertyError(f"unknown properties: {', '.join(unknown)}; allowed are {', '.join(sorted(NAMES))}")
     for name in STORE_TYPES:
         if given.get(name, "PEM").upper() != "PEM":
@@ -128,14 +170,16 @@ def read_security(properties: Mapping[str, str]) -> Security:
     """What canonical properties say. Raises PropertyError."""
     mechanism = _one_of(properties, "sasl.mechanism", MECHANISMS, MECHANISMS[0])
     user, password = CREDENTIALS[mechanism == OAUTHBEARER]
-    protocol = _one_of(properties, "security.protocol", PROTOCOLS, _likely_protocol(properties))
+    protocol = _one_of(properties, "security.protocol", PROTOCOLS, protocol_of(properties))
     security = Security(
         protocol=protocol,
-        ca_file=properties.get("ssl.ca.location") or None,
-        certificate_file=properties.get("ssl.certificate.location") or None,
-        key_file=properties.get("ssl.key.location") or None,
+        ca_file=_path(properties, "ssl.ca.location"),
+        ca_text=_pem(properties.get("ssl.ca.pem", "")),
+        certificate_file=_path(properties, "ssl.certificate.location"),
+        key_file=_path(properties, "ssl.key.location"),
         key_password=properties.get("ssl.key.password"),
-        verifies_host=properties.get("ssl.endpoint.identification.algorithm", "https").lower() == "https",
+        verifies_host=_verifies_host(properties.get(HOST_CHECK, "https").strip().lower()),
+        is_token=_one_of(properties, IS_TOKEN, ("TRUE", "FALSE"), "FALSE") == "TRUE",
         mechanism=mechanism,
         user=properties.get(user, ""),
         password=properties.get(password, ""),
@@ -151,7 +195,7 @@ def servers_of(given: "str | Mapping[str, str] | Servers") -> Servers:
     """From addresses, or from client properties. Raises PropertyError."""
     if isinstance(given, Servers):
         return given
-    properties = canonical({ADDRESSES: given} if isinstance(given, str) else given)
+    properties = relevant({ADDRESSES: given} if isinstance(given, str) else {name: str(one) for name, one in given.items()})
     if not properties.get(ADDRESSES):
         raise PropertyError(f"{ADDRESSES} is missing")
     registry, login = properties.get(REGISTRY, ""), properties.get(REGISTRY_LOGIN, "")
@@ -159,14 +203,37 @@ def servers_of(given: "str | Mapping[str, str] | Servers") -> Servers:
 
 
 def _one_of(properties: Mapping[str, str], name: str, allowed: Iterable[str], default: str) -> str:
-    value = properties.get(name, default).upper()
+    value = properties.get(name, default).strip().upper()
     if value not in allowed:
         raise PropertyError(f"{name} is {value}; allowed are {', '.join(allowed)}")
     return value
 
 
-def _likely_protocol(properties: Mapping[str, str]) -> str:
+def _verifies_host(algorithm: str) -> bool:
+    if algorithm not in ("https", "none", ""):
+        raise PropertyError(f"{HOST_CHECK} is {algorithm!r}; allowed are https, and none or nothing to turn the check off")
+    return algorithm == "https"
+
+
+def _path(properties: Mapping[str, str], name: str) -> str | None:
+    if "-----BEGIN" in (path := properties.get(name, "")):
+        raise PropertyError(f"{name} is the content of a file; expected its path")
+    return meant_path(path) or None
+
+
+def _pem(text: str) -> str:
+    """Continued lines of properties have lost their line ends."""
+    blocks = re.findall(r"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]*)-----END CERTIFICATE-----", text)
+    if text and not blocks:
+        raise PropertyError("ssl.ca.pem or ssl.truststore.certificates has no certificate in PEM")
+    rows = ["\n".join(re.findall(".{1,64}", "".join(block.split()))) for block in blocks]
+    return "".join(f"-----BEGIN CERTIFICATE-----\n{row}\n-----END CERTIFICATE-----\n" for row in rows)
+
+
+def protocol_of(properties: Mapping[str, str]) -> str:
     """Credentials never go over the network in the clear unless a property says so."""
+    if "security.protocol" in properties:
+        return properties["security.protocol"].upper()
     if "sasl.username" in properties or "sasl.oauthbearer.client.id" in properties:
         return "SASL_SSL"
     return "SSL" if any(name.startswith("ssl.") for name in properties) else "PLAINTEXT"
@@ -183,15 +250,21 @@ def _check(security: Security) -> None:
     if security.uses_tls:
         try:
             security.tls_context()
-        except OSError as error:  # ssl.SSLError is one, too
+        except (OSError, ValueError) as error:  # ssl.SSLError is an OSError
             files = [file for file in (security.ca_file, security.certificate_file, security.key_file) if file]
-            raise PropertyError(f"cannot use {', '.join(files)}: {error.strerror or error}; PEM files are needed") from error
+            reason = getattr(error, "strerror", None) or error
+            raise PropertyError(f"cannot use {', '.join(files) or 'ssl.ca.pem'}: {reason}; PEM files are needed") from error
 
 
 def _check_provider(security: Security) -> None:
-    url = urlsplit(security.token_url)
-    if not (url.scheme == "https" or (url.scheme == "http" and url.hostname in LOOPBACK)):
-        raise PropertyError(f"sasl.oauthbearer.token.endpoint.url is {security.token_url!r}; expected an https URL")
+    try:
+        url = urlsplit(security.token_url)
+        is_safe = "@" not in url.netloc and (url.scheme == "https" or (url.scheme == "http" and url.hostname in LOOPBACK))
+    except ValueError:
+        is_safe = False
+    if not is_safe:
+        shown = without_password(security.token_url)
+        raise PropertyError(f"sasl.oauthbearer.token.endpoint.url is {shown!r}; expected an https URL without a login")
     if not (security.user and security.password):
         raise PropertyError(f"{OAUTHBEARER} needs sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret")
 
@@ -202,12 +275,22 @@ def token_source(security: Security) -> TokenSource:
     return TokenSource(security.token_url, security.user, security.password, security.token_scope, security.token_audience)
 
 
+def without_secrets(properties: Mapping[str, str]) -> dict[str, str]:
+    """For people. A property that is unknown here may be a secret, too."""
+    shown = set(NAMES) - SECRETS - {LOGIN}
+    return {
+        name: "(hidden)" if name not in shown else without_password(value) if name.endswith(".url") else value
+        for name, value in properties.items()
+    }
+
+
 def librdkafka_settings(security: Security) -> dict[str, Any]:
     """For the clients of confluent-kafka."""
     settings: dict[str, Any] = {"security.protocol": security.protocol}
     if security.uses_tls:
         settings |= {
             "ssl.ca.location": security.ca_file,
+            "ssl.ca.pem": security.ca_text or None,
             "ssl.certificate.location": security.certificate_file,
             "ssl.key.location": security.key_file or security.certificate_file,
             "ssl.key.password": security.key_password,

@@ -6,8 +6,7 @@ import click
 
 from quorumlog.admin.settings.choice import read_file
 from quorumlog.admin.settings.profiles import Profiles
-from quorumlog.admin.settings.properties import PropertyError
-from quorumlog.admin.settings.servers import ADDRESSES, SECRETS, canonical, read_security
+from quorumlog.admin.settings.servers import ADDRESSES, canonical, protocol_of, read_security, without_secrets
 from quorumlog.cli.options import assignment
 from quorumlog.cli.output import output_option, print_data, print_rows
 
@@ -37,7 +36,7 @@ def list_profiles(output: str) -> None:
             "name": name,
             "current": name == profiles.current,
             "addresses": held.get(ADDRESSES),
-            "protocol": read_security(held).protocol,
+            "protocol": protocol_of(held),
             "user": held.get("sasl.username"),
         }
         for name, held in sorted(profiles.by_name.items())
@@ -54,7 +53,7 @@ def show(name: str, output: str) -> None:
     \b
     quorumlog profile show prod
     """
-    held = {key: "(hidden)" if key in SECRETS else value for key, value in sorted(Profiles.load().get(name).items())}
+    held = dict(sorted(without_secrets(Profiles.load().get(name)).items()))
     if output != "table":
         print_data(output, held)
     else:
@@ -78,12 +77,9 @@ def set_profile(name: str, properties: tuple[tuple[str, str], ...], file: Path |
     """
     profiles = Profiles.load()
     password = {"sasl.password": click.prompt("Password", hide_input=True)} if prompts else {}
-    try:
-        held = {**profiles.by_name.get(name, {}), **(read_file(file) if file else {}), **canonical(dict(properties)), **password}
-        held = {key: _absolute(value) if key.endswith(".location") else value for key, value in held.items() if value}
-        read_security(held)
-    except PropertyError as error:
-        raise click.ClickException(str(error)) from error
+    held = {**profiles.by_name.get(name, {}), **(read_file(file) if file else {}), **canonical(dict(properties)), **password}
+    held = {key: _absolute(value) if key.endswith(".location") else value for key, value in held.items() if value}
+    read_security(held)
     profiles.by_name[name] = held
     profiles.current = profiles.current or name
     profiles.save()

@@ -2,13 +2,13 @@
 
 import os
 import re
-import tomllib
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
 from quorumlog.connect.cdc.errors import CaptureError
+from quorumlog.host.text import TextError, located, parse_toml, read_text
 
 NAME = re.compile(r"[a-z0-9_]{1,40}")  # the characters of a replication slot: two captures never share one
 URL_VARIABLE = "QUORUMLOG_CDC_URL"
@@ -40,13 +40,12 @@ FORMATS = ("json", "json-with-schema", "avro")
 def read_config(path: Path) -> Config:
     """Raises CaptureError, which names the line."""
     try:
-        found = tomllib.loads(path.read_text())
-    except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
-        raise CaptureError(f"cannot read {path}: {error}") from error
-    try:
-        return config_of(found)
+        text = read_text(path)
+        return config_of(parse_toml(text, str(path)))
+    except TextError as error:
+        raise CaptureError(str(error)) from error
     except CaptureError as error:
-        raise CaptureError(f"{path}: {error}") from error
+        raise CaptureError(located(str(error), text, str(path))) from error
 
 
 def config_of(found: Mapping[str, Any]) -> Config:
@@ -57,7 +56,7 @@ def config_of(found: Mapping[str, Any]) -> Config:
         raise CaptureError(f"{missing[0]} is missing")
     for name, value in found.items():
         _check_type(name, value)
-    config = Config(**{"database": os.environ.get(URL_VARIABLE, ""), **found, "tables": tuple(found["tables"])})
+    config = Config(**{"database": os.environ.get(URL_VARIABLE, "").strip(), **found, "tables": tuple(found["tables"])})
     if not NAME.fullmatch(config.name):
         raise CaptureError(f"name is {config.name!r}; allowed are up to 40 lower-case letters, digits and '_'")
     if not config.tables or any("." not in table for table in config.tables):
@@ -87,7 +86,8 @@ def _check_type(name: str, value: object) -> None:
         case _:
             is_right, expected = isinstance(value, str), "a text"
     if not is_right:
-        raise CaptureError(f"{name} is {value!r}; expected is {expected}")
+        shown = "of another type" if name in ("database", "schema_registry") else repr(value)  # a URL can have a password
+        raise CaptureError(f"{name} is {shown}; expected is {expected}")
 
 
 def selected(patterns: Sequence[str], names: Collection[str], place: str) -> list[str]:

@@ -9,13 +9,13 @@ Of the nodes in `node_ids`, the one at index i uses these ports:
 """
 
 import difflib
-import tomllib
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import MISSING, dataclass, field, fields
+from dataclasses import MISSING, dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, get_args, get_origin, get_type_hints
 
 from quorumlog.host.peer_identity import is_loopback
+from quorumlog.host.text import TextError, located, meant_path, parse_toml, read_text
 from quorumlog.local.layout import (
     DEFAULT_BASE_PORT,
     HTTP_PORT_OFFSET,
@@ -27,6 +27,7 @@ from quorumlog.local.layout import (
 NODES_MAX = 99
 READINESS_PORT_OFFSET = 199
 ANYWHERE = "0.0.0.0"
+WITH_SECRETS = ("first_user", "settings", "nodes")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,15 +73,12 @@ class HostedNode:
 def read_host_file(path: Path) -> HostFile:
     """Raises LocalClusterError that names the key, what it is, and what is allowed."""
     try:
-        values = tomllib.loads(path.read_text(encoding="utf-8"))
-    except OSError as error:
-        raise LocalClusterError(f"cannot read {path}: {error.strerror}") from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise LocalClusterError(f"{path} is not TOML: {error}") from error
-    try:
-        return parse_host_file(values)
+        text = read_text(path)
+        return parse_host_file(parse_toml(text, str(path)))
+    except TextError as error:
+        raise LocalClusterError(str(error)) from error
     except LocalClusterError as error:
-        raise LocalClusterError(f"{path}: {error}") from error
+        raise LocalClusterError(located(str(error), text, str(path))) from error
 
 
 def parse_host_file(values: Mapping[str, Any]) -> HostFile:
@@ -92,11 +90,13 @@ def parse_host_file(values: Mapping[str, Any]) -> HostFile:
             guess = f"did you mean {nearest[0]!r}?" if nearest else "settings of nodes belong under [settings]."
             raise LocalClusterError(f"unknown key {name!r}; {guess} Known are {', '.join(known)}")
         if not _is_of(hints[name], value):
-            raise LocalClusterError(f"{name} is {value!r}; expected {_name_of(hints[name])}")
+            shown = "of another type" if name in WITH_SECRETS else repr(value)
+            raise LocalClusterError(f"{name} is {shown}; expected {_name_of(hints[name])}")
     for name, one in known.items():
         if name not in values and one.default is MISSING and one.default_factory is MISSING:
             raise LocalClusterError(f"{name} is not set")
     file = HostFile(**values)
+    file = replace(file, host=file.host.strip(), data_dir=meant_path(file.data_dir), certs_dir=meant_path(file.certs_dir))
     _check(file)
     return file
 
@@ -136,11 +136,12 @@ def plan_nodes(file: HostFile) -> list[HostedNode]:
     for index, node_id in enumerate(file.node_ids):
         settings = _settings_of(file, index, node_id) | file.settings | file.nodes.get(str(node_id), {})
         # Only the node can read the generation of a directory that exists. It checks the risks when it starts.
-        generation = FIRST_GENERATION if Path(settings["data_dir"]).exists() else GENERATION
+        generation = FIRST_GENERATION if Path(meant_path(str(settings["data_dir"]))).exists() else GENERATION
         try:
             config = load_config(environment={}, overrides=settings, generation=generation)
         except ConfigError as error:
             raise LocalClusterError(f"node {node_id}: {error}") from error
+        settings["data_dir"] = config.data_dir  # `format` gets the same directory as the node
         known = config.voter_addresses.get(node_id)
         if known is not None and known != config.peer_address:
             raise LocalClusterError(f"voters says that node {node_id} is at {known}, but it is at {config.peer_address}")

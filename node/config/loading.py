@@ -7,14 +7,14 @@ Sources, later ones win: defaults < TOML file < environment (`QUORUMLOG_` + the 
 import dataclasses
 import difflib
 import os
-import tomllib
+import re
 from collections.abc import Mapping
 from dataclasses import fields
-from pathlib import Path
 from typing import Any
 
 from quorumlog.host.peer_identity import is_loopback
 from quorumlog.host.ports import MESSAGE_BYTES_MAX
+from quorumlog.host.text import TextError, located, meant_path, parse_toml, read_text
 from quorumlog.metadata.configs.group import check_coordinator_config
 from quorumlog.metadata.internal_topics import is_internal
 from quorumlog.metadata.topics import check_name
@@ -30,6 +30,13 @@ from .risks import check_risks
 
 ENVIRONMENT_PREFIX = "QUORUMLOG_"
 MESSAGE_MARGIN_BYTES = 1 << 20  # of a message between nodes, around the records
+SEPARATORS = {  # of the settings that can be written as lists
+    **dict.fromkeys(("voters", "kafka_listen", "kafka_advertised", "kafka_protocols", "sasl_mechanisms"), ","),
+    **dict.fromkeys(("group_consumer_assignors", "tls_principal_mapping_rules"), ","),
+    "super_users": ";",
+    "oauth_scope": " ",
+}
+EXACT = ("cluster_id", "delegation_token_secret")  # stored data depends on each of their characters
 
 
 def load_config(
@@ -43,18 +50,35 @@ def load_config(
 
     `generation` is that of the data directory, and decides which risks are refused (risks.py).
     """
-    values: dict[str, Any] = {}
-    if file is not None:
-        values.update(_read_file(file))
+    try:
+        text = "" if file is None else read_text(file)
+        of_file = parse_toml(text, str(file)) if text else {}
+    except TextError as error:
+        raise ConfigError(str(error)) from error
+    variables = environment if environment is not None else os.environ
+    names = {spec.name: ENVIRONMENT_PREFIX + spec.name.upper() for spec in fields(NodeConfig)}
+    others = {name: variables[variable] for name, variable in names.items() if variable in variables} | dict(overrides or {})
+    try:
+        return _checked(of_file | others, generation)
+    except ConfigError as error:
+        name = _subject(str(error))
+        if name in of_file and name not in others:
+            raise ConfigError(located(str(error), text, str(file))) from error
+        if name in others and name not in (overrides or {}):
+            raise ConfigError(f"{error} (from {names[name]})") from error
+        raise
+
+
+def _subject(message: str) -> str:
+    """The setting with which a message begins."""
+    return re.split(r"[\s:';]", message.removeprefix("unknown setting '"), maxsplit=1)[0]
+
+
+def _checked(values: Mapping[str, Any], generation: int) -> NodeConfig:
     known = {spec.name: spec for spec in fields(NodeConfig)}
-    for name in known:
-        text = (environment if environment is not None else os.environ).get(ENVIRONMENT_PREFIX + name.upper())
-        if text is not None:
-            values[name] = text
-    values.update(overrides or {})
     for name in values:
         if name not in known:
-            nearest = difflib.get_close_matches(name, sorted(known), n=1)
+            nearest = difflib.get_close_matches(name.lower(), sorted(known), n=1)
             guess = f" did you mean {nearest[0]!r}?" if nearest else ""
             raise ConfigError(f"unknown setting {name!r};{guess} known are {', '.join(sorted(known))}")
     for name, spec in known.items():
@@ -66,17 +90,8 @@ def load_config(
     return config
 
 
-def _read_file(file: str) -> dict[str, Any]:
-    try:
-        return tomllib.loads(Path(file).read_text(encoding="utf-8"))
-    except OSError as error:
-        raise ConfigError(f"cannot read {file}: {error.strerror}") from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise ConfigError(f"{file} is not TOML: {error}") from error
-
-
 def _convert(spec: "dataclasses.Field[Any]", value: Any) -> Any:
-    kinds = {int: _to_int, bool: _to_bool, str: str}
+    kinds = {int: _to_int, bool: _to_bool, str: lambda value: _to_text(spec, value)}
     try:
         converted = kinds[spec.type](value)  # type: ignore[index, operator]
     except ValueError:
@@ -89,6 +104,20 @@ def _convert(spec: "dataclasses.Field[Any]", value: Any) -> Any:
     return converted
 
 
+def _to_text(spec: "dataclasses.Field[Any]", value: Any) -> str:
+    """A list for a single name is a risk (risks.py)."""
+    name, text = spec.name, str(value)
+    if name in SEPARATORS and isinstance(value, list):
+        return SEPARATORS[name].join(str(one).strip() for one in value)
+    if name.endswith(("_dir", "_file")) or name == "oauth_keys":
+        if type(value) in (list, dict, bool) and not os.path.lexists(text):
+            raise ConfigError(f"{name} is {value!r}; expected one path")
+        return meant_path(text)
+    if name in EXACT:
+        return text
+    return {choice.lower(): choice for choice in spec.metadata["choices"]}.get(text.strip().lower(), text.strip())
+
+
 def _to_int(value: Any) -> int:
     if isinstance(value, bool):
         raise ValueError
@@ -96,7 +125,7 @@ def _to_int(value: Any) -> int:
 
 
 def _to_bool(value: Any) -> bool:
-    text = str(value).lower()
+    text = str(value).strip().lower()
     if text not in ("true", "false"):
         raise ValueError
     return text == "true"

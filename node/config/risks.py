@@ -6,7 +6,7 @@ version that refuses it (`raft/identity.py` numbers the generations of directori
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 
 from quorumlog.host.peer_identity import is_loopback
 
@@ -14,6 +14,7 @@ from .address import ConfigError, parse_address
 from .listeners import unguarded, unreachable
 from .node_config import NodeConfig
 
+COLLECTION = re.compile(r"\['.*'\]|\[\d+(, \d+)*\]|\[\]|\{'.*\}")  # a list or a table of TOML, as text
 ASCII_ONLY = re.compile(r"\\[wWdDsSbB]|\(\?[a-z]*i")  # in Java's regular expressions
 
 
@@ -48,6 +49,9 @@ def _changed_meanings(config: NodeConfig, generation: int) -> list[str]:
 
 
 def _risks(config: NodeConfig) -> Iterator[Risk]:
+    for spec in fields(config):
+        if spec.type is str and COLLECTION.fullmatch(getattr(config, spec.name)):
+            yield Risk(3, f"{spec.name} is a list or a table; write one value")
     for listener in config.listeners:
         if message := unreachable(listener):
             yield Risk(2, message)

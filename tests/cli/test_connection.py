@@ -113,9 +113,12 @@ def test_profiles_are_private(run: Run, tmp_path: Path) -> None:
     assert run("profile", "delete", "a").exit_code == 0 and not Profiles.load().by_name
 
 
-def test_unknown_properties_end_the_command(run: Run, tmp_path: Path) -> None:
-    """At once, with the file and the allowed names."""
+def test_a_misspelled_property_ends_the_command(run: Run, tmp_path: Path) -> None:
+    """At once, with the file the line and the right name."""
     properties = tmp_path / "client.properties"
-    properties.write_text("sasl.kerberos.service.name=kafka\n")
+    properties.write_text("client.id=ops\nsecurity.protcol=SSL\n")
     result = run("topics", "list", "--command-config", properties)
-    assert result.exit_code == 1 and "sasl.kerberos.service.name; allowed are basic.auth.user.info" in result.output
+    assert (
+        result.exit_code == 1
+        and "line 2: unknown property 'security.protcol'; did you mean 'security.protocol'?" in result.output
+    )
