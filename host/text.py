@@ -185,7 +185,8 @@ def _unmarked(sample: bytes) -> str:
             text = codecs.getincrementaldecoder(encoding)().decode(sample)
         except UnicodeDecodeError:
             continue
-        if text and not CONTROL.search(text) and ("\n" in text or 2 * sum(map(str.isascii, text)) > len(text)):
+        plain = sum(map(str.isascii, text))
+        if not CONTROL.search(text) and (2 * plain > len(text) or (plain > 1 and "\n" in text)):
             return encoding
     return UTF_8
 

@@ -5,12 +5,13 @@ QUORUMLOG_REGISTRY, or schema.registry.url of a profile or a file of properties
 the registry of the cluster's nodes     where a node says, or 200 above the port for Kafka clients
 
 The password or token for the cluster is only sent to hosts of the cluster, never in the clear over a network, and never to
-a port that was guessed.
+a port that was guessed, unless it proves with the node's certificate that it is the node.
 """
 
 import functools
 import json
 import os
+import socket
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -64,6 +65,10 @@ def _of_nodes(servers: Servers) -> Iterator[tuple[str, bool]]:
     guesses = [(_url(scheme, host, port + HTTP_PORT_OFFSET), True) for scheme in schemes for host, port in places]
     if not _has_secrets(servers):
         yield from guesses
+    for host, port in places if _has_secrets(servers) and servers.security.uses_tls else ():
+        shown = _certificate_at(host, port + HTTP_PORT_OFFSET, servers)
+        if shown is not None and shown == _certificate_at(host, port, servers):  # so it is the node itself
+            yield _url("https", host, port + HTTP_PORT_OFFSET), False
     for host, port in places:
         if http := _http_of(servers.at([join_address(host, port)])):
             yield from ((_url(scheme, host, http["port"]), False) for scheme in (("https",) if http.get("tls") else schemes))
@@ -71,8 +76,23 @@ def _of_nodes(servers: Servers) -> Iterator[tuple[str, bool]]:
         yield from guesses
 
 
+def _certificate_at(host: str, port: int, servers: Servers) -> bytes | None:
+    """None unless a trusted server is there."""
+    try:
+        with (
+            socket.create_connection((host, port), PROBE_TIMEOUT_S) as plain,
+            servers.security.tls_context().wrap_socket(plain, server_hostname=host) as secured,
+        ):
+            return secured.getpeercert(binary_form=True)
+    except (OSError, OverflowError, UnicodeError):
+        return None
+
+
 def _http_of(node: Servers) -> dict[str, Any]:
-    """What a node says about its HTTP port; empty if it does not respond. Raises AdminError if it refuses the login."""
+    """What a node says about its HTTP port; empty if it does not respond, or the user may not describe its settings.
+
+    Raises AdminError if the node refuses the login.
+    """
     body = {"resources": [{"resource_type": BROKER, "resource_name": "", "configuration_keys": [FACTS]}]}
     try:
         with closing(Connection(node.addresses, node.security, "quorumlog-admin", PROBE_TIMEOUT_S)) as connection:

@@ -15,7 +15,7 @@ from pathlib import Path
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.settings.profiles import Profiles
 from quorumlog.admin.settings.properties import PropertyError, parse_properties
-from quorumlog.admin.settings.servers import ADDRESSES, REGISTRY, REGISTRY_LOGIN, Servers, canonical, read_security, relevant
+from quorumlog.admin.settings.servers import ADDRESSES, REGISTRY, REGISTRY_LOGIN, Servers, read_security, relevant
 from quorumlog.admin.text import read_text
 from quorumlog.host.text import located, meant_path
 
@@ -41,7 +41,7 @@ class Source:
 
     def read(self) -> dict[str, str]:
         """Raises AdminError."""
-        return canonical(Profiles.load().get(self.name)) if self.is_profile else read_file(Path(self.name))
+        return relevant(Profiles.load().get(self.name)) if self.is_profile else read_file(Path(self.name))
 
     def locate(self, error: PropertyError) -> str:
         """The message with the name of this source, and the line of a file. A pipe cannot be read again."""

@@ -144,7 +144,8 @@ def relevant(given: Mapping[str, str]) -> dict[str, str]:
         if name not in (*NAMES, *UNSUPPORTED, *SIMILAR) and not name.endswith(tuple(f".{one}" for one in NAMES)):
             for meant in difflib.get_close_matches(re.sub("[_-]", ".", name.lower()), counting, 1, TYPO_SIMILARITY):
                 raise PropertyError(f"unknown property {name!r}; did you mean {meant!r}?")
-    found = canonical({name: value.strip() for name, value in given.items() if name in NAMES or name in UNSUPPORTED})
+    found = canonical({name: value for name, value in given.items() if name in NAMES or name in UNSUPPORTED})
+    found = {name: value if name in SECRETS else value.strip() for name, value in found.items()}
     if found.get(HOST_CHECK) == "":  # as Java turns it off; a profile keeps no empty values
         found[HOST_CHECK] = "none"
     if ADDRESSES in found:

@@ -88,7 +88,7 @@ def prepare_certificates(file: HostFile, nodes: Sequence[HostedNode]) -> None:
             f"{directory / missing[0]}.pem does not exist, and there is no ca.key to sign it. Create the certificates of all "
             f"machines at one place with `quorumlog certs`, and copy those of this machine to {directory}"
         )
-    from quorumlog.cli.access.certs import CertificateError, listener_pair, make_certificates, node_pair
+    from quorumlog.local.certificates import CertificateError, listener_pair, make_certificates, node_pair
 
     wishes = [*(node_pair(file.cluster_id, node_id, [file.host]) for node_id in file.node_ids), listener_pair([file.host])]
     try:

@@ -12,12 +12,12 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from quorumlog.cli.access.secured_local import SecuredLocal
 from quorumlog.cli.options import assignment
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.stopping import StopRequested, StopSignals
 from quorumlog.local.cluster import START_TIMEOUT_S, LocalProcesses, NodeStatus, StillCopying, describe_exit
 from quorumlog.local.layout import DEFAULT_BASE_PORT, DEFAULT_NODE_COUNT, HOST, LOG_TAIL_LINES, NODE_COUNT_MAX
+from quorumlog.local.secured import SecuredLocal
 
 WATCH_S = 0.2
 SIGNALS = {name: signal.Signals[f"SIG{name}"] for name in ("KILL", "STOP", "CONT", "TERM")}

@@ -94,6 +94,8 @@ def _convert(spec: "dataclasses.Field[Any]", value: Any) -> Any:
     kinds = {int: _to_int, bool: _to_bool, str: lambda value: _to_text(spec, value)}
     try:
         converted = kinds[spec.type](value)  # type: ignore[index, operator]
+    except ConfigError:
+        raise
     except ValueError:
         raise ConfigError(f"{spec.name} is {value!r}; expected {spec.type.__name__}") from None  # type: ignore[union-attr]
     least, choices = spec.metadata["least"], spec.metadata["choices"]

@@ -7,7 +7,6 @@ import hmac
 import logging
 import ssl
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from pathlib import Path
 from typing import Any
 
 import uvicorn
@@ -17,6 +16,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
+from quorumlog.host import text
 from quorumlog.host.renewal import Renewed
 from quorumlog.host.sleep import sleep
 
@@ -116,7 +116,10 @@ class HttpListener:
 def read_users(file: str) -> list[bytes]:
     """The lines `NAME:PASSWORD` of the file. Raises ConfigError."""
     try:
-        lines = Path(file).read_bytes().splitlines()
+        with open(file, "rb") as opened:
+            lines = list(text.byte_lines(opened, file))
+    except text.TextError as error:
+        raise ConfigError(f"http_users_file: {error}") from error
     except OSError as error:
         raise ConfigError(f"http_users_file {file}: {error.strerror}") from error
     users = [line for line in lines if line.strip()]

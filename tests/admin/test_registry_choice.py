@@ -1,7 +1,9 @@
 """Which registry a command uses, and which password it gets."""
 
+import threading
 from collections.abc import Iterator
 from dataclasses import replace
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
@@ -75,3 +77,32 @@ def test_the_token_of_the_cluster_stays_there(monkeypatch: pytest.MonkeyPatch) -
     urls = ("https://node.example", "http://node.example", "https://other.example")
     assert [registry_of(url, servers).has_login for url in urls] == [True, False, False]
     assert login_at(urls[0], servers) == "", "the secret for the identity provider is no password for the registry"
+
+
+def test_a_guessed_port_gets_no_login(server: FakeRegistry, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(choice, "HTTP_PORT_OFFSET", 0)
+    monkeypatch.setattr(choice, "_http_of", lambda _node: {})
+    notes = []
+    found = registry_of(None, SECURED.at([server.url.removeprefix("http://")]), notes.append)
+    assert not found.has_login and notes == [f"{server.url} gets no login: no node has named this port; see --registry"]
+
+
+def test_a_login_follows_a_redirect_only_within_its_server() -> None:
+    seen = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            seen.append("Authorization" in self.headers)
+            target = {"/subjects": "/near", "/near": f"http://localhost:{self.server.server_port}/far"}.get(self.path)
+            self.send_response(302 if target else 200)
+            self.send_header("Location", target)
+            self.end_headers()
+            self.wfile.write(b"[]")
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as redirecting:
+        threading.Thread(target=redirecting.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            assert Registry([f"http://a:b@127.0.0.1:{redirecting.server_port}"], is_direct=True).subjects() == []
+        finally:
+            redirecting.shutdown()
+    assert seen == [True, True, False]

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from pathlib import Path
 
-from quorumlog.cli.access.certs import make_certificates, node_pair
+from quorumlog.local.certificates import make_certificates, node_pair
 from quorumlog.local.cluster import NODE_COMMAND, describe_exit, environment, quoted_log, unreadiness
 from quorumlog.local.layout import HOST, LocalNode, ReservedPorts, toml_text
 from quorumlog.local.processes import Process, find_process, send_signal, spawn, wait_for_effect, wait_gone

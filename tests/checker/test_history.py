@@ -109,7 +109,7 @@ def test_bytes_that_are_no_text_are_refused(tmp_path: Path) -> None:
     """A compressed file, say."""
     path = tmp_path / "history.jsonl.gz"
     path.write_bytes(b"\x1f\x8b\x08\x00")
-    with pytest.raises(HistoryError, match="not text in UTF-8"):
+    with pytest.raises(HistoryError, match="line 1: the byte 0x8b is not UTF-8"):
         read_history(path)
 
 

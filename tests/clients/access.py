@@ -23,7 +23,7 @@ from confluent_kafka.admin import (
     UserScramCredentialUpsertion,
 )
 
-from quorumlog.cli.access.certs import listener_pair, make_certificates
+from quorumlog.local.certificates import listener_pair, make_certificates
 
 LISTENER, PROTOCOL = "SECURED", "SASL_SSL"
 USER, MECHANISM = "matrix", "SCRAM-SHA-512"

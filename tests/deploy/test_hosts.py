@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from quorumlog.cli.access.secured_local import CLIENT_PROPERTIES
 from quorumlog.local.cluster import unreadiness
 from quorumlog.local.hosting.plan import READINESS_PORT_OFFSET, plan_nodes, read_host_file
 from quorumlog.local.layout import PEER_PORT_OFFSET, ReservedPorts
+from quorumlog.local.secured import CLIENT_PROPERTIES
 from tests.cli.conftest import Run, run
 from tests.deploy.pages import BIN, ROOT, run_block
 from tests.machine import leave_out

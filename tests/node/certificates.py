@@ -8,7 +8,7 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from quorumlog.cli.access.certs import Wish, make_certificates
+from quorumlog.local.certificates import Wish, make_certificates
 
 Subject = Sequence[tuple[x509.ObjectIdentifier, str]]
 

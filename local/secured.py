@@ -70,7 +70,7 @@ class SecuredLocal:
 
     def _prepare(self) -> None:
         """Make what is missing. Raises LocalClusterError if the directory holds a cluster without users."""
-        from quorumlog.cli.access.certs import listener_pair, make_certificates  # `local up --memory` lacks its library
+        from quorumlog.local.certificates import listener_pair, make_certificates  # `local up --memory` lacks its library
 
         layout = read_layout(self.directory)
         if layout is not None and layout.formatted and not self.exists:

@@ -1,0 +1,178 @@
+"""A certificate authority, and the certificates of nodes, listeners and clients that it signs.
+
+ca.pem, ca.key                  the authority. Its key must stay with the operator.
+node-ID.pem, node-ID.key        by which nodes know each other: common name `node-ID`, organisation the cluster id
+listener-HOST.pem and .key      that a node shows to its clients, with the names by which they reach it
+client-NAME.pem and .key        that proves a client's name: common name NAME, no organisation, so that it is never a node
+"""
+
+import datetime
+import ipaddress
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+CLOCK_SKEW = datetime.timedelta(hours=1)  # a node whose clock is behind must not refuse a certificate made just now
+ORGANISATION_MAX = 64  # ub-organization-name, RFC 5280 appendix A
+CA_LIFE = datetime.timedelta(days=3650)
+
+
+class CertificateError(Exception):
+    """An existing file cannot be used: its key or certificate is missing, it belongs to another cluster, or it cannot be read."""
+
+
+@dataclass(frozen=True, slots=True)
+class Pair:
+    """A certificate with its private key, and whether this run made it."""
+
+    certificate: x509.Certificate
+    key: ec.EllipticCurvePrivateKey
+    path: Path
+    is_new: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Wish:
+    """A pair that the authority is to sign."""
+
+    file_name: str
+    subject: x509.Name
+    hosts: Sequence[str]
+    usages: Sequence[x509.ObjectIdentifier]
+
+
+def node_pair(cluster_id: str, node_id: int, hosts: Sequence[str]) -> Wish:
+    """Each node is a server to its peers and a client of them."""
+    name = f"node-{node_id}"
+    usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+    return Wish(name, _name(name, cluster_id), [name, "localhost", "127.0.0.1", *hosts], usages)
+
+
+def listener_pair(hosts: Sequence[str]) -> Wish:
+    """The first host gives the files their name."""
+    return Wish(f"listener-{hosts[0]}", _name(hosts[0]), hosts, [ExtendedKeyUsageOID.SERVER_AUTH])
+
+
+def client_pair(name: str) -> Wish:
+    return Wish(f"client-{name}", _name(name), [], [ExtendedKeyUsageOID.CLIENT_AUTH])
+
+
+def make_certificates(directory: Path, *, cluster_id: str, wishes: Sequence[Wish], life: datetime.timedelta) -> list[Pair]:
+    """The authority and these pairs in `directory`, made where they are missing. Raises CertificateError."""
+    if not 1 <= len(cluster_id) <= ORGANISATION_MAX:
+        raise CertificateError(f"a certificate names clusters by 1 to {ORGANISATION_MAX} characters, not {len(cluster_id)}")
+    directory.mkdir(parents=True, exist_ok=True)
+    authority = _load_pair(directory, "ca") or _make_authority(directory, cluster_id)
+    if organisation(authority.certificate) != cluster_id:
+        raise CertificateError(f"{authority.path} is the authority of cluster {organisation(authority.certificate)!r}")
+    pairs = [_load_pair(directory, wish.file_name) or _make_pair(directory, authority, wish, life) for wish in wishes]
+    for pair in pairs:
+        _verify_signed(pair, authority)
+    return [authority, *pairs]
+
+
+def organisation(certificate: x509.Certificate) -> str:
+    """The cluster id that a certificate is made for; empty if it names none."""
+    names = certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
+    return str(names[0].value) if names else ""
+
+
+def _load_pair(directory: Path, name: str) -> Pair | None:
+    """The pair of a name, or None if neither file is there."""
+    certificate_path, key_path = directory / f"{name}.pem", directory / f"{name}.key"
+    if not certificate_path.exists() and not key_path.exists():
+        return None
+    try:
+        certificate = x509.load_pem_x509_certificate(certificate_path.read_bytes())
+        key = serialization.load_pem_private_key(key_path.read_bytes(), password=None)
+    except (OSError, ValueError) as error:
+        raise CertificateError(f"{certificate_path} and {key_path} must both exist: {error}") from error
+    if not isinstance(key, ec.EllipticCurvePrivateKey) or key.public_key() != certificate.public_key():
+        raise CertificateError(f"{key_path} is not the key of {certificate_path}")
+    return Pair(certificate, key, certificate_path, is_new=False)
+
+
+def _make_authority(directory: Path, cluster_id: str) -> Pair:
+    key = ec.generate_private_key(ec.SECP256R1())
+    name = _name("quorumlog CA", cluster_id)
+    builder = _builder(name, name, key, CA_LIFE)
+    builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+    builder = builder.add_extension(_key_usage(is_authority=True), critical=True)
+    return _store(directory, "ca", builder.sign(key, hashes.SHA256()), key)
+
+
+def _make_pair(directory: Path, authority: Pair, wish: Wish, life: datetime.timedelta) -> Pair:
+    if "/" in wish.file_name:
+        raise CertificateError(f"{wish.file_name!r} cannot be the name of a file")
+    key = ec.generate_private_key(ec.SECP256R1())
+    builder = _builder(wish.subject, authority.certificate.subject, key, life)
+    if wish.hosts:
+        names = x509.SubjectAlternativeName(dict.fromkeys(map(_host_name, wish.hosts)))
+        builder = builder.add_extension(names, critical=False)
+    builder = builder.add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+    builder = builder.add_extension(_key_usage(is_authority=False), critical=True)
+    builder = builder.add_extension(x509.ExtendedKeyUsage(wish.usages), critical=False)
+    issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key())
+    builder = builder.add_extension(issuer, critical=False)
+    return _store(directory, wish.file_name, builder.sign(authority.key, hashes.SHA256()), key)
+
+
+def _name(common_name: str, organisation: str | None = None) -> x509.Name:
+    named = [] if organisation is None else [x509.NameAttribute(NameOID.ORGANIZATION_NAME, organisation)]
+    return x509.Name([*named, x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
+
+
+def _builder(
+    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, life: datetime.timedelta
+) -> x509.CertificateBuilder:
+    now = datetime.datetime.now(datetime.UTC)
+    builder = x509.CertificateBuilder().subject_name(subject).issuer_name(issuer).public_key(key.public_key())
+    builder = builder.serial_number(x509.random_serial_number()).not_valid_before(now - CLOCK_SKEW).not_valid_after(now + life)
+    return builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+
+
+def _key_usage(*, is_authority: bool) -> x509.KeyUsage:
+    return x509.KeyUsage(
+        digital_signature=not is_authority,
+        key_cert_sign=is_authority,
+        crl_sign=is_authority,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        encipher_only=False,
+        decipher_only=False,
+    )
+
+
+def _host_name(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ipaddress.ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)
+
+
+def _store(directory: Path, name: str, certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> Pair:
+    encoding, no_password = serialization.Encoding.PEM, serialization.NoEncryption()
+    _write(directory / f"{name}.key", key.private_bytes(encoding, serialization.PrivateFormat.PKCS8, no_password), 0o600)
+    _write(directory / f"{name}.pem", certificate.public_bytes(encoding), 0o644)
+    return Pair(certificate, key, directory / f"{name}.pem", is_new=True)
+
+
+def _write(path: Path, content: bytes, mode: int) -> None:
+    # O_EXCL with the mode: the key is never readable by others, and no existing file is overwritten.
+    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
+        file.write(content)
+
+
+def _verify_signed(node: Pair, authority: Pair) -> None:
+    try:
+        node.certificate.verify_directly_issued_by(authority.certificate)
+    except Exception as error:
+        raise CertificateError(f"{node.path} was not signed by {authority.path}; remove it to have it made again") from error

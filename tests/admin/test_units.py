@@ -1,0 +1,28 @@
+"""Durations and sizes as people write them."""
+
+import pytest
+
+from quorumlog.admin import InvalidInput
+from quorumlog.admin.units import bytes_per_s, duration_ms, size_bytes
+
+
+def test_units_and_fractions():
+    assert [duration_ms(text) for text in ("500ms", "90s", " 1.5 h", "7d")] == [500, 90_000, 5_400_000, 604_800_000]
+    assert [size_bytes(text) for text in ("0", "10MB", "1.5GiB", "4 kib")] == [0, 10**7, 3 << 29, 4096]
+    assert bytes_per_s("10MB/s") == 10**7
+
+
+@pytest.mark.parametrize(
+    ("parse", "text"),
+    [
+        (duration_ms, "90"),
+        (duration_ms, "1M"),
+        (duration_ms, "-1s"),
+        (size_bytes, "1.000"),
+        (size_bytes, "9" * 19),
+        (bytes_per_s, "0"),
+    ],
+)
+def test_what_is_ambiguous_or_out_of_range_is_refused(parse, text):
+    with pytest.raises(InvalidInput, match="such as"):
+        parse(text)
