@@ -6,6 +6,7 @@ with the same encoding. A field may enter a `oneof` only alone: of several that 
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, FileDescriptor, OneofDescriptor
 
@@ -64,12 +65,12 @@ class _Comparison:
         for number, field in old.items():
             if number in new:
                 yield from self._field(new[number], field, f"{place}/{number}")
-            elif field.is_required:
+            elif _is_required(field):
                 yield _different("REQUIRED_FIELD_REMOVED", f"{place}/{number}", f"{field.name} is missing")
             elif (oneof := _oneof(field)) is not None:
                 yield _different("ONEOF_FIELD_REMOVED", f"{place}/{oneof.name}/{number}", f"{field.name} is missing")
         for number, field in new.items():
-            if number not in old and field.is_required:
+            if number not in old and _is_required(field):
                 yield _different("REQUIRED_FIELD_ADDED", f"{place}/{number}", f"{field.name} is required")
 
     def _field(self, reader: FieldDescriptor, writer: FieldDescriptor, place: str) -> Iterator[Incompatibility]:
@@ -79,7 +80,7 @@ class _Comparison:
             yield _different("FIELD_SCALAR_KIND_CHANGED" if is_scalar else "FIELD_KIND_CHANGED", place, f"{old} is now {new}")
         elif reader.message_type is not None and writer.message_type is not None:
             yield from self._type(reader.message_type, writer.message_type, place)
-        elif reader.is_repeated != writer.is_repeated and new in PACKED:
+        elif (reader.default_value == []) != (writer.default_value == []) and new in PACKED:
             yield _different("FIELD_NUMERIC_LABEL_CHANGED", place, "a number is now a list, or a list a number")
 
     def _type(self, reader: Descriptor, writer: Descriptor, place: str) -> Iterator[Incompatibility]:
@@ -128,3 +129,8 @@ def _name(message: Descriptor) -> str:
 def _different(kind: str, place: str, detail: str) -> Incompatibility:
     description = "The {reader} schema cannot read data of the {writer} schema at path '{place}': {detail}"
     return Incompatibility(kind, place, description, detail)
+
+
+def _is_required(field: Any) -> bool:
+    """Protobuf 5 has no `is_required`, and 7 has no `label`. Likewise, only the default `[]` tells a repeated field in both."""
+    return bool(field.is_required if hasattr(field, "is_required") else field.label == field.LABEL_REQUIRED)

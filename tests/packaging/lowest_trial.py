@@ -124,6 +124,8 @@ def test_no_group_of_commands_is_left_out() -> None:
 def test_a_schema(quorumlog: Cluster, directory: Path, file: str) -> None:
     at = f"--registry {quorumlog.schema_registry_url}"
     run(f"schema register {file} {file} {at}", directory, {})
+    (directory / f"next-{file}").write_text(FILES[file].replace("true];", "true]; int32 id = 2;"))
+    run(f"schema register {file} next-{file} {at}", directory, {})  # Protobuf compares it with the first version
     assert "id" in run(f"schema get {file} --output json {at}", directory, {})
 
 
