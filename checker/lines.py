@@ -1,6 +1,7 @@
 """Lines of JSON and the fields in them. What cannot be read is refused with the line, what was seen and what is allowed."""
 
 import json
+import math
 import sys
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple, NoReturn, TypeGuard
@@ -40,7 +41,7 @@ def json_lines(lines: Iterable[str], name: str) -> Iterator[Line]:
 
 def shown(value: object) -> str:
     """A value as it stands in JSON, short enough for a message."""
-    text = value if isinstance(value, str) and value[:1] in "{[" else json.dumps(value, ensure_ascii=False)
+    text = value if isinstance(value, str) and value.startswith(("{", "[")) else json.dumps(value, ensure_ascii=False)
     return text if len(text) <= SHOWN_CHARACTERS else text[:SHOWN_CHARACTERS] + "..."
 
 
@@ -62,7 +63,7 @@ def is_offset(value: object) -> TypeGuard[int]:
 
 
 def is_number(value: object) -> TypeGuard[float]:
-    return isinstance(value, (int, float)) and not isinstance(value, bool)
+    return is_whole(value) or (isinstance(value, float) and math.isfinite(value))
 
 
 def are_records(records: object) -> TypeGuard[list[list[Any]]]:

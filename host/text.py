@@ -192,6 +192,8 @@ def _unmarked(sample: bytes) -> str:
 
 
 def _hint(line: str) -> str:
+    if line.startswith("```"):
+        return "; remove the fence of Markdown"
     if re.search(r'"[A-Za-z]:\\', line):
         return "; write a path with backslashes in single quotation marks"
     return next((f"; the line has {cause}" for signs, cause in LOOKALIKES.items() if set(signs) & set(line)), "")

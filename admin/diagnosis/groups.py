@@ -54,7 +54,7 @@ def group_rows(admin: Admin, *, with_time: bool = False) -> list[Row]:
     for group, one in listed.items():
         partitions = [_partition_row(place, committed[group], logs, owners[group]) for place in places[group]]
         members = len(found.members) if (found := described.get(group)) else None
-        row = {"group": group, "type": one.type, "state": one.state, "members": members, "lag": lag_of(partitions)}
+        row: Row = {"group": group, "type": one.type, "state": one.state, "members": members, "lag": lag_of(partitions)}
         if with_time:
             seconds = waiting_s(partitions, first_unread(admin.servers, unread_offsets(partitions, logs)), time.time())
             row["waiting_s"] = None if seconds is None else round(seconds, 1)

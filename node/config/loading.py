@@ -8,7 +8,7 @@ import dataclasses
 import difflib
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import fields
 from typing import Any
 
@@ -91,9 +91,9 @@ def _checked(values: Mapping[str, Any], generation: int) -> NodeConfig:
 
 
 def _convert(spec: "dataclasses.Field[Any]", value: Any) -> Any:
-    kinds = {int: _to_int, bool: _to_bool, str: lambda value: _to_text(spec, value)}
+    kinds: dict[object, Callable[[Any], Any]] = {int: _to_int, bool: _to_bool, str: lambda value: _to_text(spec, value)}
     try:
-        converted = kinds[spec.type](value)  # type: ignore[index, operator]
+        converted = kinds[spec.type](value)
     except ConfigError:
         raise
     except ValueError:
@@ -117,7 +117,8 @@ def _to_text(spec: "dataclasses.Field[Any]", value: Any) -> str:
         return meant_path(text)
     if name in EXACT:
         return text
-    return {choice.lower(): choice for choice in spec.metadata["choices"]}.get(text.strip().lower(), text.strip())
+    choices: dict[str, str] = {choice.lower(): choice for choice in spec.metadata["choices"]}
+    return choices.get(text.strip().lower(), text.strip())
 
 
 def _to_int(value: Any) -> int:
