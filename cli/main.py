@@ -3,6 +3,7 @@
 A command's module is imported only when the command runs, so that completion and --help answer at once.
 """
 
+import errno
 import importlib
 import os
 import sys
@@ -21,7 +22,7 @@ PASS_ON = {"ignore_unknown_options": True, "help_option_names": []}
 COMMANDS = {
     "acls": ("quorumlog.cli.access.acls", "acls", "Show and change what users may do, and why."),
     "backup": (
-        "quorumlog.cli.records.backup.commands",
+        "quorumlog.cli.backup",
         "backup",
         "Copy topics to a directory, and restore them.",
     ),
@@ -36,11 +37,11 @@ COMMANDS = {
     "check": ("quorumlog.cli.check", "check", "Check a history of client operations for lost, repeated or reordered records."),
     "cluster": ("quorumlog.cli.cluster.commands", "cluster", "Show the state of a running cluster."),
     "configs": ("quorumlog.cli.configs.commands", "configs", "Show and change the settings of topics, brokers and groups."),
-    "consume": ("quorumlog.cli.records.consume", "consume", "Print the records of a topic."),
-    "copy": ("quorumlog.cli.records.copy", "copy", "Copy the records of a topic to another one, also in another cluster."),
-    "demo": ("quorumlog.cli.demo.command", "demo", "Run three nodes, stream orders through them, and kill one node."),
+    "consume": ("quorumlog.cli.consume", "consume", "Print the records of a topic."),
+    "copy": ("quorumlog.cli.copy", "copy", "Copy the records of a topic to another one, also in another cluster."),
+    "demo": ("quorumlog.cli.demo", "demo", "Run three nodes, stream orders through them, and kill one node."),
     "disk": ("quorumlog.cli.cluster.disk", "disk", "Show what fills the disks, and when they are full."),
-    "dlq": ("quorumlog.cli.records.dlq.commands", "dlq", "Show dead letters and their causes, and replay them."),
+    "dlq": ("quorumlog.cli.dlq", "dlq", "Show dead letters and their causes, and replay them."),
     "features": (
         "quorumlog.cli.cluster.features",
         "features",
@@ -52,7 +53,7 @@ COMMANDS = {
     "nodes": ("quorumlog.cli.cluster.nodes.commands", "nodes", "List nodes, and take them out of service."),
     "outbox": ("quorumlog.cli.connect.outbox", "outbox", "Publish the events that a service stores in its own database."),
     "partitions": ("quorumlog.cli.partitions.commands", "partitions", "Find hot partitions, and the keys that cause them."),
-    "produce": ("quorumlog.cli.records.produce", "produce", "Send the lines of the standard input to a topic as records."),
+    "produce": ("quorumlog.cli.produce", "produce", "Send the lines of the standard input to a topic as records."),
     "profile": ("quorumlog.cli.access.profile", "profile", "Keep clusters and credentials under a name."),
     "projections": (
         "quorumlog.cli.connect.projections",
@@ -62,13 +63,13 @@ COMMANDS = {
     "quorum": ("quorumlog.cli.cluster.quorum", "quorum", "Show and change the voters of the metadata quorum."),
     "quotas": ("quorumlog.cli.access.quotas", "quotas", "Show and change how much users, clients and addresses may use."),
     "schema": ("quorumlog.cli.schema.commands", "schema", "Register, compare and check schemas."),
-    "stray": ("quorumlog.cli.partitions.stray", "stray", "Show the logs that a node has moved aside, and restore their records."),
+    "stray": ("quorumlog.cli.stray", "stray", "Show the logs that a node has moved aside, and restore their records."),
     "support-bundle": (
         "quorumlog.cli.cluster.bundle",
         "support_bundle",
         "Write a file for a bug report.",
     ),
-    "tail": ("quorumlog.cli.records.tail", "tail", "Print the last records of a topic, and follow it."),
+    "tail": ("quorumlog.cli.tail", "tail", "Print the last records of a topic, and follow it."),
     "tokens": ("quorumlog.cli.access.tokens", "tokens", "Create and end credentials that expire."),
     "topics": ("quorumlog.cli.topics.commands", "topics", "Create, list, describe, change, delete and move topics."),
     "transactions": ("quorumlog.cli.topics.transactions", "transactions", "List transactions, and abort hanging ones."),
@@ -183,6 +184,10 @@ def main() -> None:
         click.echo(f"Error: {error}", err=True)
         sys.exit(1)
     except OSError as error:
+        if error.filename is None and error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO):
+            os.dup2(os.open(os.devnull, os.O_WRONLY), 1)  # the interpreter would flush the output again when it exits
+            click.echo(f"Error: cannot write the output: {error.strerror}", err=True)
+            sys.exit(1)
         if error.filename is None:
             raise
         click.echo(f"Error: cannot use {error.filename}: {error.strerror}", err=True)

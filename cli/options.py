@@ -3,15 +3,17 @@
 import functools
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any, TypeVar
 
 import click
 from click.core import ParameterSource
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, InvalidInput
 from quorumlog.admin.connection import split_address
 from quorumlog.admin.settings.choice import Source, choose
-from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.settings.servers import NAMES, Servers, canonical
+from quorumlog.admin.suggest import unknown
 from quorumlog.admin.units import bytes_per_s
 from quorumlog.cli.stopping import limit_time
 
@@ -30,15 +32,37 @@ def addresses(text: str) -> str:
 
 
 def bootstrap_option(command: Command) -> Command:
-    """--bootstrap-server, --command-config and --profile, which the command receives as one `Servers`; and --timeout."""
+    """--bootstrap-server, --command-config, --profile and -X, which the command receives as one `Servers`; and --timeout."""
     return connection_option(_time_limit(command))
 
 
 def connection_option(command: Command) -> Command:
     """The same for a command with a --timeout of its own."""
-    for option in (_bootstrap_server, _command_config, _profile):
-        command = option(command)
-    return command
+    return _bootstrap_options(command, takes_tuning=False)
+
+
+def client_options(command: Command) -> Command:
+    """As `bootstrap_option`, for a command that produces or consumes: -X also takes the properties of librdkafka."""
+    return client_connection_option(_time_limit(command))
+
+
+def client_connection_option(command: Command) -> Command:
+    """The same for a command with a --timeout of its own."""
+    return _bootstrap_options(command, takes_tuning=True)
+
+
+def _bootstrap_options(command: Command, *, takes_tuning: bool) -> Command:
+    properties = click.option(
+        "-X",
+        "properties",
+        multiple=True,
+        metavar="NAME=VALUE",
+        is_eager=True,
+        expose_value=False,
+        callback=functools.partial(_on_properties, takes_tuning),
+        help=f"A client property, as in --command-config{', or one of librdkafka' if takes_tuning else ''}. Repeatable.",
+    )
+    return _profile(_command_config(_bootstrap_server(properties(command))))
 
 
 def admin_of(servers: Servers, *, needs_quorum: bool = True) -> Admin:
@@ -64,13 +88,37 @@ def _on_source(context: click.Context, option: click.Parameter, name: str | None
         context.meta[SOURCE] = source
 
 
+def _on_properties(takes_tuning: bool, context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> None:
+    """No message repeats a value: it may be a secret."""
+    if any("=" not in text or text.lstrip().startswith("=") for text in texts):
+        raise click.BadParameter("expected is NAME=VALUE")
+    given = dict(map(assignment, texts))
+    if "metadata.broker.list" in given:  # librdkafka's other name
+        given["bootstrap.servers"] = given.pop("metadata.broker.list")
+    tuning = {name: value for name, value in given.items() if name not in NAMES}
+    if tuning and not takes_tuning:
+        raise click.BadParameter(unknown("property of the connection", next(iter(tuning)), NAMES))
+    try:
+        context.meta[PROPERTIES] = canonical({name: value for name, value in given.items() if name in NAMES}), tuning
+    except InvalidInput as error:
+        raise click.BadParameter(str(error)) from error
+
+
 def _on_addresses(context: click.Context, _option: click.Parameter, text: str) -> Servers:
-    are_given = context.get_parameter_source("bootstrap_servers") is not ParameterSource.DEFAULT
-    return choose(text, are_given=are_given, source=context.meta.get(SOURCE))
+    origin = context.get_parameter_source("bootstrap_servers")
+    overrides, tuning = context.meta.get(PROPERTIES, ({}, {}))
+    if "bootstrap.servers" in overrides:
+        if origin is ParameterSource.COMMANDLINE:
+            raise click.UsageError("give --bootstrap-server or -X bootstrap.servers, not both")
+        addresses(overrides["bootstrap.servers"])
+    servers = choose(text, are_given=origin is not ParameterSource.DEFAULT, source=context.meta.get(SOURCE), overrides=overrides)
+    return replace(servers, tuning=tuple(tuning.items()))
 
 
 SOURCE = "quorumlog.source"  # in the context: the file or profile that was named
+PROPERTIES = "quorumlog.properties"  # those of -X: for the connection, and for librdkafka
 _bootstrap_server = click.option(
+    "-b",
     "--bootstrap-server",
     "bootstrap_servers",
     envvar="QUORUMLOG_BOOTSTRAP_SERVER",

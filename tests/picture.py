@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 from rich.console import Console
 
-from quorumlog.cli.demo import command
+from quorumlog.cli import demo as command
 
 PICTURE = Path(__file__).resolve().parents[1] / "docs" / "demo.svg"
 COLUMNS = 106

@@ -1,8 +1,8 @@
 """The producers and consumers of confluent-kafka for a cluster: quiet, and with their errors as AdminError."""
 
 import contextlib
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, TypeVar
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
@@ -10,6 +10,8 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, InvalidInput, Refused, Unavailable
 from quorumlog.admin.settings.servers import Servers, librdkafka_settings
 
+Client = TypeVar("Client")
+OTHER_NAMES = {"request.required.acks": "acks", "delivery.timeout.ms": "message.timeout.ms"}
 QUIET = {"log_level": 2}  # librdkafka would print its own lines about lost connections (level 3)
 WITHOUT_GROUP = {"group.id": "quorumlog-cli", "enable.auto.commit": False, "enable.auto.offset.store": False}
 UNREACHABLE = {
@@ -24,24 +26,28 @@ def settings_for(servers: Servers, client_id: str) -> dict[str, Any]:
     return {"bootstrap.servers": servers.addresses, "client.id": client_id, **librdkafka_settings(servers.security)}
 
 
-def producer(servers: Servers, settings: Mapping[str, Any]) -> Producer:
-    """Raises InvalidInput for settings that librdkafka refuses."""
-    with _checking():
-        return Producer({**settings_for(servers, "quorumlog-cli"), **QUIET, **settings})
+def producer(servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any] | None = None) -> Producer:
+    """`servers.tuning` overrides `settings`, but must not name what is `needed`. Raises InvalidInput."""
+    return _made(Producer, servers, settings, needed or {})
 
 
-def consumer(servers: Servers, settings: Mapping[str, Any]) -> Consumer:
-    """Unless the settings say otherwise, it joins no group and commits nothing. Raises InvalidInput."""
-    with _checking():
-        return Consumer({**settings_for(servers, "quorumlog-cli"), **QUIET, **WITHOUT_GROUP, **settings})
+def consumer(servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any] | None = None) -> Consumer:
+    """The same. Unless the settings say otherwise, it joins no group and commits nothing."""
+    return _made(Consumer, servers, {**WITHOUT_GROUP, **settings}, needed or {})
 
 
-@contextlib.contextmanager
-def _checking() -> Iterator[None]:
+def _made(
+    kind: Callable[[dict[str, Any]], Client], servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any]
+) -> Client:
+    tuning = dict(servers.tuning)
+    if fixed := [name for name in tuning if OTHER_NAMES.get(name, name) in needed]:
+        raise InvalidInput(f"the property {fixed[0]} cannot be changed: the result depends on its value")
     try:
-        yield
+        return kind({**settings_for(servers, "quorumlog-cli"), **QUIET, **settings, **needed, **tuning})
     except KafkaException as error:
-        raise InvalidInput(f"librdkafka refuses its settings: {error.args[0].str()}") from error
+        raise InvalidInput(f"librdkafka refuses a property: {error.args[0].str()}") from error
+    except (TypeError, ValueError, AttributeError) as error:  # some properties of confluent-kafka are functions
+        raise InvalidInput(f"confluent-kafka refuses a property: {error}") from error
 
 
 @contextlib.contextmanager

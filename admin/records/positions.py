@@ -11,6 +11,8 @@ from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.topics import Watermarks
 from quorumlog.wire.ids import TopicPartition
 
+ENDLESS = 1 << 63  # the end of a span that includes all future records
+START, END = -2, -1  # librdkafka resolves them when a partition has a leader
 UNITS_S = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 AGO = re.compile(r"(\d{1,9})([smhd])")
 SHIFT = re.compile(r"[+-]\d{1,18}")
@@ -102,6 +104,15 @@ def spans(
     logs = admin.topics.watermarks(places, committed=committed)
     starts, ends = _offsets(admin, logs, start), _offsets(admin, logs, end)
     return {place: Span(starts[place], max(starts[place], ends[place])) for place in logs}
+
+
+def open_spans(
+    admin: Admin, places: Iterable[TopicPartition], start: Goal, *, committed: bool = True
+) -> dict[TopicPartition, Span]:
+    """From a position on, with all future records. From the start or the end, partitions without a leader are waited for."""
+    if start in (EARLIEST, LATEST):
+        return dict.fromkeys(places, Span(START if start == EARLIEST else END, ENDLESS))
+    return {place: Span(span.start, ENDLESS) for place, span in spans(admin, places, start, committed=committed).items()}
 
 
 def _offsets(admin: Admin, logs: Mapping[TopicPartition, Watermarks], wanted: Goal) -> dict[TopicPartition, int]:

@@ -19,7 +19,6 @@ from .positions import Span
 POLL_S = 0.2
 BATCH_MAX = 500
 QUIET_S = 30.0  # longer than a fail-over; a partition without a leader sends nothing
-ENDLESS = 1 << 63  # the end of a span that includes all future records
 SETTINGS = {
     "auto.offset.reset": "earliest",  # retention may overtake a slow reader
     "fetch.queue.backoff.ms": 10,  # a full queue would wait for a second,
@@ -39,7 +38,7 @@ class Reader:
 
     def __init__(self, servers: Servers, settings: Mapping[str, Any] | None = None) -> None:
         self._servers = servers
-        self._consumer = clients.consumer(servers, {**SETTINGS, **(settings or {}), "enable.partition.eof": True})
+        self._consumer = clients.consumer(servers, {**SETTINGS, **(settings or {})}, {"enable.partition.eof": True})
         self._ends: dict[TopicPartition, int] = {}  # of the partitions that are not complete
 
     def __enter__(self) -> Self:
@@ -93,8 +92,8 @@ class Member:
     def __init__(self, servers: Servers, group: str, *, reset: str = "earliest") -> None:
         """`reset` says where to begin without a committed offset: earliest or latest."""
         self._servers = servers
-        settings = {"group.id": group, "enable.auto.commit": True, "enable.partition.eof": True, "auto.offset.reset": reset}
-        self._consumer = clients.consumer(servers, settings)
+        needed = {"group.id": group, "enable.auto.offset.store": False, "enable.partition.eof": True}
+        self._consumer = clients.consumer(servers, {"enable.auto.commit": True, "auto.offset.reset": reset}, needed)
         self._unread: set[TopicPartition] | None = None  # None while the member waits for an assignment
 
     def __enter__(self) -> Self:
@@ -160,3 +159,8 @@ def _unless_revoked() -> Iterator[None]:
 def place_of(message: Message) -> TopicPartition:
     """The topic and the partition of a record."""
     return TopicPartition(message.topic() or "", message.partition() or 0)
+
+
+def reads_committed(servers: Servers) -> bool:
+    """Whether an open transaction ends the log for the consumers of this cluster."""
+    return dict(servers.tuning).get("isolation.level", "").lower() != "read_uncommitted"

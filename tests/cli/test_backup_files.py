@@ -5,15 +5,16 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import click
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.cli.records.backup import files
-from quorumlog.cli.records.backup.blocks import Block, encode, read_block, summaries
-from quorumlog.cli.records.backup.catalogue import Backup, Catalogue, PartitionCopy, TopicCopy, locked
-from quorumlog.cli.records.backup.verify import check
+from quorumlog.admin import AdminError
+from quorumlog.admin.backup import files
+from quorumlog.admin.backup.blocks import encode, read_block, summaries
+from quorumlog.admin.backup.catalogue import Backup, Catalogue, PartitionCopy, TopicCopy, locked
+from quorumlog.admin.backup.verify import check
+from quorumlog.admin.records.block import Block
 from tests.cli.conftest import Run
 
 content = st.none() | st.binary(max_size=9)
@@ -101,7 +102,7 @@ def test_a_full_disk_keeps_what_was_there(tmp_path: Path) -> None:
         half.write(b"half a block")
     assert check(catalogue).problems == []
     full = OSError(errno.ENOSPC, "No space left on device")
-    with mock.patch("os.open", side_effect=full), pytest.raises(click.ClickException, match="No space left on device"):
+    with mock.patch("os.open", side_effect=full), pytest.raises(AdminError, match="No space left on device"):
         files.TopicWriter(catalogue, topic).append(block_of([(1, 5, None, b"second", None)], start=1))
     stored = catalogue.load_topic("orders")
     assert stored.partitions[0].files == [file] and stored.records == 1

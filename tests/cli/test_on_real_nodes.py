@@ -22,22 +22,23 @@ from random import Random
 from typing import Any
 from unittest import mock
 
-import click
 import psutil
 import pytest
 from confluent_kafka import Consumer, Producer
 
+from quorumlog.admin import Admin, AdminError
+from quorumlog.admin.backup.catalogue import Catalogue
+from quorumlog.admin.backup.files import TopicWriter
+from quorumlog.admin.groups import Groups
+from quorumlog.admin.records.block import Block
+from quorumlog.admin.records.gapless import TopicReading, stable_spans
+from quorumlog.admin.records.positions import Span
+from quorumlog.admin.records.targets import ends
+from quorumlog.admin.records.writing import TopicWriting
 from quorumlog.admin.settings.servers import Servers
-from quorumlog.cli.clients import admin_client
-from quorumlog.cli.demo.orders import made_up_orders
 from quorumlog.cli.groups.offsets import committed_offsets
-from quorumlog.cli.records.backup.blocks import Block
-from quorumlog.cli.records.backup.catalogue import Catalogue
-from quorumlog.cli.records.backup.files import TopicWriter
-from quorumlog.cli.records.backup.reading import Span, TopicReading, spans
-from quorumlog.cli.records.backup.targets import ends
-from quorumlog.cli.records.backup.writing import TopicWriting
 from quorumlog.local.cluster import unreadiness
+from quorumlog.local.demo.orders import made_up_orders
 from quorumlog.testing import LocalCluster
 from tests.cli.backup_scenario import PARTITIONS, content, fill, read, succeed
 from tests.cli.conftest import Run
@@ -217,7 +218,7 @@ def test_a_backup_continues_and_is_restored(run: Run, cluster: LocalCluster) -> 
         with mock.patch.object(TopicWriting, "write", interrupted):
             assert run(*restore).exit_code == 1
         assert sum(map(len, read(servers, "again").values())) == 7
-        with mock.patch("quorumlog.cli.records.backup.restore.refuse_active", side_effect=click.ClickException("in use")):
+        with mock.patch.object(Groups, "require_idle", side_effect=AdminError("in use")):
             assert "no offsets were restored for group 'keeper': in use" in run(*restore).output
         succeed(run, *restore)
         restored = read(servers, "again")
@@ -387,21 +388,23 @@ def test_a_backup_notices_what_the_cluster_loses(run: Run, cluster: LocalCluster
     at, notes = ("--bootstrap-server", cluster.bootstrap_servers), list[str]()
     succeed(run, "topics", "create", "losing", "--partitions", 1, "--config", "max.message.bytes=20000", *at)
     assert run("produce", "losing", *at, text="\n".join(map(str, range(50)))).exit_code == 0
-    wanted = spans(admin_client(servers), "losing", [0], notes.append)
+    admin = Admin(servers)
+    wanted = stable_spans(admin, "losing", notes.append)
     succeed(run, "topics", "delete-records", "losing:0", "--before", 10, *at)
-    offsets = [offset for block in TopicReading(servers, "losing", wanted, notes.append).blocks() for offset in block.offsets]
+    offsets = [offset for block in TopicReading(admin, "losing", wanted, notes.append).blocks() for offset in block.offsets]
     assert offsets == list(range(10, 50))
     assert notes == ["losing:0: the cluster deleted offsets 0 to 9 before they were read"]
 
     of_another_leader = {0: Span(start=40, end=50, epoch=9)}  # as if the records before offset 40 had been replaced
-    with pytest.raises(click.ClickException, match="does not continue at offset 40"):
-        list(TopicReading(servers, "losing", of_another_leader, notes.append).blocks())
+    with pytest.raises(AdminError, match="does not continue at offset 40"):
+        list(TopicReading(admin, "losing", of_another_leader, notes.append).blocks())
 
     values = [b"small"] * 30 + [os.urandom(30_000)] + [b"small"] * 30
     block = Block(0, range(61), [1] * 61, [None] * 61, values, [None] * 61)
-    with pytest.raises(click.ClickException, match="larger than its setting"), TopicWriting(servers, "losing", 20_000) as writing:
+    with pytest.raises(AdminError, match="larger than its setting"), TopicWriting(servers, "losing", 20_000) as writing:
         writing.write(block)
-    assert ends(admin_client(servers), "losing", 1) == {0: 80}, "nothing after the refused record: there is no gap"
+    assert ends(admin, "losing", 1) == {0: 80}, "nothing after the refused record: there is no gap"
+    admin.close()
     succeed(run, "topics", "delete", "losing", *at)
 
 

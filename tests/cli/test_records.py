@@ -6,18 +6,19 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import click
 import pytest
 import yaml
-from confluent_kafka import KafkaError, Producer, TopicPartition
+from confluent_kafka import KafkaError, Producer
 
+from quorumlog.admin import AdminError, Servers, TopicPartition
+from quorumlog.admin.records.filters import by_field, by_header, by_key, by_value
+from quorumlog.admin.records.lines import LineError, Record, read_record, record_fields
+from quorumlog.admin.records.positions import ENDLESS, Span
+from quorumlog.admin.records.producing import send_all
+from quorumlog.admin.records.reading import Reader
+from quorumlog.admin.records.shown import table_line, time_of
+from quorumlog.admin.records.sources import Piece, key_before, key_from_field
 from quorumlog.cli.output import json_text, yaml_text
-from quorumlog.cli.records.filters import by_field, by_header, by_key, by_value
-from quorumlog.cli.records.lines import LineError, Record, read_record, record_fields
-from quorumlog.cli.records.produce import send_all
-from quorumlog.cli.records.reading import Reading
-from quorumlog.cli.records.shown import table_line, time_of
-from quorumlog.cli.records.sources import Piece, key_before, key_from_field
 from quorumlog.cli.stopping import TimeIsUp
 from tests.cli.conftest import Run
 
@@ -78,9 +79,12 @@ def test_start_points_and_limits(run: Run, mock_cluster: str, topic: str) -> Non
 def test_fewer_records_than_asked_for_is_a_failure(run: Run, mock_cluster: str, topic: str) -> None:
     """A script that waits for three records learns that there were two."""
     run("produce", topic, "--bootstrap-server", mock_cluster, text="a\nb\n")
-    is_idle = Reading._is_idle_since
+    is_idle, is_wanted, seen = Reader._is_idle, Reader._is_wanted, list[bool]()
     # The time for the two records does not count: on a busy machine, they can need more than the timeout.
-    with mock.patch.object(Reading, "_is_idle_since", lambda reading, since_s: reading.count >= 2 and is_idle(reading, since_s)):
+    with (
+        mock.patch.object(Reader, "_is_wanted", lambda *given: seen.append(is_wanted(*given)) or seen[-1]),
+        mock.patch.object(Reader, "_is_idle", lambda *given: sum(seen) >= 2 and is_idle(*given)),
+    ):
         result = run("consume", topic, "--bootstrap-server", mock_cluster, "--max", 3, "--timeout", 0.1)
     assert result.exit_code == 1 and "2 of 3 records within 0.1 s" in result.output
 
@@ -176,7 +180,7 @@ def test_filters_select_by_content() -> None:
         assert accepts(message) is is_accepted
         assert not accepts(bare)
     for convert, text in ((by_key, "("), (by_header, "=a"), (by_field, "country")):
-        with pytest.raises(click.BadParameter, match="is not"):
+        with pytest.raises(AdminError, match="is not"):
             convert(text)
 
 
@@ -225,13 +229,13 @@ def test_tail_orders_partitions_by_time(run: Run, mock_cluster: str, topic: str)
 def test_the_end_of_the_time_limit_waits_for_what_was_sent() -> None:
     """As Ctrl-C does: otherwise the last records stay in the memory of the client, and nothing says how many."""
 
-    def pieces() -> Iterator[Piece]:
-        yield Piece("line 1", b"a", 1)
+    def items() -> Iterator[tuple[Piece, Record]]:
+        yield Piece("the input", 1, b"a"), Record(None, b"a")
         raise TimeIsUp("no result within 5 s")
 
     delivery = mock.Mock(acknowledged=1, failed=0)
     with pytest.raises(TimeIsUp):
-        send_all(pieces(), None, lambda content: Record(None, content), delivery)
+        send_all(items(), lambda _record: [0], delivery, print)
     delivery.finish.assert_called_once()
 
 
@@ -244,11 +248,12 @@ def test_no_record_ends_the_command() -> None:
 
 def test_reading_goes_on_after_the_present_end() -> None:
     """`tail --follow` prints what comes later, although its consumer reports the end of each partition."""
-    end = mock.Mock(**{"error.return_value": KafkaError(KafkaError._PARTITION_EOF), "partition.return_value": 0})
-    later = mock.Mock(**{"error.return_value": None, "partition.return_value": 0, "offset.return_value": 7})
-    consumer = mock.Mock(**{"consume.side_effect": [[end], [], [later]]})
-    reading = Reading(consumer, [TopicPartition("orders", 0, 7)], count_max=1)
-    assert list(reading.messages()) == [later]
+    place = {"topic.return_value": "orders", "partition.return_value": 0, "offset.return_value": 7}
+    end = mock.Mock(**{"error.return_value": KafkaError(KafkaError._PARTITION_EOF), **place})
+    later = mock.Mock(**{"error.return_value": None, **place})
+    with mock.patch("quorumlog.admin.records.clients.consumer") as made, Reader(Servers("127.0.0.1:1")) as reader:
+        made.return_value.consume.side_effect = [[end], [], [later]]
+        assert next(reader.follow({TopicPartition("orders", 0): Span(7, ENDLESS)})) is later
 
 
 def test_lines_of_json_are_checked() -> None:

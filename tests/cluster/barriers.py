@@ -2,9 +2,8 @@
 
 from contextlib import ExitStack
 
-from confluent_kafka.admin import AdminClient
-
-from quorumlog.cli.records.backup.reading import LATEST, offsets_at
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.topics import LATEST
 from tests.cluster.raw import RawConnection, eventually
 
 
@@ -34,6 +33,6 @@ def _committed(node: RawConnection) -> int | None:
 
 def wait_for_markers(servers: str, topic: str, partitions: int) -> None:
     """Wait until no transaction is open in the topic. As in Kafka, a commit is answered before its markers are written."""
-    client = AdminClient({"bootstrap.servers": servers, "log_level": 2})
-    places = [(topic, number) for number in range(partitions)]
-    eventually(lambda: offsets_at(client, places, LATEST, committed=True) == offsets_at(client, places, LATEST))
+    places = [TopicPartition(topic, number) for number in range(partitions)]
+    with Admin(servers) as admin:
+        eventually(lambda: admin.topics.offsets(places, LATEST, committed=True) == admin.topics.offsets(places, LATEST))

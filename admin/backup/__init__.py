@@ -1,0 +1,4 @@
+"""Back-ups: topics as files, and back into a cluster. See `Creation` in create.py, `check` in verify.py, and restore.py.
+
+Change here: the format of back-ups; what is restored.
+"""

@@ -1,0 +1,116 @@
+"""The data files of a back-up. docs/backup.md describes the format for other programs.
+
+file      `QLRECS` and the format's version (2 bytes), then blocks
+block     payload size (4 bytes), CRC-32C of all that follows (4), number of records (4), first offset (8), last offset (8),
+          latest time (8), payload. Numbers are big-endian.
+payload   zstd(msgpack([offsets, times, keys, values, headers])): five arrays of the same length
+"""
+
+import struct
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, BinaryIO
+
+import cramjam
+import msgpack
+from crc32c import crc32c
+
+from quorumlog.admin.errors import AdminError
+from quorumlog.admin.records.block import Block
+
+MAGIC = b"QLRECS\x00\x01"
+FRAME = struct.Struct(">II")
+SUMMARY = struct.Struct(">Iqqq")
+HEAD_SIZE = FRAME.size + SUMMARY.size
+COMPRESSION_LEVEL = 1
+
+
+class DamagedFile(AdminError):
+    """A file of a back-up is not as it was written."""
+
+
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """What the head of a block says, and where its payload is."""
+
+    count: int
+    first: int
+    last: int
+    newest_ms: int
+    position: int  # of the block in its file
+    size: int  # of its payload
+
+
+def encode(block: Block) -> bytes:
+    columns = [block.offsets, block.times_ms, block.keys, block.values, block.headers]
+    payload = bytes(cramjam.zstd.compress(msgpack.packb(columns, unicode_errors="surrogateescape"), level=COMPRESSION_LEVEL))
+    summary = SUMMARY.pack(len(block), block.offsets[0], block.offsets[-1], max(block.times_ms))
+    return FRAME.pack(len(payload), crc32c(payload, crc32c(summary))) + summary + payload
+
+
+def summaries(path: Path, size: int) -> Iterator[Summary]:
+    """The blocks in the first `size` bytes of a file, without reading their records. Raises DamagedFile."""
+    with _opened(path, size) as file:
+        position = len(MAGIC)
+        while position < size:
+            found, _checksum = _head(file, path, position, size)
+            yield found
+            position += HEAD_SIZE + found.size
+
+
+def read_block(path: Path, partition: int, summary: Summary) -> Block:
+    """One block, checked. Raises DamagedFile."""
+    with path.open("rb") as file:
+        return _read(file, path, partition, summary.position, summary.position + HEAD_SIZE + summary.size)
+
+
+def blocks(path: Path, partition: int, size: int) -> Iterator[Block]:
+    """All blocks in the first `size` bytes of a file, checked. Raises DamagedFile."""
+    with _opened(path, size) as file:
+        position = len(MAGIC)
+        while position < size:
+            yield _read(file, path, partition, position, size)
+            position = file.tell()
+
+
+def _opened(path: Path, size: int) -> BinaryIO:
+    try:
+        file = path.open("rb")
+    except FileNotFoundError:
+        raise DamagedFile(f"{path} is missing") from None
+    if file.seek(0, 2) < size:
+        file.close()
+        raise DamagedFile(f"{path} has {path.stat().st_size} bytes instead of {size}")
+    file.seek(0)
+    if (magic := file.read(len(MAGIC))) != MAGIC:
+        file.close()
+        raise DamagedFile(f"{path} begins with {magic!r} instead of {MAGIC!r}")
+    return file
+
+
+def _head(file: BinaryIO, path: Path, position: int, end: int) -> tuple[Summary, int]:
+    file.seek(position)
+    head = file.read(HEAD_SIZE)
+    if len(head) < HEAD_SIZE:
+        raise DamagedFile(f"{path}: the block at byte {position} is not whole")
+    size, checksum = FRAME.unpack_from(head)
+    if position + HEAD_SIZE + size > end:
+        raise DamagedFile(f"{path}: the block at byte {position} has a wrong size")
+    count, first, last, newest_ms = SUMMARY.unpack_from(head, FRAME.size)
+    return Summary(count, first, last, newest_ms, position, size), checksum
+
+
+def _read(file: BinaryIO, path: Path, partition: int, position: int, end: int) -> Block:
+    found, checksum = _head(file, path, position, end)
+    file.seek(position + FRAME.size)
+    content = file.read(SUMMARY.size + found.size)
+    if crc32c(content) != checksum:
+        raise DamagedFile(f"{path}: the block at byte {position} is damaged: its checksum is wrong")
+    columns: list[Any] = msgpack.unpackb(
+        bytes(cramjam.zstd.decompress(memoryview(content)[SUMMARY.size :])),
+        unicode_errors="surrogateescape",
+        strict_map_key=False,
+        use_list=False,
+    )
+    return Block(partition, *columns)

@@ -1,0 +1,271 @@
+"""What a back-up contains: its documents, and the state of each topic and partition in it.
+
+DIRECTORY/backup.json                       the cluster, groups, rules; the names of the topics
+DIRECTORY/settings.json                     settings of brokers and groups, metadata of offsets; version 0.2 has no such file
+DIRECTORY/topics/TOPIC/topic.json           settings, and the files of each partition with their sizes and offsets
+DIRECTORY/topics/TOPIC/0-000001.records     records of partition 0 (blocks.py)
+
+Each document contains its own checksum, and is replaced in one step. What a document does not mention does not count: bytes and
+files that an interrupted run has left are removed by the next one. Only the owner can read the files.
+"""
+
+import contextlib
+import fcntl
+import json
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from crc32c import crc32c
+
+from quorumlog.admin.errors import AdminError
+
+from .blocks import DamagedFile
+
+FORMAT = 1
+BACKUP, SETTINGS, TOPIC, TOPICS = "backup.json", "settings.json", "topic.json", "topics"
+NO_SETTINGS = (
+    f"the back-up has no {SETTINGS} (version 0.2 writes none): it lacks the settings of brokers and groups, "
+    "and the metadata of offsets"
+)
+FILE_MODE, FOLDER_MODE = 0o600, 0o700
+
+Values = dict[str, str | None]  # settings by name; None if the cluster hides the value
+
+
+@dataclass(frozen=True, slots=True)
+class DataFile:
+    """A file of one partition. Only its first `size` bytes count."""
+
+    name: str
+    size: int
+    records: int
+    first: int  # offset
+    last: int
+    newest_ms: int
+
+
+@dataclass(slots=True)
+class PartitionCopy:
+    """The records of one partition, in the order of their offsets."""
+
+    next: int = 0  # offset at which the next run continues
+    epoch: int | None = None  # of the leader that wrote the last record
+    files: list[DataFile] = field(default_factory=list)
+
+    @property
+    def records(self) -> int:
+        return sum(file.records for file in self.files)
+
+
+@dataclass(slots=True)
+class TopicCopy:
+    """One topic. `settings` are those that differ from the cluster's defaults."""
+
+    name: str
+    id: str
+    replicas: int = 1
+    settings: dict[str, str] = field(default_factory=dict)
+    read_ms: int = 0  # when the last run that read it to its end began
+    largest: int = 0  # bytes of the largest record
+    file_count: int = 0  # ever written: names of files are not used twice
+    partitions: dict[int, PartitionCopy] = field(default_factory=dict)
+
+    @property
+    def records(self) -> int:
+        return sum(partition.records for partition in self.partitions.values())
+
+    @property
+    def size(self) -> int:
+        return sum(file.size for partition in self.partitions.values() for file in partition.files)
+
+
+@dataclass(slots=True)
+class Backup:
+    """What is not about one topic."""
+
+    cluster_id: str
+    topics: list[str] = field(default_factory=list)
+    finished_ms: int | None = None  # end of the last complete run; None while the first one is not complete
+    groups: dict[str, dict[str, dict[int, int]]] = field(default_factory=dict)  # group -> topic -> partition -> offset
+    acls: list[dict[str, str]] = field(default_factory=list)
+    quotas: list[dict[str, Any]] = field(default_factory=list)
+    users: dict[str, list[str]] = field(default_factory=dict)  # mechanisms; Kafka's protocol does not return passwords
+
+
+@dataclass(slots=True)
+class Settings:
+    """A document of its own, because version 0.2 cannot read the others if they have more fields."""
+
+    resources: dict[str, dict[str, Values]] = field(default_factory=dict)  # kind -> name -> values; broker "" is all brokers
+    inherited: dict[str, dict[str, str]] = field(default_factory=dict)  # topic -> the defaults that decide its retention
+    offsets: list[tuple[str, str, int, int, str]] = field(default_factory=list)  # group, topic, partition, offset, metadata
+
+
+class DiskError(AdminError):
+    """The directory cannot be written."""
+
+
+class Catalogue:
+    """The documents of one directory."""
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+
+    def folder(self, topic: str) -> Path:
+        return self.root / TOPICS / topic
+
+    def load(self) -> Backup:
+        """Raises AdminError if there is no back-up, and DamagedFile."""
+        path = self.root / BACKUP
+        if not path.exists():
+            raise AdminError(f"{self.root} contains no back-up: there is no {path}")
+        content = read_document(path)
+        if content.pop("format") != FORMAT:
+            raise AdminError(f"{path} has a newer format than this version of quorumlog can read; expected is {FORMAT}")
+        groups = content.pop("groups")
+        found = Backup(**content)
+        found.groups = {group: {topic: _by_number(ones) for topic, ones in topics.items()} for group, topics in groups.items()}
+        return found
+
+    def save(self, backup: Backup) -> None:
+        write_document(self.root / BACKUP, {"format": FORMAT, **asdict(backup)})
+
+    def load_settings(self) -> Settings | None:
+        """None for a back-up of version 0.2. Raises DamagedFile."""
+        path = self.root / SETTINGS
+        if not path.exists():
+            return None
+        content = read_document(path)
+        return Settings(content["resources"], content["inherited"], content["offsets"])
+
+    def save_settings(self, settings: Settings) -> None:
+        write_document(self.root / SETTINGS, asdict(settings))
+
+    def protect(self) -> None:
+        """Close the folders and files that version 0.2 has left readable by others. Raises DiskError."""
+        for path in [*self.root.glob(TOPICS), *self.root.glob(f"{TOPICS}/**/*")]:
+            with writing(path):
+                if path.stat().st_mode & 0o077 and path.stat().st_uid == os.geteuid():
+                    path.chmod(FOLDER_MODE if path.is_dir() else FILE_MODE)
+
+    def load_topic(self, name: str) -> TopicCopy:
+        """Raises DamagedFile."""
+        content = read_document(self.folder(name) / TOPIC)
+        partitions = content.pop("partitions")
+        found = TopicCopy(**content)
+        for number, one in _by_number(partitions).items():
+            found.partitions[number] = PartitionCopy(one["next"], one["epoch"], [DataFile(**file) for file in one["files"]])
+        return found
+
+    def save_topic(self, topic: TopicCopy) -> None:
+        write_document(self.folder(topic.name) / TOPIC, asdict(topic))
+
+    def remove_leftovers(self, topic: TopicCopy) -> None:
+        """Bytes and files that no document mentions."""
+        sizes = {file.name: file.size for partition in topic.partitions.values() for file in partition.files}
+        for path in self.folder(topic.name).glob("*.records"):
+            if path.name not in sizes:
+                path.unlink()
+            elif path.stat().st_size > sizes[path.name]:
+                os.truncate(path, sizes[path.name])
+
+
+def _by_number(found: Mapping[str, Any]) -> dict[int, Any]:
+    return {int(number): one for number, one in found.items()}
+
+
+def _checksum(content: Any) -> str:
+    return f"{crc32c(json.dumps(content, sort_keys=True).encode()):08x}"
+
+
+def read_document(path: Path) -> dict[str, Any]:
+    """Raises DamagedFile."""
+    try:
+        document = json.loads(path.read_bytes())
+        content: dict[str, Any] = document["content"]
+        is_valid = document["crc32c"] == _checksum(content)
+    except FileNotFoundError:
+        raise DamagedFile(f"{path} is missing") from None
+    except (ValueError, KeyError, TypeError):
+        is_valid = False
+    if not is_valid:
+        raise DamagedFile(f"{path} is damaged: its checksum is wrong")
+    return content
+
+
+def write_document(path: Path, content: Mapping[str, Any]) -> None:
+    """Replaces the document in one step, so that a crash leaves the old one or the new one."""
+    plain = json.loads(json.dumps(content))  # as it is read: the keys of mappings are texts
+    new = path.with_suffix(".new")
+    with writing(new):
+        make_folder(path.parent)
+        new.unlink(missing_ok=True)  # of an interrupted run: it would keep its mode
+        with open(new, "w", encoding="utf-8", opener=private) as file:
+            json.dump({"crc32c": _checksum(plain), "content": plain}, file, indent=1)
+        sync(new)
+        new.replace(path)
+        sync(path.parent)
+
+
+def private(path: str, flags: int) -> int:
+    """For `open(..., opener=private)`: only the owner can read a new file."""
+    return os.open(path, flags, FILE_MODE)
+
+
+def make_folder(path: Path) -> None:
+    """With its parents. Only the owner can open a new one."""
+    if not path.is_dir():
+        make_folder(path.parent)
+        path.mkdir(FOLDER_MODE, exist_ok=True)
+
+
+def sync(path: Path) -> None:
+    """A file's content, or a directory's names, to the disk."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+@contextlib.contextmanager
+def writing(path: Path) -> Iterator[None]:
+    """An error of the disk becomes one line, with what to do."""
+    try:
+        yield
+    except OSError as error:
+        raise DiskError(
+            f"cannot write {path}: {error.strerror or error}. What was written before is kept: the same command continues there"
+        ) from error
+
+
+@contextlib.contextmanager
+def locked(root: Path) -> Iterator[None]:
+    """Only one command at a time changes a directory. Raises AdminError."""
+    if not root.exists():
+        raise AdminError(f"there is no directory {root}")
+    descriptor = os.open(root, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError:
+        os.close(descriptor)
+        raise AdminError(f"another command uses {root}") from None
+    try:
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def chosen(names: Sequence[str], patterns: Sequence[str]) -> list[str]:
+    """The names that a pattern such as `orders-*` selects, or all. Raises AdminError for a pattern that selects none."""
+    import fnmatch
+
+    if not patterns:
+        return sorted(names)
+    for pattern in patterns:
+        if not fnmatch.filter(names, pattern):
+            raise AdminError(f"no topic matches {pattern!r}")
+    return sorted(name for name in names if any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns))

@@ -1,0 +1,224 @@
+"""Adds what is new in a cluster to a back-up."""
+
+import time
+import uuid
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import AdminError, partly
+from quorumlog.admin.groups import Commit
+from quorumlog.admin.observer import SILENT, Observer
+from quorumlog.admin.records import targets
+from quorumlog.admin.records.gapless import TopicReading, stable_spans
+from quorumlog.admin.records.positions import Span
+from quorumlog.wire.ids import TopicPartition
+
+from .catalogue import Backup, Catalogue, DiskError, PartitionCopy, Settings, TopicCopy, chosen
+from .files import TopicWriter
+from .retention import CLUSTER_NAMES
+from .rules import add_rules
+from .settings import read_settings
+
+INTERNAL = ("__consumer_offsets", "__transaction_state", "__share_group_state")
+SAVE_S = 15.0  # at most this much is read again after an interruption
+PASS_S = 10.0  # while a pass takes longer, compaction can remove what it has not read yet
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """What one run adds for one topic."""
+
+    topic: TopicCopy
+    wanted: dict[int, Span]
+    is_compacted: bool
+    replaces: bool  # the records that the back-up already has
+    began_ms: int
+
+    @property
+    def offsets(self) -> int:
+        return sum(span.end - span.start for span in self.wanted.values())
+
+
+class Creation:
+    """One run. `problems` names the topics that could not be read; the others are complete."""
+
+    def __init__(self, admin: Admin, catalogue: Catalogue, patterns: Sequence[str] = (), observer: Observer = SILENT) -> None:
+        """Hold `locked(catalogue.root)` from here to the end of `run`. Raises AdminError."""
+        self._admin, self._catalogue, self._notify, self._progress = admin, catalogue, observer.notify, observer.progress
+        cluster = admin.metadata()
+        self.backup = self._existing() or Backup(cluster.cluster_id or "")
+        if self.backup.cluster_id != (cluster.cluster_id or ""):
+            raise AdminError(
+                f"{catalogue.root} is a back-up of cluster {self.backup.cluster_id}, not of {cluster.cluster_id}: "
+                "each cluster needs a directory of its own"
+            )
+        topics = [topic for topic in cluster.topics.values() if topic.name not in INTERNAL]
+        self._replicas = {topic.name: max(len(one.replicas) for one in topic.partitions) for topic in topics}
+        self._brokers = set(cluster.brokers)
+        holders = {node for topic in cluster.topics.values() for one in topic.partitions for node in one.replicas}
+        self._down = sorted(holders - self._brokers)
+        self._settings = catalogue.load_settings() or Settings()
+        self.names = chosen(list(self._replicas), patterns)
+        self.problems: list[str] = []
+        self._wants_all = not patterns or any(set(pattern) & set("*?[") for pattern in patterns)
+
+    def _existing(self) -> Backup | None:
+        return self._catalogue.load() if (self._catalogue.root / "backup.json").exists() else None
+
+    def planned(self) -> list[Work]:
+        """What is new in each topic. A topic that cannot be continued is a problem."""
+        found = []
+        for name in self.names:
+            try:
+                found.append(self._work(name))
+            except AdminError as error:
+                self.problems.append(f"{name}: {error}")
+        return found
+
+    def run(self) -> list[dict[str, Any]]:
+        """A row for each topic: how much was added, and how much there is."""
+        # Before the ends: what a group has committed is then also in the back-up.
+        commits = self._commits()
+        if self._wants_all:
+            self._note_hidden_topics()
+        self._catalogue.protect()
+        rows = []
+        planned = self.planned()
+        # A topic is in the list before its first record is in the directory.
+        self.backup.topics = sorted({*self.backup.topics, *(work.topic.name for work in planned)})
+        for work in planned:
+            if not work.replaces:
+                self._catalogue.save_topic(work.topic)
+        self._add_settings(list(commits))
+        self._catalogue.save_settings(self._settings)
+        self._catalogue.save(self.backup)
+        for work in planned:
+            before = work.topic.records
+            try:
+                self._read_all(work)
+            except DiskError:
+                raise
+            except AdminError as error:
+                self.problems.append(f"{work.topic.name}: {error}")
+            else:
+                rows.append(_row(work.topic, new_records=work.topic.records - before))
+        self.problems += add_rules(self.backup, self._admin, self._notify)
+        self._add_offsets(commits)
+        self._catalogue.save_settings(self._settings)
+        if not self.problems:
+            self.backup.finished_ms = round(1000 * time.time())
+        self._catalogue.save(self.backup)
+        return rows
+
+    def _commits(self) -> dict[str, dict[TopicPartition, Commit]]:
+        groups = self._admin.groups.all()
+        found, errors = partly(lambda: self._admin.groups.commits(groups))
+        for group, error in errors.items():
+            if not error.is_not_permitted:
+                raise error
+            self._notify(f"the back-up has no offsets of group {group!r}: {error}")
+        return {group: found.get(group, {}) for group in groups}
+
+    def _note_hidden_topics(self) -> None:
+        """A user who may describe all topics is told that a random name is unknown. Others are refused."""
+        if any(error.is_not_permitted for error in self._admin.metadata([f"backup-probe-{uuid.uuid4().hex}"]).errors.values()):
+            self._notify("the user may not describe all topics: the back-up has only those that it may describe")
+
+    def _work(self, name: str) -> Work:
+        now_ms, topic_id = round(1000 * time.time()), targets.topic_id(self._admin, name)
+        described = self._admin.configs.describe(Resource.topic(name))
+        values = {key: one.value or "" for key, one in described.items()}
+        settings = targets.own(described)
+        old = self._catalogue.load_topic(name) if name in self.backup.topics else None
+        if old is not None and old.id != topic_id:
+            raise AdminError("the topic was deleted and created again since the last run; use another directory for the new one")
+        self._settings.inherited[name] = {key: values[key] for key in CLUSTER_NAMES if key in described and key not in settings}
+        is_compacted = "compact" in values["cleanup.policy"]
+        # Compaction removes a tombstone delete.retention.ms after the values before it. A run that comes later would never see
+        # that the key was deleted. Half of the time is left for this run to read the topic.
+        time_ms = int(values["delete.retention.ms"]) // 2
+        replaces = old is not None and old.records > 0 and is_compacted and old.read_ms + time_ms < now_ms
+        topic = old if old is not None and not replaces else TopicCopy(name, topic_id, read_ms=now_ms)
+        topic.file_count = old.file_count if old is not None else 0
+        topic.settings, topic.replicas = settings, self._replicas[name]
+        return Work(topic, self._wanted(topic), is_compacted, replaces, now_ms)
+
+    def _wanted(self, topic: TopicCopy) -> dict[int, Span]:
+        found = stable_spans(self._admin, topic.name, self._notify)
+        for number, now in found.items():
+            copied = topic.partitions.setdefault(number, PartitionCopy())
+            if copied.next > now.end:
+                raise AdminError(
+                    f"partition {number} ends at offset {now.end}, but the back-up already has {copied.next}: "
+                    "the cluster has lost records. Use another directory, and keep this one"
+                )
+            if copied.files and copied.next < now.start:
+                self._notify(
+                    f"{topic.name}:{number}: the cluster deleted offsets {copied.next} to {now.start - 1} since the last run"
+                )
+            is_next = copied.next >= now.start and copied.files
+            found[number] = Span(max(copied.next, now.start), now.end, copied.epoch if is_next else None)
+        return found
+
+    def _read_all(self, work: Work) -> None:
+        """If a key is updated behind the end of a long pass, compaction may remove the older record before the pass reads it. So
+        a compacted topic is read on until a pass is short.
+        """
+        while True:
+            began_s = time.monotonic()
+            self._read(work)
+            if not work.is_compacted or time.monotonic() - began_s < PASS_S:
+                return
+            work = replace(work, wanted=self._wanted(work.topic), replaces=False)
+
+    def _read(self, work: Work) -> None:
+        reading = TopicReading(self._admin, work.topic.name, work.wanted, self._notify)
+        self._catalogue.remove_leftovers(self._catalogue.load_topic(work.topic.name))
+        writer = TopicWriter(self._catalogue, work.topic)
+        saved_s = time.monotonic()
+        with self._progress(work.topic.name, work.offsets) as advance:
+            for block in reading.blocks():
+                writer.append(block)
+                work.topic.partitions[block.partition].epoch = reading.epochs[block.partition]
+                advance(len(block))
+                # While records are replaced, the old ones count until the new ones are complete.
+                if not work.replaces and time.monotonic() - saved_s > SAVE_S:
+                    writer.save()
+                    saved_s = time.monotonic()
+        for number, span in work.wanted.items():
+            copied = work.topic.partitions[number]
+            if span.end > copied.next:
+                # Markers follow the last record. They may be of a later epoch, which a client does not see.
+                copied.next, copied.epoch = span.end, None
+        work.topic.read_ms = work.began_ms
+        writer.save()
+        self._catalogue.remove_leftovers(work.topic)
+
+    def _add_settings(self, groups: Sequence[str]) -> None:
+        earlier = self._settings.resources.get("broker", {})
+        self._settings.resources = read_settings(self._admin, self._brokers, groups, self._notify)
+        for node in map(str, self._down):
+            self._notify(f"broker {node} is down: the back-up has its settings only if an earlier run has read them")
+            if node in earlier:
+                self._settings.resources["broker"][node] = earlier[node]
+
+    def _add_offsets(self, commits: Mapping[str, Mapping[TopicPartition, Commit]]) -> None:
+        self.backup.groups, self._settings.offsets = {}, []
+        for group, found in commits.items():
+            for (topic, number), (offset, metadata) in sorted(found.items()):
+                self.backup.groups.setdefault(group, {}).setdefault(topic, {})[number] = offset
+                if metadata:
+                    self._settings.offsets.append((group, topic, number, offset, metadata))
+
+
+def _row(topic: TopicCopy, new_records: int) -> dict[str, Any]:
+    return {
+        "topic": topic.name,
+        "partitions": len(topic.partitions),
+        "new_records": new_records,
+        "records": topic.records,
+        "bytes": topic.size,
+    }

@@ -1,0 +1,127 @@
+"""Writes and reads the records of one topic of a back-up."""
+
+import bisect
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from quorumlog.admin.records.block import Block
+
+from .blocks import MAGIC, DamagedFile, Summary, blocks, encode, read_block, summaries
+from .catalogue import (
+    Catalogue,
+    DataFile,
+    PartitionCopy,
+    TopicCopy,
+    make_folder,
+    private,
+    sync,
+    writing,
+)
+
+FILE_BYTES = 256 << 20
+
+
+class TopicWriter:
+    """Appends blocks to the files of one topic. They count after `save`. Raises DiskError."""
+
+    def __init__(self, catalogue: Catalogue, topic: TopicCopy) -> None:
+        self._catalogue, self.topic = catalogue, topic
+        self._folder = catalogue.folder(topic.name)
+        self._unsynced: set[Path] = set()
+        self._current: dict[int, DataFile] = {}  # files of this run: finished ones never change, so that copies stay valid
+        with writing(self._folder):
+            make_folder(self._folder)
+
+    def append(self, block: Block) -> None:
+        """At the end of the partition's newest file of this run, or in a new one."""
+        data = encode(block)
+        partition = self.topic.partitions[block.partition]
+        file = self._current.get(block.partition)
+        if file is None or file.size + len(data) > FILE_BYTES:
+            self.topic.file_count += 1
+            name = f"{block.partition}-{self.topic.file_count:06}.records"
+            file = DataFile(name, 0, 0, block.offsets[0], block.offsets[0], 0)
+            data = MAGIC + data
+        else:
+            partition.files.pop()
+        path = self._folder / file.name
+        with writing(path), open(path, "ab", opener=private) as target:
+            target.write(data)
+        newest_ms = max(file.newest_ms, *block.times_ms)
+        file = DataFile(file.name, file.size + len(data), file.records + len(block), file.first, block.offsets[-1], newest_ms)
+        partition.files.append(file)
+        partition.next = block.offsets[-1] + 1
+        self._current[block.partition] = file
+        self._unsynced.add(path)
+        self.topic.largest = max(self.topic.largest, block.largest)
+
+    def save(self) -> None:
+        """Everything that was appended is on the disk, and counts."""
+        for path in sorted(self._unsynced):
+            with writing(path):
+                sync(path)
+        self._unsynced.clear()
+        self._catalogue.save_topic(self.topic)
+
+
+def records(folder: Path, number: int, partition: PartitionCopy, start: int, end: int) -> Iterator[Block]:
+    """The records of a partition from one index to another one, both counted from its first record. Raises DamagedFile."""
+    index = 0
+    for file in partition.files:
+        if index + file.records <= start:
+            index += file.records
+            continue
+        for block in blocks(folder / file.name, number, file.size):
+            if index >= end:
+                return
+            if part := block.part(max(0, start - index), end - index):
+                yield part
+            index += len(block)
+
+
+def count_below(folder: Path, partition: PartitionCopy, offset: int) -> int:
+    """The number of records with a smaller offset: the offset in a restored partition at which its consumer continues."""
+    return _count(folder, partition, lambda one: one.last >= offset, lambda block: bisect.bisect_left(block.offsets, offset))
+
+
+def count_before(folder: Path, partition: PartitionCopy, until_ms: int) -> int:
+    """The number of records before the first one that is not older than a time."""
+
+    def first(block: Block) -> int:
+        return next(index for index, time_ms in enumerate(block.times_ms) if time_ms >= until_ms)
+
+    return _count(folder, partition, lambda one: one.newest_ms >= until_ms, first)
+
+
+def _count(
+    folder: Path, partition: PartitionCopy, has_it: Callable[[DataFile | Summary], bool], index_in: Callable[[Block], int]
+) -> int:
+    """The number of records before one that `has_it` finds in the first file and block with it, and `index_in` in that block."""
+    count = 0
+    for file in partition.files:
+        if not has_it(file):
+            count += file.records
+            continue
+        for one in summaries(folder / file.name, file.size):
+            if has_it(one):
+                return count + index_in(read_block(folder / file.name, 0, one))
+            count += one.count
+    return count
+
+
+def problems(folder: Path, partition: PartitionCopy, number: int) -> Iterator[str]:
+    """What is wrong with the files of a partition. Reads all of them."""
+    previous = -1
+    for file in partition.files:
+        try:
+            found = 0
+            for block in blocks(folder / file.name, number, file.size):
+                if block.offsets[0] <= previous:
+                    yield f"{folder / file.name}: offset {block.offsets[0]} follows {previous}"
+                previous = block.offsets[-1]
+                found += len(block)
+            if (found, previous) != (file.records, file.last):
+                yield f"{folder / file.name} has {found} records up to offset {previous} instead of {file.records} to {file.last}"
+        except DamagedFile as error:
+            yield str(error)
+            previous = file.last

@@ -1,0 +1,66 @@
+"""The settings of a restored topic under which the cluster does not delete the restored records."""
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from quorumlog.admin.errors import AdminError
+
+from . import files
+from .catalogue import TopicCopy
+
+POLICY, AGE, BYTES = "cleanup.policy", "retention.ms", "retention.bytes"
+# The settings of a topic that decide how long its records stay, with the names of their defaults among the brokers' settings.
+CLUSTER_NAMES = {
+    POLICY: "log.cleanup.policy",
+    AGE: "log.retention.ms",
+    BYTES: "log.retention.bytes",
+    "delete.retention.ms": "log.cleaner.delete.retention.ms",
+    "min.compaction.lag.ms": "log.cleaner.min.compaction.lag.ms",
+    "message.timestamp.type": "log.message.timestamp.type",
+}
+KAFKAS_DEFAULTS = {POLICY: "delete", AGE: "604800000", BYTES: "-1"}
+KEEPING = {POLICY: "delete", AGE: "-1", BYTES: "-1"}
+RECORD_BYTES, HEADER_BYTES = 90, 10  # at most, beside the contents; a record may be alone in its batch
+
+
+def losses(
+    folder: Path, source: TopicCopy, counts: Mapping[int, int], values: Mapping[str, str], *, was_compacted: bool, now_ms: int
+) -> dict[str, str]:
+    """Setting -> how a topic with these values would lose restored records. Raises DamagedFile."""
+    found = {}
+    if "compact" in values[POLICY] and not was_compacted and any(counts.values()):
+        found[POLICY] = f"{POLICY}={values[POLICY]} would keep only the last record of each key"
+    if "delete" not in values[POLICY] and POLICY not in found:
+        return found
+    if (limit_ms := int(values[AGE])) >= 0:
+        counted = {number: files.count_before(folder, one, now_ms - limit_ms) for number, one in source.partitions.items()}
+        if old := sum(min(counts[number], count) for number, count in counted.items()):
+            found[AGE] = f"{old} records are older than {AGE}={limit_ms}"
+    if (limit := int(values[BYTES])) >= 0 and any(_exceeds(folder, source, *one, limit) for one in counts.items()):
+        found[BYTES] = f"a partition may be larger than {BYTES}={limit}"
+    return found
+
+
+def _exceeds(folder: Path, source: TopicCopy, number: int, count: int, limit: int) -> bool:
+    """Without compression: how well the producer will compress the records is not known."""
+    size = 0
+    for block in files.records(folder, number, source.partitions[number], 0, count):
+        size += RECORD_BYTES * len(block) + sum(len(one or b"") for column in (block.keys, block.values) for one in column)
+        size += sum(HEADER_BYTES + len(name) + len(value or b"") for some in block.headers for name, value in some or ())
+        if size > limit:
+            return True
+    return False
+
+
+def prevent(name: str, found: Mapping[str, str], chosen: Mapping[str, str]) -> tuple[dict[str, str], list[str]]:
+    """The settings that prevent these losses, and a note for each. Raises AdminError if the user has chosen such a value."""
+    for key, loss in found.items():
+        if key in chosen:
+            raise AdminError(
+                f"topic {name!r} would lose records: {loss}. Use {key}={KEEPING[key]}, or accept the loss with --allow-deletion"
+            )
+    notes = [
+        f"with {key}={KEEPING[key]}, because {loss}. Change it back when they may be deleted, or restore with --allow-deletion"
+        for key, loss in found.items()
+    ]
+    return {key: KEEPING[key] for key in found}, notes

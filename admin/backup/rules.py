@@ -1,0 +1,80 @@
+"""ACLs, quotas and users in a back-up: what Kafka's protocol returns of them, and how they come back."""
+
+from collections.abc import Callable
+from typing import Any
+
+from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import AdminError
+from quorumlog.wire.codes import ErrorCode
+
+from .catalogue import Backup
+
+
+def add_rules(backup: Backup, admin: Admin, notify: Callable[[str], None]) -> list[str]:
+    """Replaces those of an older run. What this client may not see is reported and left out. Returns other problems."""
+    problems = []
+    for name, request in REQUESTS.items():
+        try:
+            setattr(backup, name, request(admin))
+        except AdminError as error:
+            if error.is_retriable:
+                problems.append(f"the {name} were not read: {error}")
+                continue
+            setattr(backup, name, type(getattr(backup, name))())
+            if error.code is not ErrorCode.security_disabled:  # Apache Kafka without an authorizer has no ACLs
+                notify(f"the back-up has no {name}: {error}")
+    return problems
+
+
+def _acls(admin: Admin) -> list[dict[str, str]]:
+    return [
+        {
+            "resource_type": acl.resource_type.name,
+            "pattern_type": acl.pattern_type.name,
+            "resource_name": acl.resource_name,
+            "principal": acl.principal,
+            "host": acl.host,
+            "operation": acl.operation.name,
+            "permission": acl.permission.name,
+        }
+        for acl in admin.acls.describe()
+    ]
+
+
+def _quotas(admin: Admin) -> list[dict[str, Any]]:
+    return [{"entity": dict(limit.entity), "key": limit.key, "value": limit.value} for limit in admin.quotas.describe()]
+
+
+# By field of Backup.
+REQUESTS: dict[str, Callable[[Admin], Any]] = {"acls": _acls, "quotas": _quotas, "users": lambda admin: admin.users.all()}
+
+
+def restore_rules(backup: Backup, admin: Admin) -> None:
+    """ACLs and quotas. Equal ones that exist stay. Raises AdminError."""
+    admin.acls.create(_acl(one) for one in backup.acls)
+    for one in backup.quotas:
+        admin.quotas.alter(one["entity"], {one["key"]: one["value"]})
+
+
+def _acl(one: dict[str, str]) -> Acl:
+    return Acl(
+        ResourceType[one["resource_type"]],
+        PatternType[one["pattern_type"]],
+        one["resource_name"],
+        one["principal"],
+        one["host"],
+        Operation[one["operation"]],
+        Permission[one["permission"]],
+    )
+
+
+def left_out(backup: Backup, are_restored: bool) -> list[str]:
+    """For people: what has to be done by hand."""
+    lines = []
+    if (backup.acls or backup.quotas) and not are_restored:
+        lines.append(f"not restored without --rules: {len(backup.acls)} ACLs, {len(backup.quotas)} quotas")
+    if backup.users:
+        names = ", ".join(backup.users)
+        lines.append(f"create these users again, because Kafka's protocol does not return their passwords: {names}")
+    return lines

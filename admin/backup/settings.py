@@ -1,0 +1,153 @@
+"""The settings of the cluster, of brokers, of groups and of client metrics: how a back-up reads them, and how they come back."""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import ALL_BROKERS, Kind, Resource
+from quorumlog.admin.errors import AdminError, partly
+from quorumlog.admin.records.targets import MIN_IN_SYNC
+
+from .catalogue import Values
+from .retention import CLUSTER_NAMES
+
+KINDS = {"broker": Kind.BROKER, "client metrics": Kind.CLIENT_METRICS, "group": Kind.GROUP}  # also the sources of their values
+EVERY = ALL_BROKERS.name
+GROUPS_AT_ONCE = 500
+# They describe work in progress on the nodes of the origin.
+STATES = ("quorumlog.drained.nodes", "quorumlog.decommissioned.nodes", "quorumlog.balance.moving", "quorumlog.balance.run")
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """One setting that a restore sets."""
+
+    kind: str
+    name: str
+    key: str
+    value: str
+
+    def __str__(self) -> str:
+        return f"{self.key}={self.value} of {_title(self.kind, self.name)}"
+
+    @property
+    def affects_retention(self) -> bool:
+        return self.kind == "broker" and self.key in CLUSTER_NAMES.values()
+
+
+def read_settings(
+    admin: Admin, brokers: Collection[int], groups: Sequence[str], notify: Callable[[str], None]
+) -> dict[str, dict[str, Values]]:
+    """Kind -> name -> the values that it has for itself. What this client may not see is reported and left out."""
+    listed = _listed(admin)
+    names = {
+        "broker": [EVERY, *map(str, sorted(brokers))],
+        "client metrics": [one.name for one in listed if one.kind is Kind.CLIENT_METRICS],
+    }
+    names["group"] = sorted({*groups, *(one.name for one in listed if one.kind is Kind.GROUP)})
+    found: dict[str, dict[str, Values]] = {}
+    for kind in KINDS:
+        found[kind], refused = _described(admin, kind, names[kind])
+        if refused:
+            name, reason = next(iter(refused.items()))
+            others = f" and {len(refused) - 1} others" if len(refused) > 1 else ""
+            notify(f"the back-up has no settings of {_title(kind, name)}{others}: {reason}")
+    return found
+
+
+def _listed(admin: Admin) -> list[Resource]:
+    """Groups can have settings before they exist. Apache Kafka lists them from version 4.1 on."""
+    try:
+        return admin.configs.resources(Kind.GROUP, Kind.CLIENT_METRICS)
+    except AdminError as error:
+        if error.is_retriable:
+            raise
+        return []
+
+
+def _described(admin: Admin, kind: str, names: Sequence[str]) -> tuple[dict[str, Values], dict[str, str]]:
+    """The values of each resource that has some, and the reason for each that the cluster does not describe."""
+    found: dict[str, Values] = {}
+    refused: dict[str, str] = {}
+    for start in range(0, len(names), GROUPS_AT_ONCE):
+        resources = [Resource(KINDS[kind], name) for name in names[start : start + GROUPS_AT_ONCE]]
+        results, errors = partly(partial(admin.configs.describe_all, resources))
+        for resource, error in errors.items():
+            if error.is_retriable:
+                raise error
+            refused[resource.name] = str(error)
+        for resource, settings in results.items():
+            source = "all brokers" if resource == ALL_BROKERS else kind
+            if own := [one for one in settings.values() if one.source == source and one.name not in STATES]:
+                found[resource.name] = {one.name: None if one.is_sensitive else one.value for one in own}
+    return found, refused
+
+
+def plan_settings(
+    admin: Admin,
+    wanted: Mapping[str, Mapping[str, Values]],
+    *,
+    brokers: Collection[int],
+    other_topics: Sequence[str],
+    may_replace: bool,
+) -> tuple[list[Change], list[str]]:
+    """The changes that the cluster would accept, and a note for each setting that is left out or replaces another value."""
+    changes, notes = [], []
+    for kind, resources in wanted.items():
+        absent = [name for name in resources if (node := _node_of(kind, name)) is not None and node not in brokers]
+        present, _ = _described(admin, kind, [name for name in resources if name not in absent])
+        for name, values in resources.items():
+            for key, value in values.items():
+                change, held = Change(kind, name, key, value or ""), present.get(name, {}).get(key)
+                if value is None:
+                    notes.append(f"not restored: {key} of {_title(kind, name)}, because Kafka's protocol hides its value")
+                elif value == held:
+                    continue
+                elif name in absent:
+                    notes.append(f"not restored: {change}, because the cluster has no such broker")
+                elif held is not None and not may_replace:
+                    notes.append(f"not restored without --rules: {change}, which has the value {held}")
+                elif reason := _harm(change, brokers, other_topics) or _alter(admin, change, validate_only=True):
+                    notes.append(f"not restored: {change}: {reason}")
+                else:
+                    changes.append(change)
+                    notes += [] if held is None else [f"{change} replaces the value {held}"]
+    return changes, notes
+
+
+def _harm(change: Change, brokers: Collection[int], other_topics: Sequence[str]) -> str | None:
+    if change.affects_retention and other_topics:
+        return f"it would also apply to topics that are not restored, such as {other_topics[0]!r}"
+    if change.key == MIN_IN_SYNC and int(change.value) > len(brokers):
+        return "the cluster has too few nodes"
+    return None
+
+
+def apply_settings(admin: Admin, changes: Sequence[Change]) -> None:
+    """Raises AdminError."""
+    for change in changes:
+        if reason := _alter(admin, change, validate_only=False):
+            raise AdminError(f"the cluster refuses {change}: {reason}")
+
+
+def _alter(admin: Admin, change: Change, *, validate_only: bool) -> str | None:
+    """The reason, if the cluster refuses the change."""
+    try:
+        admin.configs.alter(Resource(KINDS[change.kind], change.name), {change.key: change.value}, validate_only=validate_only)
+    except AdminError as error:
+        if error.is_retriable:
+            raise
+        return str(error)
+    return None
+
+
+def _node_of(kind: str, name: str) -> int | None:
+    """The broker, if the resource is a single one."""
+    return int(name) if kind == "broker" and name != EVERY else None
+
+
+def _title(kind: str, name: str) -> str:
+    if kind == "broker":
+        return f"broker {name}" if name else "all brokers"
+    return f"{kind} {name!r}"

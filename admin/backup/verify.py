@@ -1,0 +1,43 @@
+"""Reads every byte of a back-up."""
+
+from dataclasses import dataclass, field
+
+from quorumlog.admin.observer import SILENT, Observer
+
+from .blocks import DamagedFile
+from .catalogue import Catalogue
+from .files import problems
+
+
+@dataclass(slots=True)
+class Findings:
+    """A back-up is valid if there are no problems."""
+
+    topics: int = 0
+    records: int = 0
+    size: int = 0  # bytes
+    has_settings: bool = True
+    problems: list[str] = field(default_factory=list)  # each names a file
+
+
+def check(catalogue: Catalogue, observer: Observer = SILENT) -> Findings:
+    """Raises AdminError if there is no back-up, or its first document is damaged."""
+    backup, found = catalogue.load(), Findings()
+    if backup.finished_ms is None:
+        found.problems.append(f"{catalogue.root} is not complete: no run of `quorumlog backup create` has succeeded")
+    try:
+        found.has_settings = catalogue.load_settings() is not None
+    except DamagedFile as error:
+        found.problems.append(str(error))
+    for name in backup.topics:
+        try:
+            topic = catalogue.load_topic(name)
+        except DamagedFile as error:
+            found.problems.append(str(error))
+            continue
+        found.topics, found.records, found.size = found.topics + 1, found.records + topic.records, found.size + topic.size
+        with observer.progress(name, topic.records) as advance:
+            for number, partition in sorted(topic.partitions.items()):
+                found.problems += problems(catalogue.folder(name), partition, number)
+                advance(partition.records)
+    return found

@@ -1,0 +1,52 @@
+"""Copies the records of a topic into another one, in the same cluster or in another one."""
+
+import contextlib
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import InvalidInput
+from quorumlog.admin.metadata import Topic
+from quorumlog.admin.observer import SILENT, Observer
+
+from . import targets
+from .gapless import TopicReading, stable_spans
+from .positions import EARLIEST, Goal
+
+
+class SameTopic(InvalidInput):
+    """A topic cannot be copied into itself."""
+
+
+def copy_topic(
+    admin: Admin, topic: str, to_admin: Admin, target: str, *, start: Goal = EARLIEST, observer: Observer = SILENT
+) -> int:
+    """Copy the committed records that the topic has now, and return their number. A missing target is created like the topic."""
+    source = admin.topics.describe(topic)
+    if target == topic and to_admin.metadata(()).cluster_id == admin.metadata(()).cluster_id:
+        raise SameTopic("TOPIC and TARGET are the same topic")
+    wanted, count = stable_spans(admin, topic, observer.notify, start), 0
+    with (
+        _prepared(admin, source, to_admin, target, observer),
+        observer.progress(target, sum(span.count for span in wanted.values())) as advance,
+        targets.writing(to_admin, target) as writing,
+    ):
+        for block in TopicReading(admin, topic, wanted, observer.notify).blocks():
+            writing.write(block)
+            count += len(block)
+            advance(len(block))
+    return count
+
+
+def _prepared(
+    admin: Admin, source: Topic, to_admin: Admin, target: str, observer: Observer
+) -> contextlib.AbstractContextManager[None]:
+    size = len(source.partitions)
+    if (existing := to_admin.topics.find(target)) is None:
+        replicas, settings = max(len(one.replicas) for one in source.partitions), targets.own_settings(admin, source.name)
+        planned = targets.plan_topic(to_admin, target, partitions=size, replicas=replicas, settings=settings, largest=0)
+        return targets.created(to_admin, planned, observer.notify)
+    if len(existing.partitions) != size:
+        raise InvalidInput(
+            f"topic {target!r} has {len(existing.partitions)} partitions, and {source.name!r} has {size}: "
+            "records could not keep their partitions"
+        )
+    return contextlib.nullcontext()

@@ -1,0 +1,146 @@
+"""What becomes of the records that a producer sends: counts, and messages while records wait or fail."""
+
+import contextlib
+import threading
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
+
+from .lines import Record
+
+NOTICE_S = 5.0
+POLL_S = 0.1
+
+
+class Receipt(NamedTuple):
+    """Where a record is stored. Without acknowledgments (acks=0), the offset is None."""
+
+    line: int | None
+    partition: int
+    offset: int | None
+
+
+class Delivery:
+    """Sends records through one producer and counts what becomes of them. Call `finish` at the end, also after an exception.
+
+    A thread takes the answers, so that a failure is reported also while the next line is awaited. `notify` gets a line about the
+    first record that fails, and one every few seconds while records wait and none is answered; `explain` may know why they wait.
+    """
+
+    def __init__(
+        self,
+        producer: Producer,
+        topic: str,
+        *,
+        notify: Callable[[str], None],
+        explain: Callable[[], str | None],
+        on_stored: Callable[[Receipt], None] | None = None,
+        notice_s: float = NOTICE_S,
+    ) -> None:
+        self._producer = producer
+        self._topic = topic
+        self._on_stored = on_stored
+        self._crash: Exception | None = None  # of a callback in the thread
+        self._notify = notify
+        self._explain = explain
+        self._notice_s = notice_s
+        self._quiet_since = time.monotonic()
+        self._noticed_at = self._quiet_since
+        self._is_over = False
+        self.sent = 0
+        self.acknowledged = 0
+        self.failed = 0
+        self.first_error: KafkaError | None = None
+        self._thread = threading.Thread(target=self._take_answers, name="deliveries", daemon=True)
+        self._thread.start()
+
+    @property
+    def waiting(self) -> int:
+        """How many records have no answer yet."""
+        return self.sent - self.acknowledged - self.failed
+
+    def send(self, record: Record, partition: int, line: int | None = None) -> None:
+        """Hand over one record; waits while librdkafka's queue is full. Raises BufferError if it does not fit an empty one."""
+        self.check()
+        while True:
+            was_empty = not self.waiting
+            try:
+                self._producer.produce(
+                    self._topic,
+                    record.value,
+                    record.key,
+                    partition,
+                    on_delivery=self._on_delivery if self._on_stored is None else partial(self._on_delivery, line=line),
+                    timestamp=record.timestamp_ms or 0,  # 0: now
+                    headers=list(record.headers),
+                )
+            except BufferError:
+                if was_empty:
+                    raise
+                time.sleep(POLL_S)
+                continue
+            self.sent += 1
+            return
+
+    def check(self) -> None:
+        """Raises what a callback has raised."""
+        if self._crash is not None:
+            raise self._crash
+
+    def wait(self, timeout_s: float) -> None:
+        """Until every record is acknowledged or given up, at most for this time."""
+        deadline = time.monotonic() + timeout_s
+        while self.waiting and time.monotonic() < deadline:
+            time.sleep(POLL_S / 10)
+
+    def finish(self, timeout_s: float) -> None:
+        """Wait for the last time. Records without a response count as failed."""
+        self.wait(timeout_s)
+        self._is_over = True
+        self._thread.join()
+        with contextlib.suppress(KafkaException):  # a fatal error is raised again by each call
+            self._producer.purge()
+            self._producer.flush(1)
+        self.failed += self.waiting
+
+    def _take_answers(self) -> None:
+        while not self._is_over:
+            try:
+                self._producer.poll(POLL_S)
+                self._watch(time.monotonic())
+            except KafkaException as error:
+                self.first_error = self.first_error or error.args[0]
+            except OSError as error:  # the output of a callback is full or closed
+                self._crash = self._crash or error
+
+    def _watch(self, now: float) -> None:
+        if self.waiting <= 0:
+            self._quiet_since = now
+        elif now - max(self._quiet_since, self._noticed_at) >= self._notice_s:
+            self._report_waiting(now)
+
+    def _report_waiting(self, now: float) -> None:
+        reason = self._explain()
+        self._notify(
+            f"still waiting for the acknowledgment of {self.waiting} records, none for {now - self._quiet_since:.0f} s"
+            f"{f': {reason}' if reason else ''}"
+        )
+        self._noticed_at = time.monotonic()
+
+    def _on_delivery(self, error: KafkaError | None, message: Message, line: int | None = None) -> None:
+        self._quiet_since = time.monotonic()
+        if error is None:
+            self.acknowledged += 1
+            if self._on_stored is not None and self._crash is None:
+                try:
+                    self._on_stored(Receipt(line, message.partition() or 0, message.offset()))
+                except OSError as crash:  # within `poll`, it would discard the other responses
+                    self._crash = crash
+            return
+        self.failed += 1
+        if self.first_error is None:
+            self.first_error = error
+            self._notify(f"a record was not stored: {error.str()} ({error.name()})")

@@ -1,0 +1,100 @@
+"""The input of a producer as bytes: a file or a pipe, which may be compressed with gzip."""
+
+import gzip
+import os
+import select
+import stat
+import zlib
+from collections.abc import Iterator
+from typing import BinaryIO, cast
+
+from quorumlog.admin import text
+from quorumlog.admin.errors import InvalidInput
+
+GZIP = b"\x1f\x8b\x08"
+OTHERS = {
+    b"PK\x03\x04": "a ZIP archive or a workbook",
+    b"\xd0\xcf\x11\xe0": "a workbook",
+    b"\x28\xb5\x2f\xfd": "compressed with zstd",
+    b"\xfd7zX": "compressed with xz",
+}
+CHUNK_BYTES = 1 << 16
+
+
+class Input:
+    """One pass over a file that the caller closes. `name` is for messages. Each iterator raises InvalidInput."""
+
+    def __init__(self, file: BinaryIO, name: str, encoding: str | None = None) -> None:
+        self._file, self.name, self._encoding = file, name, encoding
+        self._head = b""
+        self.position = 0  # in the file, before decompression
+
+    @property
+    def size(self) -> int | None:
+        """None for a pipe."""
+        try:
+            status = os.fstat(self._file.fileno())
+        except OSError:
+            return None
+        return status.st_size if stat.S_ISREG(status.st_mode) else None
+
+    def has_more(self, timeout_s: float) -> bool:
+        """False if a pipe stays silent for this time."""
+        try:
+            return bool(select.select([self._file], [], [], timeout_s)[0])
+        except (OSError, ValueError):  # it is in memory
+            return True
+
+    def lines(self) -> Iterator[str]:
+        return text.lines(self._unpacked(), self.name, encoding=self._encoding)
+
+    def byte_lines(self) -> Iterator[bytes]:
+        """The same in UTF-8. Bytes that are not UTF-8 stay as they are."""
+        for line in text.byte_lines(self._unpacked(), self.name, encoding=self._encoding):
+            yield line.removeprefix(b"\xef\xbb\xbf")  # files that were joined have several marks
+
+    def raw_lines(self) -> Iterator[bytes]:
+        """The bytes between line feeds, whatever they are."""
+        count, held = 0, bytearray()
+        while chunk := self.read(CHUNK_BYTES):
+            first, *others = chunk.split(b"\n")
+            held += first
+            if len(held) > text.LINE_BYTES_MAX:
+                raise InvalidInput(f"{self.name}, line {count + 1}: the line is longer than {text.LINE_BYTES_MAX} bytes")
+            if others:
+                yield from (bytes(held), *others[:-1])
+                count, held = count + len(others), bytearray(others[-1])
+        if held:
+            yield bytes(held)
+
+    def read(self, size: int) -> bytes:
+        """What is there, up to a size: a pipe is not waited for until it has more."""
+        data, self._head = self._head[:size], self._head[size:]
+        return data or self._take(size)
+
+    def _take(self, size: int) -> bytes:
+        try:
+            data: bytes = getattr(self._file, "read1", self._file.read)(size)
+        except OSError as error:
+            raise InvalidInput(f"cannot read {self.name}: {error.strerror or error}") from error
+        self.position += len(data)
+        return data
+
+    def _unpacked(self) -> BinaryIO:
+        while len(self._head) < 4 and b"\n" not in self._head and (more := self._take(CHUNK_BYTES)):
+            self._head += more
+        if kind := OTHERS.get(self._head[:4]):
+            raise InvalidInput(f"{self.name} is {kind}; expected is text, which may be compressed with gzip")
+        return cast(BinaryIO, _Unzipped(self) if self._head.startswith(GZIP) else self)
+
+
+class _Unzipped:
+    def __init__(self, source: Input) -> None:
+        self._source = source
+        self._file = gzip.GzipFile(fileobj=cast(BinaryIO, source), mode="rb")
+
+    def read(self, size: int) -> bytes:
+        try:
+            return self._file.read1(size)
+        except (OSError, EOFError, zlib.error) as error:
+            raise InvalidInput(f"{self._source.name} is damaged or incomplete (gzip): {error}") from error

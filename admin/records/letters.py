@@ -1,0 +1,176 @@
+"""Dead letters: records with headers that say why they could not be handled.
+
+Those of quorumlog.clients.retries and of Kafka Connect have the same headers. Spring Kafka's have others, with binary numbers.
+
+A replay adds a record to the topic of dead letters, in the same transaction: a tombstone without a key, whose header names the
+letters of its partition that were replayed. So a letter is replayed once, whatever fails.
+"""
+
+import re
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from confluent_kafka import Message
+
+from quorumlog.admin.client import Admin
+
+from .lines import record_fields
+from .positions import EARLIEST, Goal, spans
+from .reading import Reader
+
+# The headers of clients/retries/records.py, which is on a higher floor.
+CONNECT, OWN = "__connect.errors.", "retries."
+TOPIC, PARTITION, OFFSET = (f"{CONNECT}{name}" for name in ("topic", "partition", "offset"))
+ERROR, MESSAGE, STACK = (f"{CONNECT}exception.{name}" for name in ("class.name", "message", "stacktrace"))
+GROUP, ATTEMPTS, TIMESTAMP = (f"{OWN}{name}" for name in ("group", "attempts", "timestamp.ms"))
+REPLAYED = "retries.replayed"
+CONNECTOR = f"{CONNECT}connector.name"
+SPRING = "kafka_dlt-"
+SPRINGS_NAMES = {
+    "original-topic": TOPIC,
+    "original-partition": PARTITION,
+    "original-offset": OFFSET,
+    "original-timestamp": TIMESTAMP,
+    "original-consumer-group": GROUP,
+    "exception-cause-fqcn": ERROR,
+    "exception-fqcn": ERROR,
+    "exception-message": MESSAGE,
+    "exception-stacktrace": STACK,
+}
+SPRINGS_NUMBERS = {PARTITION, OFFSET, TIMESTAMP}
+TOPIC_NAME = re.compile(r"(^|[._-])(dlq|dlt)($|[._-])", re.IGNORECASE)
+NO_CAUSE = "(no cause)"
+
+Place = tuple[int, int]  # partition and offset
+
+
+@dataclass(frozen=True, slots=True)
+class Letter:
+    """One dead letter. What its headers do not say is empty, or None."""
+
+    message: Message
+    causes: Mapping[str, str]
+
+    @property
+    def place(self) -> Place:
+        return self.message.partition() or 0, self.message.offset() or 0
+
+    @property
+    def error(self) -> str:
+        return self.causes.get(ERROR) or NO_CAUSE
+
+    @property
+    def text(self) -> str:
+        return self.causes.get(MESSAGE, "")
+
+    @property
+    def origin(self) -> str | None:
+        """TOPIC:PARTITION:OFFSET of the record."""
+        found = [self.causes.get(name) for name in (TOPIC, PARTITION, OFFSET)]
+        return ":".join(one or "?" for one in found) if found[0] else None
+
+    def number(self, name: str) -> int | None:
+        text = self.causes.get(name, "")
+        return int(text) if text.isascii() and text.isdigit() else None
+
+    def fields(self) -> dict[str, Any]:
+        """As JSON and YAML show it: the record as `consume` does, and the cause."""
+        cause = {
+            "group": self.causes.get(GROUP) or self.causes.get(CONNECTOR),
+            "attempts": self.number(ATTEMPTS),
+            "error": self.causes.get(ERROR),
+            "message": self.causes.get(MESSAGE),
+            "stack": self.causes.get(STACK),
+        }
+        origin = {
+            "topic": self.causes.get(TOPIC),
+            "partition": self.number(PARTITION),
+            "offset": self.number(OFFSET),
+            "timestamp_ms": self.number(TIMESTAMP),
+        }
+        record = record_fields(self.message)
+        record["headers"] = [one for one in record["headers"] if not is_cause(one["key"])]
+        return record | {"from": origin, "cause": cause}
+
+
+@dataclass(slots=True)
+class Cause:
+    """The letters with the same exception. `example` is the message of the last one."""
+
+    error: str
+    count: int = 0
+    first_ms: int = 0
+    last_ms: int = 0
+    example: str = ""
+
+
+def read_letters(admin: Admin, topic: str, start: Goal = EARLIEST) -> Generator[Letter, None, None]:
+    """The letters that were not replayed. Raises AdminError.
+
+    It takes two passes, because a letter comes before the record which says that it was replayed.
+    """
+    wanted = spans(admin, admin.topics.describe(topic).places(), start)
+    with Reader(admin.servers) as reader:
+        replayed = {(one.partition(), offset) for one in reader.read(wanted) for offset in replayed_offsets(one) or ()}
+        for message in reader.read(wanted):
+            if replayed_offsets(message) is None and (message.partition(), message.offset()) not in replayed:
+                yield letter_of(message)
+
+
+def causes_of(letters: Iterable[Letter]) -> list[Cause]:
+    """The most frequent cause first."""
+    causes: dict[str, Cause] = {}
+    for letter in letters:
+        cause, time_ms = causes.setdefault(letter.error, Cause(letter.error)), letter.message.timestamp()[1]
+        cause.first_ms = min(cause.first_ms or time_ms, time_ms)
+        cause.last_ms = max(cause.last_ms, time_ms)
+        cause.count += 1
+        cause.example = letter.text
+    return sorted(causes.values(), key=lambda cause: (-cause.count, cause.error))
+
+
+def is_cause(header: str) -> bool:
+    return header.startswith((CONNECT, OWN, SPRING, "_connect.errors."))
+
+
+def letter_of(message: Message) -> Letter:
+    found: Any = message.headers() or ()
+    causes: dict[str, str] = {}
+    for name, value in found:
+        if name.startswith(SPRING):
+            known = SPRINGS_NAMES.get(name.removeprefix(SPRING))
+            # The cause says more than the exception, which is usually that of the listener.
+            if known is not None and value is not None and not (known in causes and name.endswith("exception-fqcn")):
+                causes[known] = str(int.from_bytes(value, "big")) if known in SPRINGS_NUMBERS else _text(value)
+        elif is_cause(name):
+            causes[name] = _text(value)
+    return Letter(message, causes)
+
+
+def _text(value: bytes | None) -> str:
+    return (value or b"").decode(errors="replace")
+
+
+def replayed_offsets(message: Message) -> Sequence[int] | None:
+    """The letters of the same partition that the record says were replayed. None: it is a letter itself."""
+    found: Any = message.headers() or ()
+    if message.key() is not None or message.value() is not None:
+        return None
+    for name, value in found:
+        if name == REPLAYED:
+            return [int(offset) for offset in _text(value).split(",") if offset.isascii() and offset.isdigit()]
+    return None
+
+
+def wants(place: Sequence[Place], cause: Callable[[bytes], bool] | None, group: str | None) -> Callable[[Letter], bool]:
+    """Which letters a command is about. Everything that is given must apply."""
+
+    def accepts(letter: Letter) -> bool:
+        return (
+            (not place or letter.place in place)
+            and (cause is None or cause(f"{letter.error}: {letter.text}".encode()))
+            and (group is None or letter.causes.get(GROUP) == group)
+        )
+
+    return accepts

@@ -1,0 +1,97 @@
+"""Records as lines of JSON: what `consume --output json` prints, `produce --input json` sends."""
+
+import base64
+import binascii
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from confluent_kafka import Message
+
+from quorumlog.admin.errors import InvalidInput
+
+from . import exact
+
+Header = tuple[str, bytes | None]
+
+
+class LineError(InvalidInput):
+    """A line that cannot be sent: it has no key although one is required, or the client refuses it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """What a line says of a record. Without a value, it is a tombstone."""
+
+    key: bytes | None
+    value: bytes | None
+    headers: Sequence[Header] = ()
+    timestamp_ms: int | None = None  # None: the time at which it is sent
+    topic: str | None = None  # from which it was exported
+    partition: int | None = None
+
+
+def record_fields(message: Message) -> dict[str, Any]:
+    """One record as JSON and YAML show it."""
+    place = {"topic": message.topic(), "partition": message.partition(), "offset": message.offset()}
+    content = _text_field("key", message.key()) | _text_field("value", message.value())
+    found: Any = message.headers() or ()
+    headers = [{"key": key, **_text_field("value", value)} for key, value in found]
+    return place | {"timestamp_ms": message.timestamp()[1]} | content | {"headers": headers}
+
+
+def _text_field(name: str, content: Any) -> dict[str, str | None]:
+    if content is None:
+        return {name: None}
+    try:
+        return {name: content.decode()}
+    except UnicodeDecodeError:
+        return {f"{name}_base64": base64.b64encode(content).decode()}
+
+
+def read_record(line: bytes) -> Record:
+    """The record of such a line. Its offset does not count. Raises LineError."""
+    try:
+        fields = exact.loads(line)
+    except ValueError as error:
+        raise LineError(f"is not JSON: {error}") from error
+    if not isinstance(fields, dict) or not {"value", "value_base64"} & fields.keys():
+        raise LineError("is not a JSON object with a field 'value' (null for a tombstone) or 'value_base64'")
+    headers, time_ms = fields.get("headers") or [], fields.get("timestamp_ms")
+    if not isinstance(headers, list) or not all(isinstance(one, dict) and isinstance(one.get("key"), str) for one in headers):
+        raise LineError("""has 'headers' that are not a list like [{"key": "a", "value": "b"}]""")
+    if time_ms is not None and (type(time_ms) is not int or not 0 < time_ms < 1 << 63):
+        raise LineError(f"has the 'timestamp_ms' {exact.dumps(time_ms)[:40]}; expected are milliseconds since 1970")
+    topic, partition = fields.get("topic"), fields.get("partition")
+    named = tuple((one["key"], _content(one, "value")) for one in headers)
+    return Record(
+        _content(fields, "key"),
+        _content(fields, "value"),
+        named,
+        time_ms,
+        topic if isinstance(topic, str) else None,
+        partition if type(partition) is int and partition >= 0 else None,
+    )
+
+
+def _content(fields: dict[str, Any], name: str) -> bytes | None:
+    if (encoded := fields.get(f"{name}_base64")) is not None:
+        try:
+            return base64.b64decode(encoded, validate=True)
+        except (TypeError, ValueError, binascii.Error) as error:
+            raise LineError(f"has a field '{name}_base64' that is not base64") from error
+    return content_of(fields.get(name), name)
+
+
+def content_of(value: Any, name: str, *, ensure_ascii: bool = False) -> bytes | None:
+    """A text as it is, anything else in JSON's spelling; null is nothing. Raises LineError."""
+    try:
+        return (
+            None
+            if value is None
+            else (value if isinstance(value, str) else exact.dumps(value, ensure_ascii=ensure_ascii)).encode()
+        )
+    except UnicodeEncodeError as error:
+        raise LineError(f"has half of a surrogate pair in the field {name!r}") from error
+    except RecursionError:
+        raise LineError(f"has a field {name!r} that is nested too deeply") from None

@@ -1,0 +1,193 @@
+"""Sends an input to a topic: lines -> pieces (sources.py) -> records (lines.py) -> partitions (placement.py) -> delivery.py."""
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from itertools import chain
+from typing import Any
+
+from confluent_kafka import KafkaError, KafkaException
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import AdminError, InvalidInput
+
+from . import clients
+from .delivery import Delivery, Receipt
+from .lines import LineError, Record
+from .partitioners import PARTITIONERS, Partitioner
+from .placement import Placement
+from .sources import Piece, Read
+
+MESSAGE_TIMEOUT_S = 120.0  # librdkafka's own limit for one record, so waiting for the last ones ends
+MESSAGE_BYTES_MAX = 1_000_000_000  # librdkafka's highest: the topic says how large a record may be
+ANSWER_TIMEOUT_S = MESSAGE_TIMEOUT_S + 10
+INTERRUPTED_TIMEOUT_S = 3.0
+AHEAD_RECORDS, AHEAD_BYTES = 1_000, 8 << 20  # of an export: they show how many partitions its topic had
+
+Item = tuple[Piece, Record]
+
+
+@dataclass(frozen=True, slots=True)
+class Sending:
+    """How records are sent. `rate` is in records per second. Without a partition and a partitioner, see placement.py."""
+
+    topic: str
+    partition: int | None = None
+    partitioner: Partitioner | None = None
+    rate: float | None = None
+    acks: str = "all"
+    compression: str = "none"
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """`problems` is empty if the whole input is stored."""
+
+    acknowledged: int
+    failed: int
+    problems: list[str]
+
+
+def send(
+    admin: Admin,
+    sending: Sending,
+    pieces: Iterable[Piece],
+    read: Read,
+    *,
+    notify: Callable[[str], None] = lambda _text: None,
+    on_stored: Callable[[Receipt], None] | None = None,
+    has_more: Callable[[], bool] = lambda: True,
+) -> Outcome:
+    """Send everything, or what is before a piece that cannot be sent, and wait for the responses. Raises AdminError.
+
+    `has_more` says whether the next piece can be read without a long wait.
+    """
+    topic = admin.topics.find(sending.topic)
+    if topic is not None and sending.partition is not None:
+        topic.places([sending.partition])
+    tuned = dict(admin.servers.tuning).get("partitioner", "").removesuffix("_random")
+    chosen = sending.partitioner or next((one for one in PARTITIONERS.values() if one.setting == f"{tuned}_random"), None)
+    placement = Placement(topic, chosen or (PARTITIONERS["murmur2"] if tuned else None), notify)
+    first, items = _looked_ahead(_items(pieces, read), has_more)
+    is_placed = sending.partition is not None or placement.study_export(admin, first)
+    if not is_placed and any(one.key for one in first):
+        placement.study_topic(admin, for_tombstones=any(one.value is None for one in first))
+    producer = clients.producer(admin.servers, _settings(admin, sending, placement), {"delivery.report.only.error": False})
+    delivery = Delivery(
+        producer, sending.topic, notify=notify, explain=lambda: _hindrance(admin, sending.topic), on_stored=on_stored
+    )
+    place = placement.partitions if sending.partition is None else lambda _record: (sending.partition or 0,)
+    bad = send_all(_paced(items, sending.rate), place, delivery, notify)
+    problems = [f"{bad}; the {delivery.sent} records before it were sent"] if bad else []
+    if delivery.failed:
+        problems.append(f"{delivery.failed} records were not acknowledged: {_reason(admin, sending.topic, delivery.first_error)}")
+    return Outcome(delivery.acknowledged, delivery.failed, problems)
+
+
+def send_all(
+    items: Iterable[Item], place: Callable[[Record], Iterable[int]], delivery: Delivery, notify: Callable[[str], None]
+) -> str:
+    """Returns what is wrong with the first piece that cannot be sent. Also after an interruption, responses are awaited."""
+    problem = ""
+    try:
+        try:
+            for piece, record in items:
+                for partition in place(record):
+                    _send(piece, record, partition, delivery)
+        except AdminError as error:
+            problem = str(error)
+        delivery.wait(ANSWER_TIMEOUT_S)
+    except BaseException:
+        delivery.finish(INTERRUPTED_TIMEOUT_S)
+        notify(f"{delivery.acknowledged} records were acknowledged, {delivery.failed} were not")
+        raise
+    delivery.finish(0)
+    delivery.check()
+    return problem
+
+
+def _send(piece: Piece, record: Record, partition: int, delivery: Delivery) -> None:
+    try:
+        delivery.send(record, partition, piece.line)
+    except KafkaException as error:
+        raise InvalidInput(f"{piece.name} cannot be sent: {error.args[0].str()}") from error
+    except (BufferError, UnicodeError) as error:
+        raise InvalidInput(f"{piece.name} cannot be sent: {error}") from error
+
+
+def _items(pieces: Iterable[Piece], read: Read) -> Iterator[Item]:
+    for piece in pieces:
+        try:
+            yield piece, read(piece)
+        except LineError as error:
+            raise LineError(f"{piece.name} {error}") from error
+
+
+def _looked_ahead(items: Iterator[Item], has_more: Callable[[], bool]) -> tuple[list[Record], Iterator[Item]]:
+    """The first records, and all items. An error among the first ones is raised in its turn."""
+    first: list[Item] = []
+    size, deadline = 0, None
+    try:
+        for piece, record in items:
+            first.append((piece, record))
+            size, deadline = size + len(piece.content), deadline or time.monotonic() + 1
+            is_enough = len(first) == AHEAD_RECORDS or size > AHEAD_BYTES or time.monotonic() > deadline
+            if is_enough or not has_more():
+                break
+    except AdminError as error:
+        items = _raising(error)
+    return [record for _, record in first], chain(first, items)
+
+
+def _raising(error: AdminError) -> Iterator[Item]:
+    yield from ()
+    raise error
+
+
+def _paced(items: Iterable[Item], rate: float | None) -> Iterator[Item]:
+    start_s = time.monotonic()
+    for count, item in enumerate(items):
+        if rate is not None:
+            time.sleep(max(0.0, start_s + count / rate - time.monotonic()))
+        yield item
+
+
+def _settings(admin: Admin, sending: Sending, placement: Placement) -> dict[str, Any]:
+    tuning = dict(admin.servers.tuning)
+    acks = tuning.get("acks") or tuning.get("request.required.acks") or sending.acks
+    return {
+        "acks": acks,
+        "enable.idempotence": acks in ("all", "-1"),
+        "compression.type": sending.compression,
+        "partitioner": placement.partitioner.setting,
+        "linger.ms": 5,
+        "message.max.bytes": MESSAGE_BYTES_MAX,
+        "message.timeout.ms": int(MESSAGE_TIMEOUT_S * 1000),
+    }
+
+
+def _hindrance(admin: Admin, topic: str) -> str | None:
+    """Why the topic cannot take records, as far as the quorum and its replicas show it."""
+    if reason := clients.complaint(admin.servers):
+        return reason
+    try:
+        found = admin.topics.find(topic)
+    except AdminError as error:
+        return str(error)
+    for one in found.partitions if found is not None else ():
+        if one.leader is None:
+            return f"partition {one.number} has no leader"
+        if len(one.in_sync) < len(one.replicas):
+            return f"{len(one.in_sync)} of {len(one.replicas)} replicas of partition {one.number} are in sync"
+    return None if found is not None else f"there is no topic {topic!r}"
+
+
+def _reason(admin: Admin, topic: str, error: KafkaError | None) -> str:
+    if error is None:
+        return "no answer in time"
+    try:
+        if error.code() == KafkaError.INVALID_RECORD and "compact" in admin.configs.of_topic(topic)["cleanup.policy"]:
+            return f"topic {topic!r} is compacted, so each record needs a key; see --key and --key-separator"
+    except AdminError:  # the user may write without seeing the settings
+        pass
+    return str(clients.failure(error, admin.servers))

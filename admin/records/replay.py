@@ -1,0 +1,112 @@
+"""Sends dead letters to where they are handled again, each of them once.
+
+A transaction has some letters and the notes about them. A second replay of the same topic stops the first one.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
+from typing import Any
+
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import InvalidInput
+
+from . import clients
+from .letters import ATTEMPTS, GROUP, OFFSET, PARTITION, REPLAYED, TIMESTAMP, TOPIC, Letter, is_cause
+from .lines import Header
+
+TIMEOUT_S = 60.0
+COUNT_MAX = 500  # letters in one transaction
+KEPT = {TOPIC, PARTITION, OFFSET, TIMESTAMP, GROUP}  # so that the handler receives the record as it was
+
+Target = tuple[str, Sequence[Header]]
+
+
+def to_group(letter: Letter) -> Target:
+    """The first retry topic of the group: no other group receives the record again. Raises InvalidInput."""
+    group, source = letter.causes.get(GROUP), letter.causes.get(TOPIC)
+    if not group or not source or ATTEMPTS not in letter.causes:
+        raise InvalidInput(
+            f"letter {letter.place[0]}:{letter.place[1]} is not from a group with retries of quorumlog.clients; use --to-source"
+        )
+    kept = [(name, text.encode()) for name, text in letter.causes.items() if name in KEPT]
+    return f"{group}.{source}.retry.1", [*_own_headers(letter), *kept]
+
+
+def to_source(letter: Letter) -> Target:
+    """The topic from which the record came. Raises InvalidInput."""
+    source = letter.causes.get(TOPIC)
+    if not source:
+        raise InvalidInput(f"the headers of letter {letter.place[0]}:{letter.place[1]} do not say from which topic it is")
+    return source, _own_headers(letter)
+
+
+def _own_headers(letter: Letter) -> list[Header]:
+    found: Any = letter.message.headers() or ()
+    return [(name, value) for name, value in found if not is_cause(name)]
+
+
+class Replay:
+    """The producer of one replay. Create it before the letters are read: then no other replay of the topic goes on."""
+
+    def __init__(self, admin: Admin, topic: str) -> None:
+        """Raises AdminError."""
+        self._admin, self._topic = admin, topic
+        self._error: KafkaError | None = None
+        settings = {"message.max.bytes": 10**9, "compression.type": "lz4"}
+        admin.topics.describe(topic)
+        self._producer = clients.producer(admin.servers, settings, {"transactional.id": f"quorumlog-dlq-replay.{topic}"})
+        with clients.translated(admin.servers):
+            self._producer.init_transactions(TIMEOUT_S)
+        self._partitions: dict[str, int] = {}
+
+    def send(self, letters: Iterable[Letter], target: Callable[[Letter], Target]) -> int:
+        """The number of letters. Raises AdminError. Transactions that succeeded before remain."""
+        count, remaining = 0, iter(letters)
+        while batch := list(islice(remaining, COUNT_MAX)):
+            try:
+                with clients.translated(self._admin.servers):
+                    self._producer.begin_transaction()
+                    self._fill(batch, target)
+                    self._producer.commit_transaction(TIMEOUT_S)
+            except BaseException:
+                _abort(self._producer)
+                raise
+            count += len(batch)
+        return count
+
+    def _fill(self, batch: Sequence[Letter], target: Callable[[Letter], Target]) -> None:
+        replayed = defaultdict(list)
+        for letter in batch:
+            topic, headers = target(letter)
+            self._produce(topic, self._partition_of(letter, topic), letter.message, headers)
+            replayed[letter.place[0]].append(str(letter.place[1]))
+        for partition, offsets in replayed.items():
+            self._produce(self._topic, partition, None, [(REPLAYED, ",".join(offsets).encode())])
+        self._producer.flush(TIMEOUT_S)
+        if self._error is not None:
+            raise KafkaException(self._error)
+
+    def _produce(self, topic: str, partition: int, message: Message | None, headers: Sequence[Header]) -> None:
+        key, value = (message.key(), message.value()) if message else (None, None)
+        self._producer.produce(topic, value, key, partition, on_delivery=self._on_delivery, headers=list(headers))
+
+    def _on_delivery(self, error: KafkaError | None, _message: Message) -> None:
+        self._error = self._error or error
+
+    def _partition_of(self, letter: Letter, topic: str) -> int:
+        """That of the record, so that the records of a key stay together. Raises NotFound if the topic does not exist."""
+        if topic not in self._partitions:
+            self._partitions[topic] = len(self._admin.topics.describe(topic).partitions)
+        partition = letter.number(PARTITION)
+        return letter.place[0] if partition is None or partition >= self._partitions[topic] else partition
+
+
+def _abort(producer: Producer) -> None:
+    """The error before is the one that counts. A transaction that cannot be aborted ends by its timeout."""
+    try:
+        producer.abort_transaction(TIMEOUT_S)
+    except KafkaException:
+        return

@@ -1,0 +1,41 @@
+"""Keys and values with the schemas of a registry, as JSON."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from confluent_kafka import Message
+
+from quorumlog.admin.errors import NotFound
+from quorumlog.admin.schemas.payloads import PayloadError, Payloads
+
+from .lines import LineError, Record
+from .sources import Piece, Read
+
+
+def decode(message: Message, payloads: Payloads, notify: Callable[[str], None]) -> None:
+    """Replace the key and the value by JSON. Data that its schema does not explain is reported, and stays as it is."""
+    for name, content, change in (("key", message.key(), message.set_key), ("value", message.value(), message.set_value)):
+        try:
+            change(payloads.text_of(content))
+        except PayloadError as error:
+            notify(f"the {name} of partition {message.partition()}, offset {message.offset()}: {error}")
+
+
+def encoding(read: Read, payloads: Payloads, topic: str) -> Read:
+    """The same records with the latest schemas of the topic. Raises NotFound if there is none for values."""
+    keys, values = payloads.encoder(f"{topic}-key"), payloads.encoder(f"{topic}-value")
+    if values is None:
+        raise NotFound(f"there is no schema for values of {topic!r}: see `quorumlog schema register {topic}-value FILE`")
+
+    def read_and_encode(piece: Piece) -> Record:
+        record = read(piece)
+        try:
+            return replace(
+                record,
+                key=record.key if record.key is None or keys is None else keys.encode(record.key, is_key=True),
+                value=None if record.value is None else values.encode(record.value),
+            )
+        except PayloadError as error:
+            raise LineError(str(error)) from error
+
+    return read_and_encode

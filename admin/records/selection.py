@@ -1,0 +1,29 @@
+"""The partitions that a reader means by names or patterns of topics."""
+
+from collections.abc import Collection, Sequence
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import NotFound
+from quorumlog.admin.metadata import Topic
+from quorumlog.wire.ids import TopicPartition
+
+from .filters import expression
+
+
+def select(
+    admin: Admin, topics: Sequence[str], partitions: Collection[int] = (), *, is_regex: bool = False
+) -> list[TopicPartition]:
+    """These partitions of each topic, or all. A pattern selects no internal topic. Raises NotFound."""
+    found = _matching(admin, topics) if is_regex else [admin.topics.describe(name) for name in dict.fromkeys(topics)]
+    return [place for topic in found for place in topic.places(partitions)]
+
+
+def _matching(admin: Admin, patterns: Sequence[str]) -> list[Topic]:
+    expressions = {pattern: expression(pattern, is_whole=True) for pattern in patterns}
+    known, found = admin.topics.all(), {}
+    for pattern, matches in expressions.items():
+        some = {name: topic for name, topic in known.items() if not topic.is_internal and matches(name.encode())}
+        if not some:
+            raise NotFound(f"no topic matches {pattern!r}")
+        found |= some
+    return list(found.values())

@@ -1,0 +1,117 @@
+"""What a producer sends: lines, rows or files, and how their content becomes a record."""
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import NamedTuple
+
+from quorumlog.admin.errors import InvalidInput
+
+from . import exact
+from .files import Input
+from .lines import Header, LineError, Record, content_of, read_record
+from .tables import Table
+
+FILE_BYTES_MAX = 1_000_000_000  # librdkafka's highest
+
+
+class Piece(NamedTuple):
+    """The content of one record, before it is read. `line` is None for a whole file. `key` is that of a row."""
+
+    source: str
+    line: int | None
+    content: bytes
+    key: bytes | None = None
+
+    @property
+    def name(self) -> str:
+        return self.source if self.line is None else f"{self.source}, line {self.line}"
+
+
+Split = Callable[[bytes], tuple[bytes | None, bytes]]
+Read = Callable[[Piece], Record]
+
+
+def lines_of(source: Input, *, is_raw: bool = False, keeps_blank: bool = False) -> Iterator[Piece]:
+    """Text as people save it, without its blank lines. With `is_raw`, the bytes between line feeds."""
+    for number, line in enumerate(source.raw_lines() if is_raw else source.byte_lines(), start=1):
+        if is_raw or keeps_blank or line.strip():
+            yield Piece(source.name, number, line)
+
+
+def rows_of(source: Input, key: str | None = None, separator: str | None = None) -> Iterator[Piece]:
+    """Each row of CSV as a JSON object of texts. An empty field in the column `key` is no key."""
+    table = Table(source.lines(), source.name, separator=separator, key=key)
+    for number, row in table:
+        found = None if table.key_column is None else row[table.key_column].encode()
+        yield Piece(source.name, number, json.dumps(row, ensure_ascii=False).encode(), found or None)
+
+
+def files_of(paths: Iterable[Path]) -> Iterator[Piece]:
+    """Each file byte for byte."""
+    return (Piece(str(path), None, content_in(path)) for path in paths)
+
+
+def content_in(path: Path) -> bytes:
+    """Raises InvalidInput for a file that cannot be read, or is too large for a record."""
+    try:
+        with path.open("rb") as file:
+            if path.stat().st_size <= FILE_BYTES_MAX and len(content := file.read(FILE_BYTES_MAX + 1)) <= FILE_BYTES_MAX:
+                return content
+    except OSError as error:
+        raise InvalidInput(f"{path} cannot be read: {(error.strerror or str(error)).lower()}") from error
+    raise InvalidInput(f"{path} is too large for a record; allowed are {FILE_BYTES_MAX} bytes")
+
+
+def key_from_field(field: str) -> Split:
+    """The key is a field of the line's JSON object: a text as it is, anything else in JSON's spelling, null as no key."""
+
+    def split(line: bytes) -> tuple[bytes | None, bytes]:
+        try:
+            fields = exact.loads(line, exact.BY_VALUE)
+        except ValueError as error:
+            raise LineError(f"is not JSON, so it has no field {field!r}: {error}") from error
+        if not isinstance(fields, dict) or field not in fields:
+            raise LineError(f"is not a JSON object with a field {field!r}")
+        return content_of(fields[field], field, ensure_ascii=True), line
+
+    return split
+
+
+def key_before(separator: str) -> Split:
+    """The key is what stands before the first separator, the value what stands behind it."""
+    mark = separator.encode(errors="surrogateescape")
+
+    def split(line: bytes) -> tuple[bytes | None, bytes]:
+        key, found, value = line.partition(mark)
+        if not found:
+            raise LineError(f"has no separator {separator!r}")
+        return key, value
+
+    return split
+
+
+def fixed_key(key: bytes | None) -> Split:
+    """All records have the same key, or none."""
+    return lambda line: (key, line)
+
+
+def plain(split: Split, headers: Sequence[Header] = (), *, tombstones: bool = False) -> Read:
+    """A piece is a key and a value. With `tombstones`, an empty value is none."""
+
+    def read(piece: Piece) -> Record:
+        key, value = split(piece.content)
+        return Record(piece.key or key, None if tombstones and not value else value, headers)
+
+    return read
+
+
+def exported(headers: Sequence[Header] = ()) -> Read:
+    """A piece is a whole record as JSON. It also gets these headers."""
+
+    def read(piece: Piece) -> Record:
+        record = read_record(piece.content)
+        return replace(record, headers=(*record.headers, *headers)) if headers else record
+
+    return read

@@ -1,0 +1,114 @@
+"""CSV with a header, as spreadsheets and databases save it. Values stay text: no type is guessed."""
+
+import csv
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice
+
+from quorumlog.admin.errors import InvalidInput
+from quorumlog.admin.text import LINE_BYTES_MAX
+
+SEPARATORS = ",;\t|"
+DECLARED = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)  # Excel's first line
+TITLE_LINES_MAX = 20  # above a header that is recognized by a column
+
+
+class Table:
+    """The rows of one file with their line numbers. Empty rows are left out. Raises InvalidInput.
+
+    With `key`, the header is the first line that has this column, in any letter case. `key_column` is its name in the file.
+    """
+
+    def __init__(
+        self, lines: Iterable[str], name: str, *, separator: str | None = None, key: str | None = None, pads: bool = False
+    ) -> None:
+        """With `pads`, a row may have fewer fields than the header."""
+        self._lines, self._name, self._pads = iter(lines), name, pads
+        self._separator = self._given = separator
+        self._header_line = 0
+        self.columns: list[str] = []
+        self.key_column: str | None = None
+        csv.field_size_limit(max(csv.field_size_limit(), LINE_BYTES_MAX))
+        self._read_header(key)
+
+    def __iter__(self) -> Iterator[tuple[int, dict[str, str]]]:
+        number = self._header_line + 1
+        for fields in self._rows() if self.columns else ():
+            if any(map(str.strip, fields)) and not self._is_header(fields):
+                yield number, self._named(fields, number)
+            number = self._header_line + self._reader.line_num + 1
+
+    def _is_header(self, fields: Sequence[str]) -> bool:
+        """Files that were joined have it several times."""
+        return len(self.columns) > 1 and fields[0].strip() == self.columns[0] and _names(fields) == self.columns
+
+    def _read_header(self, key: str | None) -> None:
+        first: list[str] = []
+        for line in self._lines:
+            self._header_line += 1
+            if not first and (declared := DECLARED.fullmatch(line)):
+                self._given = self._given or declared[1]
+            elif line.strip(SEPARATORS + ' "'):
+                self._take_header(line)
+                first = first or self.columns
+                self.key_column = None if key is None else _column(self.columns, key)
+                if key is None or self.key_column is not None or self._header_line > TITLE_LINES_MAX:
+                    break
+        if key is not None and self.key_column is None:
+            raise InvalidInput(f"{self._name} has no column {key}, only {', '.join(first)[:500] or 'none at all'}")
+        if twice := [name for name, count in Counter(self.columns).items() if count > 1]:
+            problem = f"two columns {twice[0]!r}" if twice[0] else "columns without a name"
+            raise self._error(self._header_line, f"the header has {problem}")
+
+    def _take_header(self, line: str) -> None:
+        unquoted = re.sub(r'"[^"]*"', "", line)
+        self._separator = self._given or max(SEPARATORS, key=unquoted.count)
+        self._has_blanks = self._separator != " " and 0 < unquoted.count(f"{self._separator} ") == unquoted.count(self._separator)
+        lines = chain([line], islice(self._lines, TITLE_LINES_MAX))  # a name in quotation marks can have a line break
+        reader = csv.reader((f"{one}\n" for one in lines), delimiter=self._separator, skipinitialspace=self._has_blanks)
+        try:
+            self.columns = _names(next(reader))
+        except csv.Error as error:
+            raise self._error(self._header_line, str(error)) from error
+        self._header_line += reader.line_num - 1
+
+    def _rows(self) -> Iterator[list[str]]:
+        lines = (f"{line}\n" for line in self._lines)
+        self._reader = csv.reader(lines, delimiter=self._separator or ",", skipinitialspace=self._has_blanks, strict=True)
+        done = 0
+        try:
+            for fields in self._reader:
+                done = self._reader.line_num
+                yield fields
+        except csv.Error as error:
+            raise self._error(self._header_line + done + 1, f"this is not CSV; check its quotation marks ({error})") from error
+
+    def _named(self, fields: list[str], number: int) -> dict[str, str]:
+        count = len(self.columns)
+        if any(map(str.strip, fields[count:])) or (len(fields) < count and not self._pads):
+            raise self._error(number, f"it has {len(fields)} fields, and the header in line {self._header_line} has {count}")
+        if count == 1 and not self._given and (other := next((one for one in SEPARATORS[1:] if one in fields[0]), None)):
+            raise self._error(
+                number, f"it has a {other!r}, and the header in line {self._header_line} has none; name the separator"
+            )
+        return dict(zip(self.columns, fields + [""] * (count - len(fields)), strict=False))
+
+    def _error(self, number: int, cause: str) -> InvalidInput:
+        return InvalidInput(f"{self._name}, line {number}: {cause}")
+
+
+def _names(fields: Sequence[str]) -> list[str]:
+    """Without the empty columns at the end."""
+    names = [field.strip() for field in fields]
+    while names and not names[-1]:
+        names.pop()
+    return names
+
+
+def _column(columns: Sequence[str], wanted: str) -> str | None:
+    def plain(name: str) -> str:
+        return re.sub(r"[\s_-]", "", name).casefold()
+
+    similar = [name for name in columns if plain(name) == plain(wanted)]
+    return wanted if wanted in columns else similar[0] if len(similar) == 1 else None

@@ -1,0 +1,174 @@
+"""The topics into which records are copied: created like their origin, with settings that suit old records until the end.
+
+Without them, retention would delete the first records while the last ones are written, records would get the present time or be
+refused for their own, and deduplication would drop records that are far apart in the origin. A topic that is compacted now may
+have records without a key from before.
+"""
+
+import base64
+import contextlib
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Kind, Resource, Settings
+from quorumlog.admin.errors import Refused, Unavailable, error_in
+from quorumlog.admin.topics import LATEST, TIMEOUT_MS
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from .writing import TopicWriting
+
+ANY_TIME = str((1 << 63) - 1)
+WHILE_COPYING = {
+    "cleanup.policy": "delete",
+    "retention.ms": "-1",
+    "retention.bytes": "-1",
+    "message.timestamp.type": "CreateTime",
+    "message.timestamp.before.max.ms": ANY_TIME,
+    "message.timestamp.after.max.ms": ANY_TIME,
+}
+AFTERWARDS = (
+    *WHILE_COPYING,
+    "message.timestamp.difference.max.ms",
+    "quorumlog.dedup.window.ms",
+    "quorumlog.schema.validation",  # the schemas may be restored later
+    "confluent.key.schema.validation",
+    "confluent.value.schema.validation",
+)
+RECORD_OVERHEAD = 4096  # of a batch with one record: its header, and that of the record
+ALLOW_UNSAFE = "quorumlog.allow.unsafe.changes"
+MIN_IN_SYNC = "min.insync.replicas"
+SIZE_MAX = "max.message.bytes"
+
+
+@dataclass(frozen=True, slots=True)
+class NewTarget:
+    """A topic as it will be created. `effective` has the defaults of the cluster, too."""
+
+    name: str
+    partitions: int
+    replicas: int
+    settings: dict[str, str]
+    effective: Mapping[str, str]
+    notes: list[str] = field(default_factory=list)  # what differs from the origin
+
+
+def plan_topic(
+    admin: Admin, name: str, *, partitions: int, replicas: int, settings: Mapping[str, str], largest: int
+) -> NewTarget:
+    """What this cluster accepts of the settings of another one. Raises AdminError if it does not accept the topic."""
+    wanted, notes, brokers = dict(settings), [], len(admin.metadata(()).brokers)
+    if replicas > brokers:
+        notes.append(f"{brokers} replicas instead of {replicas}: there are no more nodes")
+        replicas = brokers
+    if int(wanted.get(MIN_IN_SYNC, 1)) > replicas:
+        notes.append(f"without {MIN_IN_SYNC}={wanted.pop(MIN_IN_SYNC)}, for which there are too few replicas")
+    answer = _try(admin, name, partitions, replicas, wanted)
+    if answer.error_code == ErrorCode.invalid_config:
+        for key, value in list(wanted.items()):
+            if _try(admin, name, partitions, replicas, {key: value}).error_code == ErrorCode.invalid_config:
+                notes.append(f"without {key}={wanted.pop(key)}, which the cluster refuses")
+        answer = _try(admin, name, partitions, replicas, wanted)
+    if (error := error_in(answer)) and error.code is not ErrorCode.topic_already_exists:
+        raise Refused(error.code, f"the cluster does not accept topic {name!r}: {error.message}")
+    effective = {one.name: one.value for one in getattr(answer, "configs", None) or ()}
+    if largest + RECORD_OVERHEAD > int(effective.get(SIZE_MAX) or largest + RECORD_OVERHEAD):
+        wanted[SIZE_MAX] = str(largest + RECORD_OVERHEAD)
+        notes.append(f"with {SIZE_MAX}={wanted[SIZE_MAX]}, because the largest record has {largest} bytes")
+    return NewTarget(name, partitions, replicas, wanted, effective, notes)
+
+
+def _try(admin: Admin, name: str, partitions: int, replicas: int, settings: Mapping[str, str]) -> Struct:
+    configs = [{"name": key, "value": value} for key, value in settings.items()]
+    topic = {"name": name, "num_partitions": partitions, "replication_factor": replicas, "configs": configs}
+    body = {"topics": [topic], "validate_only": True, "timeout_ms": TIMEOUT_MS}
+
+    def attempt() -> Struct:
+        answer: Struct = admin.transport.send(ApiKey.CREATE_TOPICS, body).topics[0]
+        if (error := error_in(answer, f"topic {name!r}")) and error.is_retriable:
+            raise error
+        return answer
+
+    return admin.transport.persist(attempt)
+
+
+@contextlib.contextmanager
+def created(admin: Admin, target: NewTarget, notify: Callable[[str], None]) -> Iterator[None]:
+    """Within the block, the new topic takes old records. It has its final settings at the end, also after an exception."""
+    for note in target.notes:
+        notify(f"{target.name}: {note}")
+    create_for_copying(admin, target)
+    try:
+        yield
+    finally:
+        settle(admin, target.name, target.settings)
+
+
+def writing(admin: Admin, name: str) -> TopicWriting:
+    """A writer whose batches suit the topic."""
+    return TopicWriting(admin.servers, name, int(admin.configs.of_topic(name)[SIZE_MAX]))
+
+
+def create_for_copying(admin: Admin, target: NewTarget) -> None:
+    settings = {key: value for key, value in target.settings.items() if key not in AFTERWARDS}
+    settings |= {key: value for key, value in WHILE_COPYING.items() if key in target.effective}  # older versions lack some
+    admin.topics.create(target.name, partitions=target.partitions, replication_factor=target.replicas, configs=settings)
+
+
+def adopt(admin: Admin, name: str) -> None:
+    """Prepare an existing topic."""
+    known = admin.configs.describe(Resource.topic(name))
+    changes: dict[str, str | None] = dict.fromkeys(key for key in AFTERWARDS if key in own(known))
+    admin.configs.alter(Resource.topic(name), changes | {key: value for key, value in WHILE_COPYING.items() if key in known})
+
+
+def settle(admin: Admin, name: str, settings: Mapping[str, str]) -> None:
+    """Give a topic the settings that it has from now on."""
+    topic, present = Resource.topic(name), own_settings(admin, name)
+    changes = {key: settings.get(key) for key in AFTERWARDS if key in settings or key in present}
+    try:
+        admin.configs.alter(topic, changes)
+    except Refused as error:
+        # The audit topic is protected against a shorter retention. Here, that only ends the temporary one.
+        if error.code is not ErrorCode.policy_violation or ALLOW_UNSAFE not in error.message:
+            raise
+        present[ALLOW_UNSAFE] = "true"
+        admin.configs.alter(topic, {ALLOW_UNSAFE: "true"})
+        admin.configs.alter(topic, changes)
+    if present.get(ALLOW_UNSAFE) != settings.get(ALLOW_UNSAFE):
+        admin.configs.alter(topic, {ALLOW_UNSAFE: settings.get(ALLOW_UNSAFE)})
+
+
+def set_everywhere(admin: Admin, name: str, key: str, value: str) -> None:
+    """Set a topic's setting, and wait until every broker has it."""
+    body = {"resources": [{"resource_type": int(Kind.TOPIC), "resource_name": name, "configuration_keys": [key]}]}
+
+    def confirm(node: int) -> None:
+        if [one.value for one in admin.transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node).results[0].configs] != [value]:
+            raise Unavailable(f"broker {node} does not have {key}={value} of {name} yet")
+
+    admin.configs.alter(Resource.topic(name), {key: value})
+    admin.transport.at_each(admin.metadata(()).brokers, confirm)
+
+
+def own_settings(admin: Admin, name: str) -> dict[str, str]:
+    """Those that the topic has for itself."""
+    return own(admin.configs.describe(Resource.topic(name)))
+
+
+def own(described: Settings) -> dict[str, str]:
+    """The same, of its described settings."""
+    return {key: one.value for key, one in described.items() if one.source == "topic" and one.value is not None}
+
+
+def topic_id(admin: Admin, name: str) -> str:
+    """Another topic of the same name has another one. Back-ups store it in base64 with + and /, unlike Kafka's tools."""
+    return base64.b64encode(admin.topics.describe(name).id.bytes).decode().rstrip("=")
+
+
+def ends(admin: Admin, name: str, partitions: int) -> dict[int, int]:
+    """The end offset of each partition."""
+    found = admin.topics.offsets([TopicPartition(name, number) for number in range(partitions)], LATEST)
+    return {place.partition: offset or 0 for place, offset in found.items()}

@@ -1,0 +1,121 @@
+"""Writes blocks to a topic, so that the records of each partition stay in order, and none is missing in between.
+
+The producer is idempotent and gapless: after a record that the cluster refuses, none of the same producer is stored. The end of a
+partition therefore says how many records have arrived, also after an interruption.
+"""
+
+import contextlib
+import logging
+import time
+from collections.abc import Iterable
+from types import TracebackType
+from typing import Any, Self
+
+from confluent_kafka import KafkaError, KafkaException, Message
+
+from quorumlog.admin.errors import AdminError
+from quorumlog.admin.records.block import Block
+from quorumlog.admin.settings.servers import Servers
+
+from . import clients
+
+STALL_S = 120.0  # longer than the election of a leader, and than a broker needs to start
+POLL_S = 0.1
+QUEUE_RECORDS, QUEUE_KBYTES = 200_000, 128 << 10
+TOO_LARGE = "Message size too large"  # within the text of the error that ends a gapless producer
+BATCH_BYTES, BATCH_OVERHEAD = 1_000_000, 1_000
+NEEDED = {
+    "acks": "all",
+    "enable.idempotence": True,
+    "enable.gapless.guarantee": True,
+    "message.timeout.ms": 0,  # a record that times out would leave a gap; `STALL_S` ends the command instead
+    "delivery.report.only.error": True,
+}
+SETTINGS = {
+    "message.max.bytes": 1_000_000_000,  # the topic says how large a record may be
+    "linger.ms": 20,
+    "queue.buffering.max.messages": QUEUE_RECORDS,
+    "queue.buffering.max.kbytes": QUEUE_KBYTES,
+    "compression.type": "lz4",
+}
+
+
+class TopicWriting:
+    """Within the `with` block, `write` sends blocks to a topic; at its end, all of them are stored, or an exception is raised."""
+
+    def __init__(self, servers: Servers, topic: str, size_max: int) -> None:
+        """`size_max` is the topic's max.message.bytes, which limits whole batches."""
+        self._servers, self._topic = servers, topic
+        self._error: KafkaError | None = None
+        batch_size = min(BATCH_BYTES, max(1, size_max - BATCH_OVERHEAD))
+        # The error that ends the producer is raised here; librdkafka would also log it.
+        quiet = logging.Logger("producer", logging.CRITICAL + 1)
+        own = {"batch.size": batch_size, "error_cb": self._on_error, "logger": quiet}
+        self._producer = clients.producer(servers, SETTINGS | own, NEEDED)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None, /) -> None:
+        try:
+            if kind is None:
+                self._wait(0)
+        finally:
+            # Without `flush`: it would call back with an exception for each purged record.
+            with contextlib.suppress(KafkaException):  # after a refused record, the producer raises that error again
+                self._producer.purge()
+
+    def write(self, block: Block) -> None:
+        """Raises AdminError if the cluster refuses a record, or does not store any for a long time."""
+        produce, on_delivery = self._producer.produce, self._on_delivery
+        topic, partition = self._topic, block.partition
+        columns: Iterable[tuple[Any, ...]] = zip(block.values, block.keys, block.times_ms, block.headers, strict=True)
+        for value, key, time_ms, headers in columns:
+            while True:
+                try:
+                    # librdkafka replaces the time 0 by the present one, so such a record gets the first millisecond after it.
+                    produce(topic, value, key, partition, on_delivery, timestamp=max(1, time_ms), headers=list(headers or ()))
+                    break
+                except BufferError:
+                    if not len(self._producer):
+                        raise AdminError(f"a record of {len(value or b'')} bytes is too large for this command") from None
+                    self._wait(len(self._producer) // 2)
+                except KafkaException as error:
+                    self._error = self._error or error.args[0]
+                    self._check()
+        self._poll(0)
+
+    def _wait(self, most: int) -> None:
+        """Until at most so many records are without an answer."""
+        last_count, last_s = len(self._producer), time.monotonic()
+        while (count := len(self._producer)) > most:
+            self._poll(POLL_S)
+            if len(self._producer) < last_count:
+                last_count, last_s = len(self._producer), time.monotonic()
+            elif time.monotonic() - last_s > STALL_S:
+                reason = clients.complaint(self._servers) or "its partitions may lack a leader or in-sync replicas"
+                raise AdminError(f"{self._topic} stores none of {count} records for {STALL_S:g} s: {reason}")
+        self._check()
+
+    def _poll(self, timeout_s: float) -> None:
+        """Take responses. Raises AdminError if the cluster has refused a record."""
+        try:
+            self._producer.poll(timeout_s)
+        except KafkaException as error:
+            self._error = self._error or error.args[0]
+        self._check()
+
+    def _check(self) -> None:
+        if self._error is None:
+            return
+        if self._error.code() == KafkaError.MSG_SIZE_TOO_LARGE or TOO_LARGE in self._error.str():
+            raise AdminError(f"{self._topic} refuses a record that is larger than its setting max.message.bytes")
+        raise AdminError(f"{self._topic} refuses a record: {self._error.str()} ({self._error.name()})")
+
+    def _on_delivery(self, error: KafkaError | None, _message: Message) -> None:
+        if error is not None and (self._error is None or self._error.code() == KafkaError._GAPLESS_GUARANTEE):
+            self._error = error
+
+    def _on_error(self, error: KafkaError) -> None:
+        if error.fatal():
+            self._error = self._error or error

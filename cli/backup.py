@@ -1,0 +1,160 @@
+"""`quorumlog backup`: create, verify and restore."""
+
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import click
+
+from quorumlog.admin.backup.catalogue import NO_SETTINGS, Catalogue, locked, make_folder, writing
+from quorumlog.admin.records.positions import Ago, At, goal
+from quorumlog.admin.settings.servers import Servers
+from quorumlog.cli.options import admin_of, assignment, client_options, parsed
+from quorumlog.cli.output import output_option, print_data, print_rows, printable, size_text
+from quorumlog.cli.progress import TERMINAL, notify
+
+directory = click.argument("directory", type=click.Path(path_type=Path, file_okay=False))
+topic_option = click.option(
+    "--topic",
+    "patterns",
+    multiple=True,
+    metavar="NAME",
+    help="Only this topic, or those that match a pattern such as 'orders-*'. Repeatable.",
+)
+dry_run = click.option("--dry-run", is_flag=True, help="Show what would be done.")
+
+
+@click.group()
+def backup() -> None:
+    """Copy topics and group offsets to a directory, and restore them into a running cluster.
+
+    \b
+    quorumlog backup create /backups/prod
+    quorumlog backup verify /backups/prod
+    quorumlog backup restore /backups/prod --prefix restored- --dry-run
+    """
+
+
+@backup.command()
+@directory
+@topic_option
+@dry_run
+@client_options
+@output_option
+def create(directory: Path, patterns: tuple[str, ...], dry_run: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Add to DIRECTORY what it does not have yet: records, settings, group offsets, ACLs and quotas.
+
+    The first run copies everything. Each further run, also after an interruption, continues where the last one stopped. Only
+    committed records are copied, up to the end that each partition has when the command begins.
+
+    The exit status is 1 if a topic could not be copied. The others are complete.
+
+    \b
+    quorumlog backup create /backups/prod --topic 'orders-*'
+    """
+    from quorumlog.admin.backup.create import Creation
+
+    admin = admin_of(bootstrap_servers)
+    if dry_run:
+        creation = Creation(admin, Catalogue(directory), patterns, TERMINAL)
+        planned = [{"topic": work.topic.name, "offsets": work.offsets, "replaces": work.replaces} for work in creation.planned()]
+        print_rows(planned, output, columns=("topic", "offsets", "replaces"))
+    else:
+        admin.metadata(())  # no directory for a cluster that cannot be used
+        with writing(directory):
+            make_folder(directory)
+        with locked(directory):
+            creation = Creation(admin, Catalogue(directory), patterns, TERMINAL)
+            rows = creation.run()
+        print_rows(list(map(_with_size, rows)), output, columns=("topic", "partitions", "new_records", "records", "size"))
+    if creation.problems:
+        raise click.ClickException(printable("; ".join(creation.problems)))
+
+
+@backup.command()
+@directory
+@output_option
+def verify(directory: Path, output: str) -> None:
+    """Read the whole back-up in DIRECTORY, and check everything in it by its checksums.
+
+    Names each file that is missing or damaged. The exit status is 0 if there is none, and the back-up is complete.
+
+    \b
+    quorumlog backup verify /backups/prod
+    """
+    from quorumlog.admin.backup.verify import check
+
+    found = check(Catalogue(directory), TERMINAL)
+    if output != "table":
+        print_data(output, {"topics": found.topics, "records": found.records, "bytes": found.size, "problems": found.problems})
+    elif not found.problems:
+        click.echo(f"valid: {found.topics} topics, {found.records} records, {size_text(found.size)}")
+    if not found.has_settings:
+        click.echo(NO_SETTINGS, err=True)
+    if found.problems:
+        raise click.ClickException("\n".join(found.problems))
+
+
+class PointInTime(NamedTuple):
+    """As it was written, and in Unix milliseconds."""
+
+    text: str
+    ms: int
+
+
+def point_in_time(text: str) -> PointInTime:
+    """For `type=`: 2h (ago), 2025-01-31T12:00Z."""
+    if isinstance(found := goal(text), At | Ago):
+        return PointInTime(text, found.timestamp_ms)
+    raise click.BadParameter(f"{text!r} is neither an age such as 2h nor a time such as 2025-01-31T12:00Z")
+
+
+@backup.command()
+@directory
+@topic_option
+@click.option(
+    "--rename", "renamed", multiple=True, type=assignment, metavar="OLD=NEW", help="Another name for a topic. Repeatable."
+)
+@click.option("--prefix", default="", metavar="TEXT", help="Begin the names of the topics that --rename does not name with this.")
+@click.option("--until", type=parsed(point_in_time), metavar="AGE|TIME", help="Only the records before this time.")
+@click.option("--set", "settings", multiple=True, type=assignment, metavar="KEY=VALUE", help="For each new topic. Repeatable.")
+@click.option("--no-groups", is_flag=True, help="Do not restore the offsets and settings of consumer groups.")
+@click.option("--rules", is_flag=True, help="Restore ACLs, quotas and the settings of the cluster and its brokers, too.")
+@click.option("--allow-deletion", is_flag=True, help="Keep a topic's retention even if it deletes restored records.")
+@dry_run
+@client_options
+@output_option
+def restore(directory: Path, no_groups: bool, dry_run: bool, bootstrap_servers: Servers, output: str, **choice: Any) -> None:
+    """Create the topics of the back-up in DIRECTORY in a running cluster, and write their records.
+
+    Records keep their partition, order, time, key and headers. Their offsets begin at 0 and have no gaps. Groups continue at the
+    same record as before: their committed offsets are translated. A topic that exists must be empty. After an interruption, the
+    same command continues.
+
+    With --until, each partition ends before its first record that is not older than an age (2h, 1d) or a time
+    (2025-01-31T12:00Z).
+
+    Whatever is left out or changed is printed before anything is written. If a topic's retention would delete restored records,
+    the topic gets no limit instead.
+
+    The exit status is 1 if something could not be restored, such as the offsets of a group that has members.
+
+    \b
+    quorumlog backup restore /backups/prod --topic orders --rename orders=orders-before --until 2h
+    """
+    from quorumlog.admin.backup.restore import Choice, Restoration
+
+    choice |= {"renamed": dict(choice["renamed"]), "settings": dict(choice["settings"]), "groups": not no_groups}
+    with locked(directory):
+        restoration = Restoration(admin_of(bootstrap_servers), Catalogue(directory), Choice(**choice), TERMINAL)
+        planned = restoration.plan()
+        for line in [f"{one.topic.name}: {note}" for one in planned for note in one.topic.notes] + restoration.notes:
+            notify(line)
+        if not dry_run:
+            restoration.run(planned)
+    print_rows([_with_size(one.row()) for one in planned], output, columns=("topic", "as", "partitions", "records", "size"))
+    if restoration.problems:
+        raise click.ClickException(printable("; ".join(restoration.problems)))
+
+
+def _with_size(row: dict[str, Any]) -> dict[str, Any]:
+    return row | {"size": size_text(row["bytes"])}

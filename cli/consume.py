@@ -1,0 +1,104 @@
+"""`quorumlog consume`: print the records of topics, outside any consumer group or as a member of one."""
+
+import contextlib
+from collections.abc import Callable, Iterable, Sequence
+
+import click
+from confluent_kafka import Message
+
+from quorumlog.admin import Servers
+from quorumlog.admin.records.positions import EARLIEST, LATEST, Goal, goal, open_spans, spans
+from quorumlog.admin.records.reading import Member, Reader, reads_committed
+from quorumlog.admin.records.selection import select
+from quorumlog.admin.records.watch import ClusterWatch
+from quorumlog.cli.options import admin_of, client_connection_option, parsed
+from quorumlog.cli.progress import notify
+from quorumlog.cli.record_options import showing_options, topics_options
+
+RESETS: dict[Goal, str] = {EARLIEST: "earliest", LATEST: "latest"}
+
+
+@click.command()
+@topics_options
+@click.option(
+    "--from", "start", type=parsed(goal), metavar="beginning|end|OFFSET|-N|AGE|TIME", default="beginning", show_default=True
+)
+@click.option(
+    "--to", "end", type=parsed(goal), metavar="OFFSET|AGE|TIME", help="Stop before this offset, or the first record since then."
+)
+@click.option("--max", "count_max", type=click.IntRange(min=1), help="Stop after this number of records.")
+@click.option("--group", help="Read as a member of this consumer group, from its committed offsets.")
+@click.option("--timeout", "timeout_s", type=float, help="Stop if no record arrives for this number of seconds.")
+@click.option("-e", "--until-end", is_flag=True, help="Stop at the offset that is the end when the command starts.")
+@showing_options
+@client_connection_option
+def consume(
+    topics: Sequence[str],
+    is_regex: bool,
+    partitions: Sequence[int],
+    start: Goal,
+    end: Goal | None,
+    count_max: int | None,
+    group: str | None,
+    timeout_s: float | None,
+    until_end: bool,
+    show: Callable[[Message], bool],
+    bootstrap_servers: Servers,
+) -> None:
+    """Print the records of each TOPIC until Ctrl-C, or until one of the limits.
+
+    \b
+    quorumlog consume orders --from 2h --until-end
+    quorumlog consume orders --match-field country=France --max 5 --output json
+    quorumlog consume orders --from -5 --format '{key}: {value}'
+    quorumlog consume orders --schema --match-field country=France
+    quorumlog consume --regex 'orders-.*' --group audit --until-end
+
+    Table: partition:offset, time, key, value and headers, separated by tabs; with several topics, the topic comes first. On a
+    terminal, control characters are escaped.
+    JSON: one object per line, as `quorumlog produce --input json` reads it; what is not UTF-8 is in key_base64 and
+    value_base64. YAML: one document per record. If --timeout ends before --max records have arrived, the exit status is 1.
+
+    --from and --to take an offset, -5 (the last five offsets of each partition), an age (90s, 15m, 2h, 1d) or a time
+    (2025-01-31T12:00Z).
+    With --group, --from applies only if the group has no committed offset, and takes `beginning` or `end`.
+    """
+    if group is not None and (partitions or end or start not in RESETS):
+        raise click.UsageError("a group has no --partition or --to, and --from beginning or end only")
+    admin, end = admin_of(bootstrap_servers), end or (LATEST if until_end else None)
+    places, committed = select(admin, topics, partitions, is_regex=is_regex), reads_committed(bootstrap_servers)
+    if end is not None:
+        wanted = spans(admin, places, start, end, committed=committed)
+    elif group is None:
+        wanted = open_spans(admin, places, start, committed=committed)
+    with contextlib.suppress(KeyboardInterrupt):
+        with ClusterWatch(bootstrap_servers, notify) as watch:
+            if group is None:
+                with Reader(bootstrap_servers) as reader:
+                    count = _show_all(reader.follow(wanted, timeout_s), show, count_max, lambda _: watch.on_record())
+            else:
+                with Member(bootstrap_servers, group, reset=RESETS[start]) as member:
+
+                    def done(message: Message) -> None:
+                        watch.on_record()
+                        member.done(message)
+
+                    ends = {place: span.end for place, span in wanted.items()} if end else None
+                    count = _show_all(
+                        member.follow(sorted({one.topic for one in places}), ends, timeout_s), show, count_max, done
+                    )
+        if count_max is not None and count < count_max and end is None:
+            raise click.ClickException(f"{count} of {count_max} records within {timeout_s:g} s")
+
+
+def _show_all(
+    messages: Iterable[Message], show: Callable[[Message], bool], count_max: int | None, done: Callable[[Message], None]
+) -> int:
+    """A record is done when it is printed, or when a filter has left it out."""
+    count = 0
+    for message in messages:
+        count += show(message)
+        done(message)
+        if count == count_max:
+            break
+    return count

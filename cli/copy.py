@@ -1,0 +1,50 @@
+"""`quorumlog copy`: the records of a topic into another one, in the same cluster or in another one."""
+
+from dataclasses import replace
+
+import click
+
+from quorumlog.admin.records.copying import SameTopic, copy_topic
+from quorumlog.admin.records.positions import Goal, goal
+from quorumlog.admin.settings.choice import Source, choose
+from quorumlog.admin.settings.servers import Servers
+from quorumlog.cli.options import addresses, admin_of, client_options, parsed
+from quorumlog.cli.progress import TERMINAL
+
+
+@click.command()
+@click.argument("topic")
+@click.argument("target")
+@click.option(
+    "--from", "start", type=parsed(goal), metavar="beginning|OFFSET|-N|AGE|TIME", default="beginning", show_default=True
+)
+@click.option("--to-bootstrap-server", "to_addresses", type=addresses, metavar="HOST:PORT[,...]", help="The cluster of TARGET.")
+@click.option("--to-command-config", "to_config", metavar="FILE", help="Client properties for the cluster of TARGET.")
+@client_options
+def copy(
+    topic: str, target: str, start: Goal, to_addresses: str | None, to_config: str | None, bootstrap_servers: Servers
+) -> None:
+    """Copy the records that TOPIC has now to the topic TARGET.
+
+    \b
+    quorumlog copy orders orders-test --from 1h
+    quorumlog copy orders orders --to-bootstrap-server other:9092
+
+    Records keep their partition, order, time, key and headers, but not their offsets. Only committed records are copied.
+
+    If TARGET does not exist, it is created with the partitions and settings of TOPIC. Otherwise the records are appended, and it
+    must have as many partitions. If the command fails, TARGET has the first records of each partition: delete it, or what it has.
+    """
+    to_admin = admin_of(replace(_servers_of_target(bootstrap_servers, to_addresses, to_config), tuning=bootstrap_servers.tuning))
+    try:
+        count = copy_topic(admin_of(bootstrap_servers), topic, to_admin, target, start=start, observer=TERMINAL)
+    except SameTopic as error:
+        raise click.UsageError(str(error)) from error
+    click.echo(f"{count} records copied to {target}")
+
+
+def _servers_of_target(source: Servers, to_addresses: str | None, to_config: str | None) -> Servers:
+    """The same cluster unless an option names another one."""
+    if to_config is None:
+        return source if to_addresses is None else source.at([to_addresses])
+    return choose(to_addresses or source.addresses, are_given=to_addresses is not None, source=Source(to_config, is_option=True))

@@ -1,0 +1,227 @@
+"""`quorumlog demo`: three nodes, a stream of orders, a kill -9 in the middle, and the count of what was lost: 0."""
+
+import contextlib
+import signal
+import sys
+import time
+from collections import Counter
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import click
+from confluent_kafka import KafkaException
+from rich import box
+from rich.console import Console
+from rich.markup import escape
+from rich.padding import Padding
+from rich.table import Table
+
+from quorumlog.admin import Admin, AdminError
+from quorumlog.admin.metadata import Partition
+from quorumlog.admin.observer import Advance
+from quorumlog.cli.output import printable
+from quorumlog.cli.progress import progress
+from quorumlog.cli.stopping import StopRequested, StopSignals
+from quorumlog.local.cluster import LocalProcesses
+from quorumlog.local.demo.check import Verdict, read_back
+from quorumlog.local.demo.orders import OrdersError, count_orders_in, made_up_orders, orders_in
+from quorumlog.local.demo.stream import PRODUCER_COUNT, OrderStream
+from quorumlog.local.layout import LocalClusterError, ReservedPorts
+from quorumlog.local.scratch import ScratchDirectory
+
+TOPIC = "orders"
+NODE_COUNT = 3
+PARTITION_COUNT = 6
+DEFAULT_RECORDS = 60_000
+STREAM_S = 20.0  # how long the orders take when nothing slows them down
+KILL_AT = 0.35  # of the orders
+RETURN_AT = 0.65
+STEP_TIMEOUT_S = 90.0
+CHECK_S = 0.1
+
+
+class DemoError(Exception):
+    """A step of the demo did not happen in time."""
+
+
+@click.command()
+@click.option("--events", type=click.Path(path_type=Path, exists=True, dir_okay=False), help="A CSV file with a CustomerID.")
+@click.option("--records", type=click.IntRange(min=1000), help=f"[default: {DEFAULT_RECORDS}, or the file's]")
+def demo(events: Path | None, records: int | None) -> None:
+    """Run three nodes, stream orders through them, and kill one node: no acknowledged order is lost, repeated or reordered.
+
+    \b
+    quorumlog demo --records 10000
+    """
+    try:
+        total = count_orders_in(events, records) if events else records or DEFAULT_RECORDS
+    except OrdersError as error:
+        raise click.BadParameter(printable(str(error)), param_hint="--events") from error
+    scratch = ScratchDirectory("quorumlog-demo-")
+    try:
+        with StopSignals() as signals:
+            is_good = Story(scratch.path, events, total, signals).run()
+    except (DemoError, AdminError, LocalClusterError, KafkaException) as error:
+        click.echo(f"The demo failed: {error}", err=True)
+        is_good = False
+    except StopRequested:
+        scratch.remove()
+        click.echo("stopped", err=True)
+        sys.exit(1)
+    if not is_good:
+        scratch.keep()
+        click.echo(f"The nodes' logs and data are in {scratch.path}", err=True)
+        sys.exit(1)
+    scratch.remove()
+
+
+class Story:
+    """One run, which prints each step."""
+
+    def __init__(self, directory: Path, events: Path | None, total: int, signals: StopSignals) -> None:
+        self._console = Console(highlight=False)
+        self._began_s = time.monotonic()
+        self._processes = LocalProcesses(directory, die_with_parent=True, on_wait=signals.check)
+        self._signals = signals
+        self._events = events
+        self._total = total
+        self._ports = ReservedPorts(NODE_COUNT)
+        self._closing = contextlib.ExitStack()
+        self._advance: Advance = lambda _count: None
+        self._shown = 0  # acknowledged orders in the bar
+
+    def run(self) -> bool:
+        """Run all steps. True if no guarantee was violated. No process is left running."""
+        try:
+            self._start_cluster()
+            stream = self._start_orders()
+            try:
+                with progress("orders acknowledged", self._total) as self._advance:
+                    victim = self._lose_the_busiest_node(stream)
+                    self._bring_back(victim, stream)
+                    self._await_last_acknowledgment(stream)
+            finally:
+                stream.abort()
+            return self._judge(stream)
+        finally:
+            self._closing.close()
+            self._processes.kill_all()
+            self._ports.release()
+
+    # The chapters
+
+    def _start_cluster(self) -> None:
+        began_s = time.monotonic()
+        self._processes.up(node_count=NODE_COUNT, base_port=self._ports.base_port, timeout_s=STEP_TIMEOUT_S)
+        self._say(f"[bold]{NODE_COUNT} nodes[/] are ready after {time.monotonic() - began_s:.1f} s: {self._bootstrap}")
+        self._admin = self._closing.enter_context(Admin(self._bootstrap, timeout_s=STEP_TIMEOUT_S))
+        self._admin.topics.create(
+            TOPIC, partitions=PARTITION_COUNT, replication_factor=NODE_COUNT, configs={"min.insync.replicas": "2"}
+        )
+        self._say(f"topic [bold]{TOPIC}[/]: {PARTITION_COUNT} partitions on {NODE_COUNT} nodes each, min.insync.replicas=2")
+        self._show_leaders()
+
+    def _start_orders(self) -> OrderStream:
+        orders = orders_in(self._events, self._total) if self._events else made_up_orders(self._total)
+        stream = OrderStream(self._bootstrap, TOPIC, orders, pace=self._total / STREAM_S)
+        source = f"from {escape(printable(self._events.name))}" if self._events else "made up"
+        how = f"keyed by customer, through {PRODUCER_COUNT} producers: acks=all, idempotent"
+        self._say(f"{self._total:,} orders ({source}), {how}")
+        stream.start()
+        return stream
+
+    def _lose_the_busiest_node(self, stream: OrderStream) -> int:
+        self._wait(stream, lambda: stream.sent >= KILL_AT * self._total, "orders to flow")
+        led = {one.number: one.leader for one in self._partitions() if one.leader is not None}
+        victim = Counter(led.values()).most_common(1)[0][0]
+        partitions = sorted(number for number, leader in led.items() if leader == victim)
+        fail_over = stream.watch_fail_over(partitions)
+        self._processes.signal(victim, signal.SIGKILL)
+        self._say(f"[bold red]kill -9 node {victim}[/], the leader of partitions {_listed(partitions)}")
+        self._wait(stream, lambda: not fail_over.pending, f"partitions {_listed(partitions)} to take orders again")
+        slowest = max(fail_over.took_s.values())
+        self._say(f"[bold green]all partitions take orders again[/] {slowest:.2f} s after the kill, on two nodes")
+        self._show_leaders()
+        return victim
+
+    def _bring_back(self, victim: int, stream: OrderStream) -> None:
+        self._wait(stream, lambda: stream.sent >= RETURN_AT * self._total, "more orders")
+        began_s = time.monotonic()
+        self._processes.start(victim, timeout_s=STEP_TIMEOUT_S)
+        self._say(f"node {victim} is [bold]back[/] and ready after {time.monotonic() - began_s:.1f} s; it has to catch up")
+        self._wait(stream, self._is_all_in_sync, f"node {victim} to catch up", must_run=False)
+        self._say(f"[bold green]node {victim} is in sync[/] on all partitions {time.monotonic() - began_s:.1f} s after its start")
+
+    def _await_last_acknowledgment(self, stream: OrderStream) -> None:
+        self._wait(stream, lambda: not stream.is_running, "the last acknowledgments", must_run=False)
+        stream.check()
+        self._say(f"{stream.sent:,} orders sent, {stream.acknowledged:,} acknowledged, {stream.failed:,} refused")
+        waits = ", ".join(f"{wait.longest_s:.2f} s" for wait in stream.waits)
+        self._say(f"longest time without an acknowledgment, per producer: {waits}")
+        self._show_leaders()
+
+    def _judge(self, stream: OrderStream) -> bool:
+        self._say("reading everything back")
+        verdict = read_back(self._bootstrap, TOPIC, stream.ledger, self._signals.check)
+        unanswered = stream.sent - stream.acknowledged
+        self._say(f"{verdict.read:,} records read")
+        self._show_verdict(verdict, unanswered)
+        if stream.first_error is not None:
+            self._say(f"first error of a producer: {stream.first_error.str()}")
+        return verdict.is_good and unanswered == 0
+
+    # Helpers
+
+    @property
+    def _bootstrap(self) -> str:
+        return self._processes.bootstrap_servers
+
+    def _partitions(self) -> Sequence[Partition]:
+        return self._admin.topics.describe(TOPIC).partitions
+
+    def _is_all_in_sync(self) -> bool:
+        return all(len(one.in_sync) == NODE_COUNT for one in self._partitions())
+
+    def _wait(self, stream: OrderStream, is_done: Callable[[], bool], what: str, *, must_run: bool = True) -> None:
+        """Check repeatedly. Raises DemoError after STEP_TIMEOUT_S, or if the stream ended although it `must_run`."""
+        deadline = time.monotonic() + STEP_TIMEOUT_S
+        while not is_done():
+            self._signals.check()
+            stream.check()
+            if must_run and not stream.is_running:
+                raise DemoError(f"the orders ended while waiting for {what}")
+            if time.monotonic() > deadline:
+                raise DemoError(f"{what} did not happen within {STEP_TIMEOUT_S:g} s")
+            shown, self._shown = self._shown, stream.acknowledged
+            self._advance(self._shown - shown)
+            time.sleep(CHECK_S)
+
+    def _say(self, text: str) -> None:
+        self._console.print(f"[dim]{time.monotonic() - self._began_s:5.1f} s[/]  {text}", soft_wrap=True)
+
+    def _show_leaders(self) -> None:
+        rows = self._partitions()
+        table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
+        table.add_column("partition")
+        for row in rows:
+            table.add_column(str(row.number), justify="right")
+        table.add_row("leader", *(_node_name(row.leader) for row in rows))
+        table.add_row("in sync", *(",".join(map(str, sorted(row.in_sync))) for row in rows))
+        self._console.print(Padding(table, (0, 0, 0, 9)))
+
+    def _show_verdict(self, verdict: Verdict, unanswered: int) -> None:
+        counts = {"lost": verdict.lost, "twice": verdict.twice, "out of order": verdict.out_of_order}
+        # The others are shown only if they happened.
+        counts |= {name: count for name, count in (("altered", verdict.altered), ("unanswered", unanswered)) if count}
+        style = "bold red" if any(counts.values()) else "bold green"
+        self._say(f"[{style}]{', '.join(f'{name}: {count:,}' for name, count in counts.items())}[/]")
+
+
+def _node_name(node_id: int | None) -> str:
+    return "none" if node_id is None else f"node {node_id}"
+
+
+def _listed(numbers: Sequence[int]) -> str:
+    """1, 2 and 3."""
+    *others, last = [str(number) for number in numbers]
+    return f"{', '.join(others)} and {last}" if others else last

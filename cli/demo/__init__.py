@@ -1,4 +1,0 @@
-"""`quorumlog demo`: a stream of orders through three nodes, one of which is killed.
-
-Change here: the demonstration.
-"""

@@ -1,0 +1,180 @@
+"""`quorumlog produce`: each line of the standard input, each row or each file becomes a record."""
+
+import os
+from collections.abc import Iterable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any, BinaryIO
+
+import click
+
+from quorumlog.admin import Servers
+from quorumlog.admin.observer import Advance
+from quorumlog.admin.records import sources
+from quorumlog.admin.records.delivery import Receipt
+from quorumlog.admin.records.files import Input
+from quorumlog.admin.records.partitioners import PARTITIONERS
+from quorumlog.admin.records.producing import Sending, send
+from quorumlog.cli.options import admin_of, assignment, client_options
+from quorumlog.cli.output import output_option, print_data, print_item, printable
+from quorumlog.cli.progress import notify, progress
+from quorumlog.cli.record_options import payloads_of, schema_options
+
+FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+PIPE_WAIT_S = 0.5  # for more lines, before the first ones are sent
+
+
+def separator(text: str) -> str:
+    """One character, for `type=`."""
+    found = "\t" if text in ("tab", r"\t") else text
+    if len(found) != 1 or found in '"\r\n':
+        raise click.BadParameter(f"{text!r} is not one character such as ; or tab")
+    return found
+
+
+@click.command()
+@click.argument("topic")
+@click.option("--key", "key_field", metavar="FIELD", help="The key is this field of JSON objects, or this column of CSV.")
+@click.option("--key-separator", metavar="SEP", help="Each line contains the key, SEP and the value.")
+@click.option("-k", "--fixed-key", metavar="TEXT", help="The key of each record.")
+@click.option(
+    "--input",
+    "input_format",
+    type=click.Choice(["lines", "json", "csv", "raw"]),
+    default="lines",
+    show_default=True,
+    help="Format of the input.",
+)
+@click.option("--file", type=click.File("rb"), default="-", metavar="FILE", help="Read this file instead of the standard input.")
+@click.option("--encoding", metavar="NAME", help="Of a text that is neither UTF-8 nor UTF-16, such as cp1252.")
+@click.option("--csv-separator", type=separator, metavar="CHARACTER", help="[default: , ; | or tab, as in the header]")
+@click.option("--key-file", type=FILE, metavar="FILE", help="The content of this file is the key of each record.")
+@click.option(
+    "--value-file",
+    "value_files",
+    type=FILE,
+    multiple=True,
+    metavar="FILE",
+    help="Send the content of this file as one record, instead of the standard input. Repeatable.",
+)
+@click.option("--tombstones", is_flag=True, help="Send an empty value as a tombstone. It deletes the key in a compacted topic.")
+@click.option("--header", "headers", multiple=True, type=assignment, metavar="NAME=VALUE", help="For each record. Repeatable.")
+@click.option("-p", "--partition", type=click.IntRange(min=0), help="[default: by the key]")
+@click.option(
+    "--partitioner",
+    type=click.Choice(list(PARTITIONERS)),
+    help="That of the Java client, of librdkafka, or of sarama. [default: what the keys in TOPIC follow, or murmur2]",
+)
+@click.option("--print-offsets", is_flag=True, help="Print the line, the partition and the offset of each stored record.")
+@click.option("--rate", type=click.FloatRange(min=0, min_open=True), metavar="NUMBER", help="Records per second, at most.")
+@click.option("--acks", type=click.Choice(["0", "1", "all"]), default="all", show_default=True)
+@click.option("--compression", type=click.Choice(["none", "gzip", "snappy", "lz4", "zstd"]), default="none", show_default=True)
+@schema_options("Values are JSON: send them with the latest schema of TOPIC-value. Keys, too, if there is a TOPIC-key.")
+@client_options
+@output_option
+def produce(topic: str, file: BinaryIO, print_offsets: bool, bootstrap_servers: Servers, output: str, **options: Any) -> None:
+    """Send the lines of the standard input to TOPIC as records, with acks=all and an idempotent producer.
+
+    \b
+    echo '{"customer": "c1", "total": 12.5}' | quorumlog produce orders --key customer
+    echo 'c1:' | quorumlog produce customers --key-separator : --tombstones
+    echo '{"customer": "c1", "total": 12.5}' | quorumlog produce orders --schema
+    quorumlog produce orders --input csv --key CustomerID --file orders.csv.gz
+    quorumlog produce invoices --value-file invoice.pdf --header type=pdf
+
+    With --input json, each line is an object as `quorumlog consume --output json` prints it: key, value (null for a tombstone),
+    headers, timestamp_ms and partition. With --input csv, each row below the header becomes a JSON object of texts.
+
+    Text can be UTF-8 or UTF-16, and compressed with gzip. Blank lines are left out. With --input raw, each record is exactly the
+    bytes between two line feeds.
+    """
+    read = _reader(**options)
+    if payloads := payloads_of(options["has_schema"], options["url"], bootstrap_servers):
+        from quorumlog.admin.records.schemas import encoding
+
+        read = encoding(read, payloads, topic)
+    name = getattr(file, "name", "<stdin>")
+    source = Input(file, "the input" if name == "<stdin>" else name, options["encoding"])
+    how = {name: options[name] for name in ("partition", "rate", "acks", "compression")}
+    with progress(topic, None if options["value_files"] else source.size, in_bytes=True) as advance:
+        outcome = send(
+            admin_of(bootstrap_servers),
+            Sending(topic, partitioner=PARTITIONERS.get(options["partitioner"]), **how),
+            _counted(_pieces(source, **options), source, advance),
+            read,
+            notify=notify,
+            on_stored=partial(_print_receipt, topic, output) if print_offsets else None,
+            has_more=lambda: bool(options["value_files"]) or source.has_more(PIPE_WAIT_S),
+        )
+    if output == "table" or print_offsets:
+        notify(f"{outcome.acknowledged} records sent to {topic}")
+    else:
+        print_data(output, {"topic": topic, "acknowledged": outcome.acknowledged, "failed": outcome.failed})
+    if outcome.problems:
+        raise click.ClickException(printable("; ".join(outcome.problems)))
+
+
+def _reader(
+    *,
+    key_field: str | None,
+    key_separator: str | None,
+    fixed_key: str | None,
+    key_file: Path | None,
+    input_format: str,
+    **more: Any,
+) -> sources.Read:
+    """Raises UsageError for options that do not go together."""
+    keys = sum(one is not None for one in (key_field, key_separator, fixed_key, key_file))
+    for is_wrong, problem in (
+        (keys > 1, "--key, --key-separator, --fixed-key and --key-file exclude each other"),
+        (key_separator == "", "--key-separator must not be empty"),
+        (
+            input_format == "json" and (keys or more["tombstones"]),
+            "--input json has the key and the value in each line: give it without other options for them",
+        ),
+        (
+            input_format == "csv" and (key_separator or more["tombstones"] or more["value_files"]),
+            "--input csv excludes --key-separator, --tombstones and --value-file",
+        ),
+        (input_format != "csv" and more["csv_separator"], "--csv-separator needs --input csv"),
+        (more["encoding"] and (input_format == "raw" or more["value_files"]), "--input raw and --value-file have no --encoding"),
+    ):
+        if is_wrong:
+            raise click.UsageError(problem)
+    headers = [(name, os.fsencode(value)) for name, value in more["headers"]]
+    if input_format == "json":
+        return sources.exported(headers)
+    if key_field is not None and input_format != "csv":
+        split = sources.key_from_field(key_field)
+    elif key_separator is not None:
+        split = sources.key_before(key_separator)
+    else:
+        split = sources.fixed_key(
+            sources.content_in(key_file) if key_file else None if fixed_key is None else os.fsencode(fixed_key)
+        )
+    return sources.plain(split, headers, tombstones=more["tombstones"])
+
+
+def _pieces(source: Input, *, input_format: str, value_files: tuple[Path, ...], **more: Any) -> Iterator[sources.Piece]:
+    if value_files:
+        return sources.files_of(value_files)
+    if input_format == "csv":
+        return sources.rows_of(source, more["key_field"], more["csv_separator"])
+    is_blank_a_tombstone = more["tombstones"] and more["key_separator"] is None and more["key_field"] is None
+    return sources.lines_of(source, is_raw=input_format == "raw", keeps_blank=is_blank_a_tombstone)
+
+
+def _counted(pieces: Iterable[sources.Piece], source: Input, advance: Advance) -> Iterator[sources.Piece]:
+    shown = 0
+    for piece in pieces:
+        yield piece
+        if source.position > shown:
+            advance(source.position - shown)
+            shown = source.position
+
+
+def _print_receipt(topic: str, output: str, receipt: Receipt) -> None:
+    if output == "table":
+        click.echo(f"{receipt.line or '-'}\t{receipt.partition}:{'-' if receipt.offset is None else receipt.offset}")
+    else:
+        print_item(output, {"topic": topic, **receipt._asdict()})

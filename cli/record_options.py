@@ -1,0 +1,120 @@
+"""The options of commands that read or write records: which topics, which records, and how they are printed."""
+
+import functools
+import sys
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+import click
+from confluent_kafka import Message
+
+from quorumlog.admin import Servers
+from quorumlog.admin.records import filters
+from quorumlog.admin.records.lines import record_fields
+from quorumlog.admin.records.shown import FIELDS, formatted, line_format, table_line
+from quorumlog.cli.options import parsed
+from quorumlog.cli.output import output_option, print_item
+from quorumlog.cli.progress import notify
+from quorumlog.cli.registry import registry_of, url_option
+
+if TYPE_CHECKING:
+    from quorumlog.admin.schemas.payloads import Payloads
+
+Function = Callable[..., None]
+MATCHES = (
+    ("key", filters.by_key, "REGEX", "Only keys that contain a match (RE2). Repeatable, as the next three."),
+    ("value", filters.by_value, "REGEX", "Only values that contain a match."),
+    ("header", filters.by_header, "NAME[=REGEX]", "Only records with this header."),
+    ("field", filters.by_field, "NAME=VALUE", "Only JSON values in which this field has exactly this value."),
+)
+
+
+def topics_options(command: Function) -> Function:
+    """The command receives `topics`, `is_regex` and `partitions`."""
+    for option in (
+        click.option(
+            "-p", "--partition", "partitions", type=click.IntRange(min=0), multiple=True, help="Only this partition. Repeatable."
+        ),
+        click.option("-r", "--regex", "is_regex", is_flag=True, help="Each TOPIC is a regular expression (RE2) for whole names."),
+        click.argument("topics", metavar="TOPIC...", nargs=-1, required=True),
+    ):
+        command = option(command)
+    return command
+
+
+def match_options(command: Function) -> Function:
+    """Four options, which the command receives as one function `accepts`. A record must satisfy each that is given."""
+
+    @functools.wraps(command)
+    def with_filter(**others: Any) -> None:
+        accepts = filters.all_of([one for name, *_ in MATCHES for one in others.pop(f"match_{name}")])
+        command(accepts=accepts, **others)
+
+    decorated: Function = with_filter
+    for name, convert, metavar, text in reversed(MATCHES):
+        decorated = click.option(f"--match-{name}", type=parsed(convert), multiple=True, metavar=metavar, help=text)(decorated)
+    return decorated
+
+
+def schema_options(text: str) -> Callable[[Function], Function]:
+    """The command receives `has_schema` and `url`, for `payloads_of`."""
+    return lambda command: click.option("--schema", "has_schema", is_flag=True, help=text)(url_option(command))
+
+
+def payloads_of(has_schema: bool, url: str | None, servers: Servers) -> "Payloads | None":
+    if not has_schema and not url:
+        return None
+    from quorumlog.admin.schemas.payloads import Payloads
+
+    return Payloads(registry_of(url, servers), notify)
+
+
+def showing_options(command: Function) -> Function:
+    """Filters, schemas and formats. The command receives one function `show`, which says whether it has printed a record."""
+
+    @functools.wraps(command)
+    def showing(
+        *, accepts: filters.Accepts, has_schema: bool, url: str | None, line: str | None, is_raw: bool, output: str, **others: Any
+    ) -> None:
+        print_one = _printer(output, line, is_raw=is_raw, with_topic=others["is_regex"] or len(others["topics"]) > 1)
+        if payloads := payloads_of(has_schema, url, others["bootstrap_servers"]):
+            from quorumlog.admin.records.schemas import decode
+
+        def show(message: Message) -> bool:
+            if payloads:
+                decode(message, payloads, notify)
+            if is_accepted := accepts(message):
+                print_one(message)
+            return is_accepted
+
+        command(show=show, **others)
+
+    text = f"Print each record in this format instead of a table: '{{key}}: {{value}}'. It can have {', '.join(FIELDS)}."
+    decorated: Function = showing
+    for option in (
+        output_option,
+        click.option(
+            "--raw",
+            "is_raw",
+            is_flag=True,
+            help="Print exactly the bytes of each value or --format: no line feed, nothing for null.",
+        ),
+        click.option("--format", "line", type=parsed(line_format), metavar="TEXT", help=text),
+        schema_options("Show keys and values with a schema as JSON."),
+        match_options,
+    ):
+        decorated = option(decorated)
+    return decorated
+
+
+def _printer(output: str, line: str | None, *, is_raw: bool, with_topic: bool) -> Callable[[Message], None]:
+    if output != "table":
+        if line is not None or is_raw:
+            raise click.UsageError(f"{'--raw' if is_raw else '--format'} and --output exclude each other")
+        return lambda message: print_item(output, record_fields(message))
+    for_terminal = sys.stdout.isatty()
+    if is_raw:
+        return lambda message: click.echo(formatted(message, line or "{value}", for_terminal=for_terminal, null=b""), nl=False)
+    if line is not None:
+        return lambda message: click.echo(formatted(message, line, for_terminal=for_terminal))
+    return lambda message: click.echo(table_line(message, for_terminal=for_terminal, with_topic=with_topic))

@@ -1,0 +1,122 @@
+"""`quorumlog stray`: the logs that a node has moved aside, and their records."""
+
+import time
+from collections.abc import Sequence
+from dataclasses import asdict
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from quorumlog.admin.records.block import Block
+from quorumlog.admin.settings.servers import Servers
+from quorumlog.cli.options import admin_of, client_options
+from quorumlog.cli.output import output_option, print_rows, size_text
+from quorumlog.cli.progress import notify, progress
+
+if TYPE_CHECKING:
+    from quorumlog.node.storage.stray_records import StrayRecords
+
+COLUMNS = ("topic", "partition", "size", "moved", "reason", "directory")
+REPLICAS = 3
+FOREVER = {"retention.ms": "-1"}
+
+
+@click.group()
+def stray() -> None:
+    """Show the logs of partitions that are no longer assigned to a node, and restore their records.
+
+    A node finds them when it starts, if a topic was deleted or moved while it was down. It keeps them in case of a mistake.
+    """
+
+
+@stray.command("list")
+@click.argument("data_dir", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@output_option
+def list_strays(data_dir: Path, output: str) -> None:
+    """List the logs under stray/ in the data directory of a node. The node can be running.
+
+    \b
+    quorumlog stray list /var/lib/quorumlog
+
+    `quorumlog log dump DIRECTORY --records` shows the records of one of them.
+    """
+    from quorumlog.node.storage.strays import find_strays  # late: it imports the log
+
+    rows = [asdict(one) for one in find_strays(data_dir)]
+    if output == "table" and not rows:
+        click.echo(f"no stray logs in {data_dir}")
+        return
+    print_rows(rows if output != "table" else [_readable(row) for row in rows], output, columns=COLUMNS)
+
+
+@stray.command()
+@click.argument(
+    "directories",
+    nargs=-1,
+    required=True,
+    metavar="DIRECTORY...",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+)
+@click.option("--to", "target", required=True, metavar="TOPIC", help="The topic that is created for the records.")
+@click.option("--partitions", type=click.IntRange(min=1), help="Its partitions, if the old topic had more than DIRECTORY names.")
+@client_options
+def restore(directories: Sequence[Path], target: str, partitions: int | None, bootstrap_servers: Servers) -> None:
+    """Write the records of stray logs into a new topic.
+
+    \b
+    quorumlog stray restore /var/lib/quorumlog/stray/orders-* --to orders-restored
+
+    Give one DIRECTORY for each partition of one topic; copy those of other nodes to this machine first. Records keep their
+    partition, order, time, key and headers, but not their offsets. Records of aborted transactions are left out. The last
+    records may never have been acknowledged.
+
+    The new topic keeps its records forever, until you change retention.ms. If the command fails, delete the topic and repeat it.
+    """
+    from quorumlog.admin.records import targets
+
+    logs = _opened(directories)
+    least = max(log.partition for log in logs) + 1
+    if partitions is not None and partitions < least:
+        raise click.UsageError(f"--partitions is {partitions}, and partition {least - 1} has a log: allowed are {least} or more")
+    admin = admin_of(bootstrap_servers)
+    if admin.topics.find(target) is not None:
+        raise click.ClickException(f"topic {target!r} exists; give --to the name of a new one")
+    replicas, largest = min(REPLICAS, len(admin.metadata(()).brokers)), max(log.largest for log in logs)
+    planned = targets.plan_topic(
+        admin, target, partitions=partitions or least, replicas=replicas, settings=FOREVER, largest=largest
+    )
+    with (
+        targets.created(admin, planned, notify),
+        progress(target, sum(log.count for log in logs)) as advance,
+        targets.writing(admin, target) as writing,
+    ):
+        for log in logs:
+            for records in filter(None, log.batches()):
+                rows = [(one.offset, one.timestamp, one.key, one.value, one.headers) for one in records]
+                writing.write(Block(log.partition, *zip(*rows, strict=True)))
+                advance(len(records))
+    click.echo(f"{sum(log.count for log in logs)} records restored to {target}")
+
+
+def _opened(directories: Sequence[Path]) -> "list[StrayRecords]":
+    """Raises ClickException for logs that cannot be read, or do not belong together."""
+    from quorumlog.node.storage.stray_records import StrayRecords, Unreadable
+
+    try:
+        logs = [StrayRecords(directory) for directory in directories]
+    except Unreadable as error:
+        raise click.ClickException(str(error)) from error
+    if len({log.topic_id for log in logs}) > 1:
+        raise click.ClickException("the logs belong to several topics; restore one topic at a time")
+    if len({log.partition for log in logs}) < len(logs):
+        raise click.ClickException("two directories are replicas of the same partition; choose one of them")
+    for log in logs:
+        if log.incomplete:
+            notify(f"{log.topic}-{log.partition}: without the last batch, which is not complete: {log.incomplete}")
+    return logs
+
+
+def _readable(row: dict[str, Any]) -> dict[str, Any]:
+    moved = time.strftime("%Y-%m-%d %H:%M", time.localtime(row["moved_ms"] / 1000))
+    return row | {"size": size_text(row["size"]), "moved": moved}

@@ -1,0 +1,54 @@
+"""`quorumlog tail`: the last records of a topic over all its partitions, and then the new ones."""
+
+import contextlib
+from collections.abc import Callable, Sequence
+
+import click
+from confluent_kafka import Message
+
+from quorumlog.admin import Servers
+from quorumlog.admin.records.last import last_records
+from quorumlog.admin.records.positions import ENDLESS, Span, spans
+from quorumlog.admin.records.reading import Reader, reads_committed
+from quorumlog.admin.records.selection import select
+from quorumlog.admin.records.watch import ClusterWatch
+from quorumlog.cli.options import admin_of, client_options
+from quorumlog.cli.progress import notify
+from quorumlog.cli.record_options import showing_options, topics_options
+
+COUNT_MAX = 10_000  # so many of each partition are in memory
+
+
+@click.command()
+@topics_options
+@click.option("-n", "--lines", "count", type=click.IntRange(0, COUNT_MAX), default=10, show_default=True, help="Last records.")
+@click.option("-f", "--follow", is_flag=True, help="Then print new records, until Ctrl-C.")
+@showing_options
+@client_options
+def tail(
+    topics: Sequence[str],
+    is_regex: bool,
+    partitions: Sequence[int],
+    count: int,
+    follow: bool,
+    show: Callable[[Message], bool],
+    bootstrap_servers: Servers,
+) -> None:
+    """Print the last records of each TOPIC, over all partitions in the order of their times.
+
+    \b
+    quorumlog tail orders
+    quorumlog tail orders -n 100 -f --match-key '^customer-7$'
+
+    Filters select from the last records and from the new ones. `quorumlog consume` searches a whole topic.
+    """
+    admin = admin_of(bootstrap_servers)
+    logs = spans(admin, select(admin, topics, partitions, is_regex=is_regex), committed=reads_committed(bootstrap_servers))
+    with contextlib.suppress(KeyboardInterrupt), Reader(bootstrap_servers) as reader:
+        for message in last_records(reader, logs, count):
+            show(message)
+        if follow:
+            with ClusterWatch(bootstrap_servers, notify) as watch:
+                for message in reader.follow({place: Span(log.end, ENDLESS) for place, log in logs.items()}):
+                    watch.on_record()
+                    show(message)

@@ -1,0 +1,90 @@
+"""The orders that the demo streams: made up, or the rows of a file."""
+
+import itertools
+import json
+import random
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from quorumlog.admin import InvalidInput
+from quorumlog.admin.records.files import Input
+from quorumlog.admin.records.tables import Table
+
+KEY_COLUMN = "CustomerID"
+CUSTOMER_COUNT = 2000
+PRODUCTS = (
+    ("White hanging heart T-light holder", 2.95),
+    ("Regency cakestand, 3 tier", 12.75),
+    ("Jumbo bag, red retrospot", 1.95),
+    ("Party bunting", 4.95),
+    ("Lunch bag, black skull", 1.65),
+    ("Assorted colour bird ornament", 1.69),
+    ("Set of 3 cake tins, pantry design", 4.95),
+    ("Pack of 72 retrospot cake cases", 0.55),
+    ("Natural slate heart chalkboard", 2.95),
+    ("Hot water bottle, tea and sympathy", 3.95),
+    ("Spotty bunting", 4.95),
+    ("Alarm clock bakelike, green", 3.75),
+)
+COUNTRIES = ("United Kingdom", "Germany", "France", "Ireland", "Spain", "Netherlands", "Belgium", "Portugal")
+COUNTRY_WEIGHTS = (60, 10, 9, 8, 4, 4, 3, 2)
+EVENT_PREFIX = b'{"event": '
+
+
+class OrdersError(InvalidInput):
+    """A file that holds no orders keyed by customer."""
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """One event: `number` is its place in the stream and makes it unlike all others."""
+
+    number: int
+    customer: str
+    fields: Mapping[str, object]
+
+    @property
+    def value(self) -> bytes:
+        """The record's value, JSON with the event's number first (where `event_number` finds it without parsing the rest)."""
+        return json.dumps({"event": self.number, **self.fields} | {"event": self.number}, ensure_ascii=False).encode()
+
+
+def event_number(value: bytes) -> int:
+    """The number in a record's value. Raises ValueError for a value that is no order."""
+    if not value.startswith(EVENT_PREFIX):
+        raise ValueError(f"not an order: {value[:40]!r}")
+    return int(value[len(EVENT_PREFIX) : value.index(b",")])
+
+
+def made_up_orders(count: int, seed: int = 1) -> Iterator[Order]:
+    """Orders as a shop for gifts gets them: a few customers order much, most order little. The same seed gives the same ones."""
+    rng = random.Random(seed)
+    for number in range(count):
+        # The square makes the first tenth of the customers place about a third of the orders.
+        customer = 12_000 + int(CUSTOMER_COUNT * rng.random() ** 2)
+        product, price = rng.choice(PRODUCTS)
+        quantity = rng.choice((1, 1, 2, 3, 4, 6, 6, 12, 24, 48))
+        country = rng.choices(COUNTRIES, COUNTRY_WEIGHTS)[0]
+        order = {"customer": customer, "product": product, "quantity": quantity, "total": round(quantity * price, 2)}
+        yield Order(number, str(customer), order | {"country": country})
+
+
+def orders_in(path: Path, count_max: int | None = None) -> Iterator[Order]:
+    """Every row of a CSV file, keyed by its CustomerID, which may be empty. Raises OrdersError."""
+    try:
+        with path.open("rb") as file:
+            table = Table(Input(file, str(path)).lines(), str(path), key=KEY_COLUMN, pads=True)
+            for number, (_, row) in enumerate(itertools.islice(table, count_max)):
+                yield Order(number, row[table.key_column or KEY_COLUMN], row)
+    except InvalidInput as error:
+        raise OrdersError(str(error)) from error
+    except OSError as error:
+        raise OrdersError(f"cannot read {path}: {error.strerror}") from error
+
+
+def count_orders_in(path: Path, count_max: int | None = None) -> int:
+    """Reads them all, so that a bad row is found before a cluster starts. Raises OrdersError, also if there are none."""
+    if not (count := sum(1 for _ in orders_in(path, count_max))):
+        raise OrdersError(f"{path} has no rows below its header")
+    return count

@@ -1,0 +1,115 @@
+"""Which dead letters `quorumlog dlq` recognises, and how it counts their causes."""
+
+from typing import Any
+
+import pytest
+from confluent_kafka import Message
+
+from quorumlog.admin import AdminError
+from quorumlog.admin.records import letters
+from quorumlog.admin.records.filters import expression
+from quorumlog.admin.records.letters import TOPIC_NAME, letter_of, replayed_offsets, wants
+from quorumlog.admin.records.replay import to_group, to_source
+from quorumlog.cli.dlq import cause_rows
+from quorumlog.clients.retries import records
+from quorumlog.clients.retries.names import retry_topic
+from quorumlog.clients.retries.records import Message as Moved
+from quorumlog.clients.retries.records import Record, Spot, moving_headers, record_of
+
+CONNECT = [
+    ("__connect.errors.topic", b"orders"),
+    ("__connect.errors.partition", b"2"),
+    ("__connect.errors.offset", b"17"),
+    ("__connect.errors.connector.name", b"warehouse"),
+    ("__connect.errors.exception.class.name", b"org.apache.kafka.connect.errors.DataException"),
+    ("__connect.errors.exception.message", b"no schema"),
+]
+SPRING = [
+    ("kafka_dlt-exception-fqcn", b"org.springframework.kafka.listener.ListenerExecutionFailedException"),
+    ("kafka_dlt-exception-cause-fqcn", b"java.net.ConnectException"),
+    ("kafka_dlt-exception-message", b"refused"),
+    ("kafka_dlt-original-topic", b"orders"),
+    ("kafka_dlt-original-partition", (2).to_bytes(4, "big")),
+    ("kafka_dlt-original-offset", (17).to_bytes(8, "big")),
+]
+RECORD = Record("orders", 2, 17, b"c1", b"{}", (("event-id", b"e1"),), 1_000, attempt=3)
+
+
+def message(headers: Any, offset: int = 0, value: bytes | None = b"{}", time_ms: int = 5_000) -> Message:
+    key = b"c1" if value else None
+    return Message(topic="dlq", partition=0, offset=offset, key=key, value=value, headers=headers, timestamp=(1, time_ms))
+
+
+def own(error: Exception) -> list[tuple[str, bytes | None]]:
+    return [*moving_headers(RECORD, group="billing", attempts=3, due_ms=0, error=error)]
+
+
+@pytest.mark.parametrize(
+    ("headers", "error"),
+    [
+        (CONNECT, "org.apache.kafka.connect.errors.DataException"),
+        (SPRING, "java.net.ConnectException"),
+        (SPRING[::-1], "java.net.ConnectException"),
+        (own(ValueError("x"))[1:], "ValueError"),
+        ([], "(no cause)"),
+    ],
+)
+def test_letters_of_other_programs_are_understood(headers: list[tuple[str, bytes]], error: str) -> None:
+    letter = letter_of(message([*headers, ("event-id", b"e1")]))
+    assert letter.error == error
+    assert letter.origin == ("orders:2:17" if headers else None)
+    assert letter.fields()["headers"] == [{"key": "event-id", "value": "e1"}]
+
+
+def test_a_group_receives_a_replayed_record_as_it_was() -> None:
+    """With all attempts, and the headers, place and time of the first one."""
+    topic, headers = to_group(letter_of(message(own(ValueError("x")))))
+    assert topic == "billing.orders.retry.1"
+    moved = Moved(Spot("orders", 2, 1), 99, b"c1", b"{}", tuple(headers), 9_000)
+    assert record_of(moved) == Record("orders", 2, 17, b"c1", b"{}", (("event-id", b"e1"),), 1_000, attempt=1)
+
+
+def test_letters_without_a_retry_topic_go_to_their_source() -> None:
+    letter = letter_of(message([*CONNECT, ("event-id", b"e1")]))
+    with pytest.raises(AdminError, match="--to-source"):
+        to_group(letter)
+    assert to_source(letter) == ("orders", [("event-id", b"e1")])
+    with pytest.raises(AdminError, match="do not say from which topic"):
+        to_source(letter_of(message([])))
+
+
+def test_causes_are_counted() -> None:
+    """The most frequent one first, with the newest message as an example."""
+    errors = [KeyError("a"), ValueError("b"), ValueError("c")]
+    some = [letter_of(message(own(error), number, time_ms=1_000 * number)) for number, error in enumerate(errors, start=1)]
+    rows = cause_rows("dlq", some)
+    assert [(row["cause"], row["letters"], row["example"]) for row in rows] == [("ValueError", 2, "c"), ("KeyError", 1, "'a'")]
+    assert (rows[0]["first"], rows[0]["last"]) == ("1970-01-01T00:00:02+00:00", "1970-01-01T00:00:03+00:00")
+
+
+def test_letters_are_chosen_by_place_cause_and_group() -> None:
+    letter = letter_of(message(own(ValueError("no customer")), offset=7))
+    assert wants([], None, None)(letter) and wants([(0, 7)], expression("ValueError: no"), "billing")(letter)
+    others = [wants([(0, 8)], None, None), wants([], expression("KeyError"), None), wants([], None, "shipping")]
+    assert not any(accepts(letter) for accepts in others)
+
+
+def test_notes_about_replays_are_no_letters() -> None:
+    assert replayed_offsets(message([("retries.replayed", b"3,5")], value=None)) == [3, 5]
+    assert replayed_offsets(message([("retries.replayed", b"3,5")])) is None
+    assert replayed_offsets(message(own(ValueError("a tombstone")), value=None)) is None
+
+
+@pytest.mark.parametrize(
+    ("topic", "is_found"),
+    [("billing.orders.dlq", True), ("orders.DLT", True), ("dlq-sink", True), ("orders_dlq", True), ("adltopic", False)],
+)
+def test_topics_of_dead_letters_are_found_by_their_names(topic: str, is_found: bool) -> None:
+    assert bool(TOPIC_NAME.search(topic)) is is_found
+
+
+def test_the_names_are_those_of_the_client_library() -> None:
+    """admin/ cannot import it, and has the names of headers and retry topics a second time."""
+    for name in ("CONNECT", "OWN", "TOPIC", "PARTITION", "OFFSET", "ERROR", "MESSAGE", "STACK", "GROUP", "ATTEMPTS", "TIMESTAMP"):
+        assert getattr(letters, name) == getattr(records, name)
+    assert to_group(letter_of(message(own(ValueError()))))[0] == retry_topic("billing", "orders", 1)

@@ -1,0 +1,182 @@
+"""A restore into another cluster: what comes back beside the records, and that the cluster does not delete them."""
+
+import json
+import os
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+from unittest import mock
+from urllib.request import Request, urlopen
+
+import pytest
+from click.testing import CliRunner, Result
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+from quorumlog.admin.backup.event_ids import unique_end
+from quorumlog.admin.backup.restore import Restoration
+from quorumlog.admin.records.block import Block
+from quorumlog.admin.records.writing import TopicWriting
+from quorumlog.cli.main import quorumlog as command
+from quorumlog.testing import Cluster
+
+pytestmark = pytest.mark.slow
+
+MONTH_AGO_MS = round(1000 * time.time()) - 30 * 86_400_000
+
+
+def ask(cluster: Cluster, line: str, status: int = 0) -> Result:
+    done = CliRunner().invoke(command, [*line.split(), "--bootstrap-server", cluster.bootstrap_servers])
+    assert done.exit_code == status, (done.output, done.exception)
+    return done
+
+
+def settings(cluster: Cluster, resource: str) -> dict[str, str]:
+    rows = json.loads(ask(cluster, f"configs describe {resource} --output json").stdout)
+    return {row["name"]: row["value"] for row in rows if resource.startswith(row["source"]) or "--all" in resource}
+
+
+def send(cluster: Cluster, topic: str, *ids: str, **fields: Any) -> None:
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0})
+    for one in ids:
+        producer.produce(topic, one.encode(), b"key", 0, headers={"event-id": one}, **fields)
+    assert producer.flush(60) == 0
+
+
+def values(cluster: Cluster, topic: str) -> str:
+    return b"".join(record.value or b"" for record in cluster.records(topic)).decode()
+
+
+def member(cluster: Cluster) -> "closing[Consumer]":
+    return closing(Consumer({"bootstrap.servers": cluster.bootstrap_servers, "group.id": "billing", "log_level": 0}))
+
+
+def registry(cluster: Cluster, path: str, body: Any = None) -> Any:
+    url, data = cluster.schema_registry_url.split(",")[0] + path, body and json.dumps(body).encode()
+    with urlopen(Request(url, data, {"content-type": "application/json"}), timeout=60) as response:
+        return json.load(response)
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The back-up of a cluster that keeps records for ever."""
+    directory = tmp_path_factory.mktemp("made") / "backups" / "prod"
+    with Cluster(nodes=3) as origin:
+        ask(origin, "configs alter broker --all-brokers --set log.retention.ms=-1 --set max.connections=900 --set plugin.key=x")
+        ask(origin, "configs alter broker --all-brokers --set quorumlog.drained.nodes=2")
+        ask(origin, "configs alter broker 1 --set max.connections.per.ip=700")
+        ask(origin, "configs alter broker 3 --set max.connections.per.ip=800")
+        for group in ("billing", "planned"):
+            ask(origin, f"configs alter group {group} --set consumer.session.timeout.ms=50000")
+        for topic in ("ledger", "events", "daily --config retention.ms=86400000", "small --config retention.bytes=100"):
+            ask(origin, f"topics create {topic} --partitions 1")
+        send(origin, "ledger", "a", "b", timestamp=MONTH_AGO_MS)
+        send(origin, "daily", "a", timestamp=MONTH_AGO_MS)
+        send(origin, "small", *"abc")
+        send(origin, "events", *"abac")
+        ask(origin, "configs alter topic events --set quorumlog.dedup.window.ms=3600000")
+        registry(origin, "/subjects/orders/versions", {"schema": '"int"'})
+        with member(origin) as consumer:
+            consumer.commit(offsets=[TopicPartition("events", 0, 1, metadata="note")], asynchronous=False)
+        mask = os.umask(0)
+        try:
+            ask(origin, f"backup create {directory}")
+        finally:
+            os.umask(mask)
+    return directory
+
+
+@pytest.fixture
+def target() -> Iterator[Cluster]:
+    with Cluster(nodes=1) as cluster:
+        yield cluster
+
+
+@pytest.mark.essential
+def test_settings_metadata_and_event_ids_come_back(made: Path, target: Cluster) -> None:
+    ask(target, f"backup restore {made} --rules")
+    of_all = settings(target, "broker --all-brokers")
+    assert (of_all["log.retention.ms"], of_all["max.connections"]) == ("-1", "900")
+    assert "quorumlog.drained.nodes" not in of_all
+    assert settings(target, "broker 1") == {"max.connections.per.ip": "700"}
+    assert settings(target, "topic ledger") == {}
+    for group in ("billing", "planned"):
+        assert settings(target, f"group {group}") == {"consumer.session.timeout.ms": "50000"}
+    with member(target) as consumer:
+        [place] = consumer.committed([TopicPartition("events", 0)], 30)
+    assert (place.offset, place.metadata) == (1, "note")
+    send(target, "events", *"bacd")
+    assert values(target, "events") == "abacd"
+    assert registry(target, "/subjects") == ["orders"]
+
+
+def test_what_is_left_out_is_said_before_anything_is_written(made: Path, target: Cluster) -> None:
+    with mock.patch.object(Restoration, "run", side_effect=KeyboardInterrupt):
+        said = ask(target, f"backup restore {made} --rules", status=1).stderr
+    assert "not restored: max.connections.per.ip=800 of broker 3, because the cluster has no such broker" in said
+    assert "not restored: plugin.key of all brokers, because Kafka's protocol hides its value" in said
+    assert "daily: with retention.ms=-1, because 1 records are older than retention.ms=86400000" in said
+    assert "log.retention.ms" not in settings(target, "broker --all-brokers")
+    assert "ledger" not in ask(target, "topics list").stdout
+
+
+def test_without_rules_the_topics_keep_their_records_by_settings_of_their_own(made: Path, target: Cluster) -> None:
+    assert "not restored without --rules: settings of the cluster" in ask(target, f"backup restore {made}").stderr
+    assert "log.retention.ms" not in settings(target, "broker --all-brokers")
+    assert settings(target, "topic ledger") == settings(target, "topic daily") == {"retention.ms": "-1"}
+    assert settings(target, "topic small") == {"retention.ms": "-1", "retention.bytes": "-1"}
+
+
+def test_the_retention_of_other_topics_does_not_change(made: Path, target: Cluster) -> None:
+    target.create_topic("other")
+    assert "also apply to topics that are not restored" in ask(target, f"backup restore {made} --rules --topic ledger").stderr
+    assert "log.retention.ms" not in settings(target, "broker --all-brokers")
+    assert settings(target, "topic ledger") == {"retention.ms": "-1"}
+    assert settings(target, "group billing") == {}
+
+
+@pytest.mark.parametrize("setting", ["retention.ms=1000", "retention.bytes=1", "cleanup.policy=compact"])
+def test_a_setting_that_deletes_records_needs_consent(made: Path, target: Cluster, setting: str) -> None:
+    restore = f"backup restore {made} --topic ledger --set {setting}"
+    assert "--allow-deletion" in ask(target, restore, status=1).stderr
+    assert "ledger" not in ask(target, "topics list").stdout
+    assert "the cluster will delete records" in ask(target, f"{restore} --allow-deletion").stderr
+    key, _, value = setting.partition("=")
+    assert settings(target, "topic ledger")[key] == value
+
+
+def test_an_empty_topic_keeps_the_records_also_after_an_interruption(made: Path, target: Cluster) -> None:
+    ask(target, "topics create ledger --partitions 1 --config cleanup.policy=compact,delete --config segment.ms=60000")
+    with mock.patch.object(TopicWriting, "write", side_effect=KeyboardInterrupt):
+        ask(target, f"backup restore {made} --topic ledger", status=1)
+    ask(target, f"backup restore {made} --topic ledger")
+    assert settings(target, "topic ledger") == {"cleanup.policy": "delete", "retention.ms": "-1", "segment.ms": "60000"}
+    assert values(target, "ledger") == "ab"
+
+
+def test_only_the_owner_can_read_a_backup(made: Path, target: Cluster) -> None:
+    ask(target, f"backup restore {made} --topic events")
+    paths = [made, *made.rglob("*")]
+    assert {".records", ".json"} <= {path.suffix for path in paths}
+    assert [path for path in paths if path.stat().st_mode & 0o077] == []
+
+
+@pytest.mark.parametrize(
+    ("ids", "ids_max", "expected"),
+    [("abc", 9, (0, 0)), ("abac", 9, (1, 0)), ("xaba", 9, (2, 1)), ("abcd", 2, (2, 0)), ("abca", 2, (2, 0)), ("a--", 9, (0, 0))],
+)
+def test_deduplication_begins_where_no_id_is_repeated(ids: str, ids_max: int, expected: tuple[int, int]) -> None:
+    headers = [None if one == "-" else [("event-id", one.encode())] for one in ids]
+    block = Block(0, range(len(ids)), [5] * len(ids), [None] * len(ids), [None] * len(ids), headers)
+    assert unique_end([block], ids_max=ids_max, since_ms=5) == expected
+    assert unique_end([block], ids_max=ids_max, since_ms=6) == (expected[0], 0)
+
+
+def test_a_reset_creates_a_new_group_and_says_so(target: Cluster) -> None:
+    target.create_topic("orders", partitions=1)
+    reset = "groups reset billing --topic orders --to earliest --execute"
+    assert "created group 'billing'" in ask(target, reset).stderr
+    assert ask(target, reset).stderr == ""
+    with member(target) as consumer:
+        assert consumer.committed([TopicPartition("orders", 0)], 30)[0].offset == 0

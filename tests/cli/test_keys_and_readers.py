@@ -1,0 +1,153 @@
+"""Keys stay in their partitions, and the options that users of other tools expect. The cluster is in memory."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Producer
+
+from quorumlog.admin import Admin
+from quorumlog.admin.records.partitioners import CRC32, MURMUR2, PARTITIONERS
+from quorumlog.testing import Cluster
+
+KEYS = [b"customer-%d" % 7**number for number in range(24)] + [b"\xff\xfe\x80", b"\x80"]
+TOMBSTONES = b"".join(key + b":\n" for key in KEYS)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(nodes=1) as running:
+        yield running
+
+
+@pytest.fixture
+def ask(run, cluster):
+    def call(*words, text=None, status=0):
+        result = run(*words, "-b", cluster.bootstrap_servers, text=text)
+        assert result.exit_code == status, (result.output, result.exception)
+        return result
+
+    return call
+
+
+def filled(cluster, partitioner=CRC32, keys=KEYS, topic=None, partitions=6, **fields):
+    topic = topic or cluster.create_topic(partitions=partitions)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "partitioner": partitioner.setting})
+    for key in keys:
+        producer.produce(topic, b"v", key, **fields)
+    assert producer.flush(60) == 0
+    return topic
+
+
+def placed(cluster, topic, *, tombstones=False):
+    return {(one.key, one.partition) for one in cluster.records(topic) if (one.value is None) == tombstones}
+
+
+@pytest.mark.parametrize("partitioner", PARTITIONERS.values(), ids=PARTITIONERS)
+def test_new_records_follow_the_keys_of_the_topic(ask, cluster, partitioner):
+    """librdkafka is the oracle of the three hashes."""
+    topic = filled(cluster, partitioner)
+    assert placed(cluster, topic) == {(key, partitioner.partition(key, 6)) for key in KEYS}
+    said = ask("produce", topic, "--key-separator", ":", "--tombstones", text=TOMBSTONES).stderr
+    assert placed(cluster, topic, tombstones=True) == placed(cluster, topic)
+    assert (f"follow the partitioner {partitioner.name}" in said) == (partitioner is not MURMUR2)
+    ask("produce", topic, "-k", "new", text="v")
+    assert (b"new", partitioner.partition(b"new", 6)) in placed(cluster, topic)
+
+
+def test_tombstones_find_keys_that_follow_no_single_partitioner(ask, cluster):
+    topic = filled(cluster, MURMUR2, KEYS[5:], filled(cluster, CRC32, KEYS[:15]))
+    ask("produce", topic, "--key-separator", ":", "--tombstones", text=TOMBSTONES)
+    assert placed(cluster, topic, tombstones=True) == placed(cluster, topic)
+
+
+@pytest.mark.parametrize("option", [("--partitioner", "murmur2"), ("-X", "partitioner=murmur2_random")])
+def test_a_chosen_partitioner_is_used_with_a_warning(ask, cluster, option):
+    topic = filled(cluster)
+    assert "crc32 (librdkafka), not murmur2" in ask("produce", topic, "--key-separator", ":", "--tombstones", *option, text=TOMBSTONES).stderr
+    assert placed(cluster, topic, tombstones=True) == {(key, MURMUR2.partition(key, 6)) for key in KEYS}
+
+
+@pytest.mark.parametrize("is_here", [True, False])
+@pytest.mark.parametrize("size", [4, 6, 12])
+def test_an_import_keeps_keys_where_their_producers_put_them(ask, cluster, size, is_here):
+    """Also if the exported topic is in another cluster, and had another number of partitions."""
+    old, new = filled(cluster), cluster.create_topic(partitions=size)
+    lines = ask("consume", old, "-e", "--output", "json").stdout
+    said = ask("produce", new, "--input", "json", text=lines if is_here else lines.replace(old, "elsewhere")).stderr
+    assert placed(cluster, new) == {(key, CRC32.partition(key, size)) for key in KEYS}
+    assert ("by their keys" in said) == (size != 6)
+
+
+def test_an_import_keeps_partitions_that_were_chosen_by_hand(ask, cluster):
+    old, new = filled(cluster, partition=2), cluster.create_topic(partitions=6)
+    ask("produce", new, "--input", "json", text=ask("consume", old, "-e", "--output", "json").stdout)
+    assert placed(cluster, new) == placed(cluster, old)
+
+
+def test_markers_and_aborted_records_do_not_count(ask, cluster):
+    """For tail, and for a group that reads to the end: it leaves no lag."""
+    topic = cluster.create_topic(partitions=1)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": topic})
+    producer.init_transactions(60)
+    for number in range(9):
+        producer.begin_transaction()
+        producer.produce(topic, b"%d" % number)
+        producer.flush(60)
+        (producer.commit_transaction if number < 4 else producer.abort_transaction)(60)
+    assert [ask("tail", topic, "-n", count, "--raw").stdout for count in (0, 1, 3, 9)] == ["", "3", "123", "0123"]
+    member = ("consume", topic, "--group", topic, "--until-end", "--raw")
+    assert [ask(*member, *more).stdout for more in (("--max", 1), (), ())] == ["0", "123", ""]
+    with Admin(cluster.bootstrap_servers) as admin:
+        assert admin.groups.offsets(topic) == {(topic, 0): 18}
+
+
+def test_several_topics_and_patterns(ask, cluster):
+    for name in ("eu-orders", "us-orders", "us-orders-old"):
+        ask("produce", cluster.create_topic(name, partitions=2), "-p", 1, text=name)
+    for words in (("consume", "eu-orders", "us-orders", "-e"), ("consume", "-r", ".*-orders", "-e", "-p", 1), ("tail", "-r", "..-orders")):
+        rows = sorted(line.split("\t")[:2] for line in ask(*words).stdout.splitlines())
+        assert rows == [["eu-orders", "1:0"], ["us-orders", "1:0"]]
+    assert "no topic matches 'orders'" in ask("consume", "-r", "orders", status=1).stderr
+
+
+def test_offsets_are_printed_and_bytes_come_back(ask, cluster, tmp_path):
+    topic, content = cluster.create_topic(partitions=2), bytes(range(256))
+    assert ask("produce", topic, "-p", 1, "--print-offsets", text="a\n\nb\n").stdout == "1\t1:0\n3\t1:1\n"
+    (tmp_path / "value").write_bytes(content)
+    receipt = ask("produce", topic, "-p", 0, "--value-file", tmp_path / "value", "--print-offsets", "--output", "json").stdout
+    assert json.loads(receipt) == {"topic": topic, "line": None, "partition": 0, "offset": 0}
+    assert ask("consume", topic, "-p", 0, "-e", "--raw").stdout_bytes == content
+
+
+def test_rows_become_records(ask, cluster):
+    topic = cluster.create_topic(partitions=1)
+    failed = ask("produce", topic, "--input", "csv", "--key", "id", text="id;n\r\nc1;1,5\r\nc2\r\n".encode("utf-16"), status=1)
+    assert "line 3: it has 1 fields" in failed.stderr and "the 1 records before it were sent" in failed.stderr
+    assert [(one.key, one.value) for one in cluster.records(topic)] == [(b"c1", b'{"id": "c1", "n": "1,5"}')]
+
+
+def test_properties(run, ask, cluster):
+    """Those of the connection for each command, and librdkafka's where it is used. No error repeats a secret."""
+    topic = cluster.create_topic()
+    assert topic in run("topics", "list", "-X", f"bootstrap.servers={cluster.bootstrap_servers}").stdout
+    assert "linger.ms" in ask("topics", "list", "-X", "linger.ms=1", status=2).stderr
+    ask("produce", topic, "-X", "acks=1", "-X", "linger.ms=0", text="a")
+    assert "lingr.ms" in ask("produce", topic, "-X", "lingr.ms=0", text="a", status=1).stderr
+    assert "cannot be changed" in ask("copy", topic, "copied", "-X", "enable.idempotence=false", status=1).stderr
+    assert "secret" not in ask("topics", "list", "-X", "sasl.password:secret", status=2).stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("words", [("consume", "-e", "--group", "full"), ("produce", "--print-offsets")])
+def test_a_full_disk_is_one_line(cluster, words):
+    """A group does not commit what was not printed."""
+    command = [sys.executable, "-m", "quorumlog.cli.main", *words, filled(cluster), "-b", cluster.bootstrap_servers]
+    with Path("/dev/full").open("wb") as full:
+        done = subprocess.run(command, input=b"a\n", stdout=full, stderr=subprocess.PIPE, check=False, timeout=100)
+    assert (done.returncode, done.stderr.splitlines()[-1]) == (1, b"Error: cannot write the output: No space left on device")
+    assert b"Traceback" not in done.stderr
+    with Admin(cluster.bootstrap_servers) as admin:
+        assert not any(admin.groups.offsets("full").values())
