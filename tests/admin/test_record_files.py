@@ -95,7 +95,9 @@ def test_numbers_keep_their_digits():
     assert [key(b'{"id": %s}' % text)[0] for text in (b"1.50", b"0.10000000000000000001")] == [b"1.5", b"0.10000000000000000001"]
 
 
-@pytest.mark.parametrize("line", [b"[" * 100_000, rb'{"value": "\ud800"}', b'{"value": "", "timestamp_ms": 99999999999999999999}'])
+@pytest.mark.parametrize(
+    "line", [b"[" * 100_000, rb'{"value": "\ud800"}', b'{"value": "", "timestamp_ms": 99999999999999999999}']
+)
 def test_json_that_cannot_be_sent_is_an_error_of_its_line(line):
     with pytest.raises(InvalidInput):
         read_record(line)

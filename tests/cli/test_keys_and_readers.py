@@ -66,7 +66,10 @@ def test_tombstones_find_keys_that_follow_no_single_partitioner(ask, cluster):
 @pytest.mark.parametrize("option", [("--partitioner", "murmur2"), ("-X", "partitioner=murmur2_random")])
 def test_a_chosen_partitioner_is_used_with_a_warning(ask, cluster, option):
     topic = filled(cluster)
-    assert "crc32 (librdkafka), not murmur2" in ask("produce", topic, "--key-separator", ":", "--tombstones", *option, text=TOMBSTONES).stderr
+    assert (
+        "crc32 (librdkafka), not murmur2"
+        in ask("produce", topic, "--key-separator", ":", "--tombstones", *option, text=TOMBSTONES).stderr
+    )
     assert placed(cluster, topic, tombstones=True) == {(key, MURMUR2.partition(key, 6)) for key in KEYS}
 
 
@@ -107,7 +110,11 @@ def test_markers_and_aborted_records_do_not_count(ask, cluster):
 def test_several_topics_and_patterns(ask, cluster):
     for name in ("eu-orders", "us-orders", "us-orders-old"):
         ask("produce", cluster.create_topic(name, partitions=2), "-p", 1, text=name)
-    for words in (("consume", "eu-orders", "us-orders", "-e"), ("consume", "-r", ".*-orders", "-e", "-p", 1), ("tail", "-r", "..-orders")):
+    for words in (
+        ("consume", "eu-orders", "us-orders", "-e"),
+        ("consume", "-r", ".*-orders", "-e", "-p", 1),
+        ("tail", "-r", "..-orders"),
+    ):
         rows = sorted(line.split("\t")[:2] for line in ask(*words).stdout.splitlines())
         assert rows == [["eu-orders", "1:0"], ["us-orders", "1:0"]]
     assert "no topic matches 'orders'" in ask("consume", "-r", "orders", status=1).stderr
