@@ -48,9 +48,10 @@ def decode_request_start(
     return _decode(api_key, version, Direction.REQUEST, cursor)
 
 
-def decode_response(api_key: int, version: int, frame: Buffer, position: int = 0) -> Struct:
-    """As decode_request, but the response must end with the frame."""
-    return _decode(api_key, version, Direction.RESPONSE, Cursor(frame, position, items_max=RESPONSE_ITEMS_MAX))
+def decode_response(api_key: int, version: int, frame: Buffer, position: int = 0, *, allows_rest: bool = False) -> Struct:
+    """As decode_request, but without `allows_rest` the response must end with the frame."""
+    cursor = Cursor(frame, position, items_max=RESPONSE_ITEMS_MAX)
+    return _decode(api_key, version, Direction.RESPONSE, cursor, is_whole=not allows_rest)
 
 
 def encode_response(api_key: int, version: int, body: Body) -> bytes:
@@ -67,11 +68,11 @@ def encode_request(api_key: int, version: int, body: Body) -> bytes:
     return _encode(api_key, version, Direction.REQUEST, body)
 
 
-def _decode(api_key: int, version: int, direction: Direction, cursor: Cursor) -> Struct:
+def _decode(api_key: int, version: int, direction: Direction, cursor: Cursor, *, is_whole: bool = False) -> Struct:
     decode = compile_decoder(api_key, version, direction)
     try:
         message = decode(cursor)
-        if direction is Direction.RESPONSE:
+        if is_whole:
             cursor.finish()
     except DecodeError as error:
         raise type(error)(f"{message_title(api_key, version, direction)}: {error}") from None

@@ -60,7 +60,8 @@ class Conversation:
         received_id, position = read_response_header(frame, api, version)
         if received_id != correlation_id:
             raise DecodeError(f"the response to request {received_id}; expected was {correlation_id}")
-        return decode_response(api, version, frame, position)
+        # Kafka's clients ignore bytes behind a response, and the mock cluster of librdkafka sends one.
+        return decode_response(api, version, frame, position, allows_rest=True)
 
     def opening(self, login: Login | None) -> Generator[Request, Struct, None]:
         """The first requests of a connection. Send each one's response into the generator. Raises LoginFailed and DecodeError."""
