@@ -1,32 +1,29 @@
 """The Kafka requests with which a test arranges and examines its cluster.
 
-A client library would not do: it chooses the node, caches metadata, and meets the faults that are meant for the test's clients.
+Each goes to one node that the test kit chooses, and is tried once. `quorumlog.admin.Admin` would choose the node itself, and wait
+for nodes that the test has paused.
 """
 
-import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from tenacity import Retrying, retry_if_exception_type, stop_after_delay, wait_exponential
 
-from quorumlog.wire.codec import Struct, decode_response, encode_request
-from quorumlog.wire.errors import ErrorCode
-from quorumlog.wire.frames import SIZE
-from quorumlog.wire.headers import RequestHeader, encode_request_header, read_response_header
+from quorumlog.admin import AdminError, Security
+from quorumlog.admin.connection import Connection
+from quorumlog.admin.contact import QUORUM
+from quorumlog.admin.topics import EARLIEST, LATEST, TIMEOUT_MS
+from quorumlog.wire.client.conversation import Request
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
 
 from .layout import LocalClusterError
 
 T = TypeVar("T")
 REQUEST_TIMEOUT_S = 15.0
-TIMEOUT_MS = 10_000  # of the controller's decision
-LATEST, EARLIEST = -1, -2
-
-# Each API with its key and the version that is used.
-LIST_OFFSETS, METADATA, FIND_COORDINATOR = (2, 7), (3, 12), (10, 3)
-CREATE_TOPICS, DELETE_TOPICS, ELECT_LEADERS, REASSIGN = (19, 4), (20, 5), (43, 2), (45, 0)
-INIT_PRODUCER_ID, LIST_TRANSACTIONS, ALTER_QUOTAS, DESCRIBE_QUORUM = (22, 2), (66, 0), (49, 1), (55, 0)
-LEAVE_GROUP, DESCRIBE_GROUPS, LIST_GROUPS, CONSUMER_GROUP_DESCRIBE = (13, 4), (15, 5), (16, 5), (69, 0)
+CLIENT_ID = "quorumlog-testing"
 
 
 class NotYet(LocalClusterError):
@@ -81,21 +78,21 @@ class GroupMember:
 class Admin:
     """Sends requests to one node. Raises NotYet if another attempt can succeed, and LocalClusterError for other refusals."""
 
-    def __init__(self, exchange: Callable[[bytes], bytes]) -> None:
-        """`exchange` returns the response to a frame, or raises OSError."""
-        self._exchange = exchange
+    def __init__(self, send: Callable[[Request], Struct]) -> None:
+        """`send` returns the node's response, or raises OSError."""
+        self._send = send
 
     def metadata(self) -> Metadata:
-        response = self._request(METADATA, topics=None)
+        response = self._request(ApiKey.METADATA, topics=None)
         topics = {topic.name: _placements(topic) for topic in response.topics}
         return Metadata(frozenset(broker.node_id for broker in response.brokers), topics)
 
     def controller(self) -> int:
-        topics = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
-        return int(_checked(self._request(DESCRIBE_QUORUM, topics=topics).topics[0].partitions[0]).leader_id)
+        return int(_checked(self._request(ApiKey.DESCRIBE_QUORUM, **QUORUM).topics[0].partitions[0]).leader_id)
 
     def coordinator(self, key: str, *, is_transactional_id: bool) -> int:
-        return int(self._request(FIND_COORDINATOR, key=key, key_type=int(is_transactional_id)).node_id)
+        response = self._request(ApiKey.FIND_COORDINATOR, coordinator_keys=[key], key_type=int(is_transactional_id))
+        return int(_checked(response.coordinators[0]).node_id)
 
     def offsets(self, topic: str, partition: int) -> range:
         """From the log start offset to the high watermark. This node must be the leader."""
@@ -103,24 +100,25 @@ class Admin:
 
     def _offset(self, topic: str, partition: int, timestamp: int) -> int:
         topics = [{"name": topic, "partitions": [{"partition_index": partition, "timestamp": timestamp}]}]
-        return int(_checked(self._request(LIST_OFFSETS, replica_id=-1, topics=topics).topics[0].partitions[0]).offset)
+        return int(_checked(self._request(ApiKey.LIST_OFFSETS, replica_id=-1, topics=topics).topics[0].partitions[0]).offset)
 
     def create_topic(self, name: str, *, partitions: int, replicas: int, configs: Mapping[str, str]) -> None:
         entries = [{"name": key, "value": value} for key, value in configs.items()]
         topic = {"name": name, "num_partitions": partitions, "replication_factor": replicas, "configs": entries}
-        _checked(self._request(CREATE_TOPICS, topics=[topic], timeout_ms=TIMEOUT_MS).topics[0])
+        _checked(self._request(ApiKey.CREATE_TOPICS, topics=[topic], timeout_ms=TIMEOUT_MS).topics[0])
 
     def delete_topic(self, name: str) -> None:
-        response = self._request(DELETE_TOPICS, topic_names=[name], timeout_ms=TIMEOUT_MS)
+        response = self._request(ApiKey.DELETE_TOPICS, topics=[{"name": name}], timeout_ms=TIMEOUT_MS)
         _checked(response.responses[0], ErrorCode.unknown_topic_or_partition)
 
     def reassign(self, topic: str, partition: int, replicas: Sequence[int]) -> None:
         topics = [{"name": topic, "partitions": [{"partition_index": partition, "replicas": replicas}]}]
-        _checked(self._request(REASSIGN, topics=topics, timeout_ms=TIMEOUT_MS).responses[0].partitions[0])
+        response = self._request(ApiKey.ALTER_PARTITION_REASSIGNMENTS, topics=topics, timeout_ms=TIMEOUT_MS)
+        _checked(response.responses[0].partitions[0])
 
     def elect_first_replica(self, topic: str, partition: int) -> None:
         named = [{"topic": topic, "partitions": [partition]}]
-        response = self._request(ELECT_LEADERS, topic_partitions=named, timeout_ms=TIMEOUT_MS)
+        response = self._request(ApiKey.ELECT_LEADERS, topic_partitions=named, timeout_ms=TIMEOUT_MS)
         _checked(response.replica_election_results[0].partition_result[0], ErrorCode.election_not_needed)
 
     def set_byte_rates(self, client_id: str | None, bytes_per_s: float | None) -> None:
@@ -128,49 +126,49 @@ class Admin:
         keys = ("producer_byte_rate", "consumer_byte_rate")
         changes = [{"key": key, "value": bytes_per_s or 0, "remove": bytes_per_s is None} for key in keys]
         entry = {"entity": [{"entity_type": "client-id", "entity_name": client_id}], "ops": changes}
-        _checked(self._request(ALTER_QUOTAS, entries=[entry]).entries[0])
+        _checked(self._request(ApiKey.ALTER_CLIENT_QUOTAS, entries=[entry]).entries[0])
 
     def group_members(self) -> Iterator[GroupMember]:
         """Of the groups that this node coordinates."""
-        for listed in self._request(LIST_GROUPS).groups:
+        for listed in self._request(ApiKey.LIST_GROUPS).groups:
             if listed.group_state == "Empty":
                 continue
             if listed.group_type.lower() == "consumer":
-                (group,) = self._request(CONSUMER_GROUP_DESCRIBE, group_ids=[listed.group_id]).groups
+                (group,) = self._request(ApiKey.CONSUMER_GROUP_DESCRIBE, group_ids=[listed.group_id]).groups
             else:
-                (group,) = self._request(DESCRIBE_GROUPS, groups=[listed.group_id]).groups
+                (group,) = self._request(ApiKey.DESCRIBE_GROUPS, groups=[listed.group_id]).groups
             for one in _checked(group, ErrorCode.group_id_not_found).members:
                 yield GroupMember(listed.group_id, one.member_id, one.client_id)
 
     def stable_members(self, group: str) -> int:
         """How many members of a group have their partitions; none during a rebalance. This node must be the coordinator."""
-        if not any(one.group_id == group and one.group_state == "Stable" for one in self._request(LIST_GROUPS).groups):
+        if not any(one.group_id == group and one.group_state == "Stable" for one in self._request(ApiKey.LIST_GROUPS).groups):
             return 0
         return sum(member.group == group for member in self.group_members())
 
     def expel(self, member: GroupMember) -> None:
-        gone = ErrorCode.unknown_member_id
-        for result in self._request(LEAVE_GROUP, gone, group_id=member.group, members=[{"member_id": member.member_id}]).members:
+        gone, members = ErrorCode.unknown_member_id, [{"member_id": member.member_id}]
+        for result in self._request(ApiKey.LEAVE_GROUP, gone, group_id=member.group, members=members).members:
             _checked(result, gone)
 
     def transactions(self, *states: str) -> list[str]:
         """The transactional ids in these states that this node coordinates."""
-        return [one.transactional_id for one in self._request(LIST_TRANSACTIONS, state_filters=states).transaction_states]
+        return [one.transactional_id for one in self._request(ApiKey.LIST_TRANSACTIONS, state_filters=states).transaction_states]
 
     def fence(self, transactional_id: str) -> None:
         """Begin to abort the open transaction, as a successor of its producer does."""
         self._request(
-            INIT_PRODUCER_ID, ErrorCode.concurrent_transactions, transactional_id=transactional_id, transaction_timeout_ms=1
+            ApiKey.INIT_PRODUCER_ID,
+            ErrorCode.concurrent_transactions,
+            transactional_id=transactional_id,
+            transaction_timeout_ms=1,
         )
 
-    def _request(self, api: tuple[int, int], *harmless: ErrorCode, **body: Any) -> Struct:
-        frame = encode_request_header(RequestHeader(*api, 0, "quorumlog-testing")) + encode_request(*api, body)
+    def _request(self, api: ApiKey, *harmless: ErrorCode, **body: Any) -> Struct:
         try:
-            received = self._exchange(frame)
+            return _checked(self._send(Request(api, body)), *harmless)
         except OSError as error:
             raise NotYet(str(error)) from error
-        _, position = read_response_header(received, *api)
-        return _checked(decode_response(*api, received, position), *harmless)
 
 
 def eventually(attempt: Callable[[], T], timeout_s: float) -> T:
@@ -183,16 +181,13 @@ def eventually(attempt: Callable[[], T], timeout_s: float) -> T:
         raise LocalClusterError(f"after {timeout_s:g} s: {error}") from None
 
 
-def exchange_over_tcp(address: str, frame: bytes) -> bytes:
+def send_over_tcp(address: str, request: Request) -> Struct:
     """The response of a listener without TLS and SASL. Raises OSError."""
-    host, _, port = address.rpartition(":")
-    with socket.create_connection((host, int(port)), REQUEST_TIMEOUT_S) as connection, connection.makefile("rb") as stream:
-        connection.sendall(SIZE.pack(len(frame)) + frame)
-        size = int.from_bytes(stream.read(SIZE.size))
-        response = stream.read(size)
-    if not 0 < size == len(response):
-        raise ConnectionResetError(f"{address} closed the connection; only listeners without TLS and SASL are supported")
-    return response
+    try:
+        with closing(Connection(address, Security(), CLIENT_ID, REQUEST_TIMEOUT_S)) as connection:
+            return connection.send(request, REQUEST_TIMEOUT_S)
+    except AdminError as error:
+        raise ConnectionError(f"{error}; only listeners without TLS and SASL are supported") from error
 
 
 def _placements(topic: Struct) -> list[Placement]:

@@ -254,11 +254,8 @@ class Controls(ABC):
         """The best one for a request first."""
 
     @abstractmethod
-    def _exchange(self, node_id: int, frame: bytes) -> bytes:
-        """A node's response to a Kafka request. Raises OSError."""
-
     def _admin(self, node_id: int) -> Admin:
-        return Admin(partial(self._exchange, node_id))
+        """Sends requests to this node, past the faults that are meant for clients."""
 
     def _some_available(self) -> list[int]:
         if available := self._available():

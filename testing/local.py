@@ -3,10 +3,11 @@
 import atexit
 import signal
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Self
 
-from quorumlog.local.admin import exchange_over_tcp
+from quorumlog.local.admin import Admin, send_over_tcp
 from quorumlog.local.cluster import LocalProcesses, NodeStatus
 from quorumlog.local.controls import Controls, with_test_settings
 from quorumlog.local.layout import LocalNode, ReservedPorts
@@ -151,5 +152,5 @@ class LocalCluster(Controls):
         states = self.states()
         return [node_id for wanted in ("ready", "running") for node_id, state in states.items() if state == wanted]
 
-    def _exchange(self, node_id: int, frame: bytes) -> bytes:
-        return exchange_over_tcp(self._processes.node(node_id).kafka, frame)
+    def _admin(self, node_id: int) -> Admin:
+        return Admin(partial(send_over_tcp, self._processes.node(node_id).kafka))

@@ -6,9 +6,14 @@ import sys
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from typing import Self, TypedDict, Unpack
 
-from ..admin import REQUEST_TIMEOUT_S
+from quorumlog.node.api_table import API_TABLE
+from quorumlog.wire.client.conversation import Conversation, Request
+from quorumlog.wire.codec import Struct
+
+from ..admin import CLIENT_ID, REQUEST_TIMEOUT_S, Admin
 from ..controls import Controls, with_test_settings
 from ..layout import DEFAULT_NODE_COUNT, HOST, NODE_COUNT_MAX, LocalClusterError
 from .injection import Delay, Drop, Fail, Injection, error_named
@@ -235,8 +240,14 @@ class Cluster(Controls):
     def _available(self) -> list[int]:
         return self._machines.call(self._machines.available)
 
-    def _exchange(self, node_id: int, frame: bytes) -> bytes:
-        return self._machines.run(self._machine(node_id).exchange(frame, REQUEST_TIMEOUT_S))
+    def _admin(self, node_id: int) -> Admin:
+        return Admin(partial(self._send, node_id))
+
+    def _send(self, node_id: int, request: Request) -> Struct:
+        conversation = Conversation(CLIENT_ID)
+        conversation.offered[request.api] = API_TABLE[request.api].versions
+        exchange = self._machine(node_id).exchange(conversation.encode(request), REQUEST_TIMEOUT_S)
+        return conversation.decode(self._machines.run(exchange))
 
 
 def _require_threads() -> None:
