@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from quorumlog.admin.units import age
+from quorumlog.admin.wording import some_of
 
 NAMED_MAX = 5
 STUCK_S = 60.0  # without a commit, although records are waiting
@@ -113,8 +114,7 @@ def _last_commit(partitions: Iterable[Row]) -> str:
 
 
 def _named(rows: Sequence[Row]) -> str:
-    rest = f" and {len(rows) - NAMED_MAX} more" if len(rows) > NAMED_MAX else ""
-    return ", ".join(map(_place, rows[:NAMED_MAX])) + rest
+    return some_of([_place(row) for row in rows], NAMED_MAX)
 
 
 def _place(row: Row) -> str:

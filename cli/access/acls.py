@@ -17,9 +17,10 @@ from quorumlog.admin.acls import (
     Permission,
     ResourceType,
 )
+from quorumlog.admin.diagnosis import spelling
 from quorumlog.admin.diagnosis.access import UNNAMED_HOST, explain_access, read_policy, resource_text, sentence, word_of
 from quorumlog.admin.suggest import unknown
-from quorumlog.cli.access import spelling
+from quorumlog.cli.access.spelling import as_written_option, refuse
 from quorumlog.cli.options import admin_of, bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows, printable
 
@@ -103,7 +104,7 @@ def list_acls(
 @click.option("--prefix", "is_prefix", is_flag=True, help="For all resources whose names begin with NAME.")
 @click.option("--deny", is_flag=True, help="Deny the operations. This overrides each ACL that allows them.")
 @click.option("--host", default=WILDCARD, metavar="ADDRESS", help="Only for connections from this IP address.")
-@spelling.as_written_option
+@as_written_option
 @bootstrap_option
 def create_acls(
     users: Sequence[str],
@@ -130,7 +131,7 @@ def create_acls(
     for acl in wanted:
         _check_meaning(acl)
         if not as_written:
-            spelling.refuse(spelling.of_acl(acl))
+            refuse(spelling.of_acl(acl))
     admin = admin_of(bootstrap_servers)
     policy = read_policy(admin)  # before: the new rules may take this permission away
     admin.acls.create(wanted)

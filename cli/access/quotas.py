@@ -5,10 +5,11 @@ from typing import Any
 
 import click
 
+from quorumlog.admin.diagnosis import spelling
 from quorumlog.admin.quotas import Entity, Limit, Quotas
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.suggest import unknown
-from quorumlog.cli.access import spelling
+from quorumlog.cli.access.spelling import as_written_option, refuse
 from quorumlog.cli.options import admin_of, assignment, bootstrap_option, rate
 from quorumlog.cli.output import output_option, print_rows, printable
 from quorumlog.cli.python_client import check, send
@@ -54,9 +55,9 @@ def check_spelling(entity: Entity) -> None:
     checks = {"user": spelling.of_user, "client-id": spelling.of_name, "ip": spelling.of_address}
     for kind, name in entity.items():
         if name in ("*", "<default>", EACH):
-            spelling.refuse(f"{name} is no wildcard in a quota; --{kind}-default means each one")
+            refuse(f"{name} is no wildcard in a quota; --{kind}-default means each one")
         if name is not None:
-            spelling.refuse(checks[kind](name))
+            refuse(checks[kind](name))
 
 
 def limit_of(text: str) -> tuple[str, float]:
@@ -100,7 +101,7 @@ def list_quotas(bootstrap_servers: Servers, output: str, **options: Any) -> None
 @quotas.command("set")
 @click.argument("limits", metavar="KEY=VALUE...", nargs=-1, required=True, type=limit_of)
 @entity_options
-@spelling.as_written_option
+@as_written_option
 @bootstrap_option
 def set_quotas(limits: tuple[tuple[str, float], ...], as_written: bool, bootstrap_servers: Servers, **options: Any) -> None:
     """Set quotas of an entity: quorumlog quotas set --user alice producer_byte_rate=10MB/s"""

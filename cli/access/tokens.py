@@ -7,8 +7,9 @@ import click
 from quorumlog.admin import Servers
 from quorumlog.admin.tokens import Token
 from quorumlog.admin.units import duration_ms
+from quorumlog.admin.wording import utc_text
 from quorumlog.cli.options import admin_of, bootstrap_option, parsed
-from quorumlog.cli.output import output_option, print_data, print_rows, utc_text
+from quorumlog.cli.output import output_option, print_data, print_rows
 
 COLUMNS = ("id", "owner", "renewers", "expires", "ends")
 duration = parsed(duration_ms)

@@ -11,7 +11,7 @@ from quorumlog.admin.records.clients import settings_for
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.connect.running import Report, Stop, cluster_at, metrics_address
 from quorumlog.cli.options import connection_option
-from quorumlog.cli.output import output_option, print_data, print_rows
+from quorumlog.cli.output import output_option, print_data, print_rows, printable
 from quorumlog.connect.cdc.config import Config, read_config
 from quorumlog.connect.cdc.errors import CaptureError
 from quorumlog.connect.cdc.position import Position
@@ -141,7 +141,7 @@ def drop(path: Path, bootstrap_servers: Servers) -> None:
             if publisher.start() is not None:
                 publisher.forget()
                 dropped.append(f"the position in topic {publisher.position_topic}")
-    click.echo("\n".join(f"removed {one}" for one in dropped) if dropped else f"there is nothing of {config.name}")
+    click.echo("\n".join(f"removed {printable(one)}" for one in dropped) if dropped else f"there is nothing of {config.name}")
 
 
 STATES = {

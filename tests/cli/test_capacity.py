@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.cli.machine.capacity import BUSY_SHARE, REPLICAS_MAX, Load, needs, node_count, processor_ms, stored_bytes
+from quorumlog.admin.capacity import BUSY_SHARE, REPLICAS_MAX, Load, node_count, processor_ms, stored_bytes
+from quorumlog.cli.machine.capacity import needs
 from tests.bench.published.data import Data
 from tests.bench.published.pages import DATA, ROOT
 from tests.cli.conftest import Run

@@ -3,7 +3,11 @@
 from collections.abc import Callable, Iterator
 
 import pytest
+from tenacity import Retrying, stop_after_delay, wait_fixed
 
+from quorumlog.admin import Admin
+from quorumlog.admin.groups import Commit
+from quorumlog.admin.quotas import Limit
 from tests.cli import test_on_real_nodes as on_real_nodes
 from tests.cli.conftest import Run
 from tests.cli.in_step import in_step
@@ -42,3 +46,21 @@ def kafka() -> Iterator[KafkaCluster]:
 def test_the_same_on_apache_kafka(run: Run, kafka: KafkaCluster, test: Callable[..., None]) -> None:
     """What these commands print and their exit status do not depend on the server."""
     test(in_step(run, kafka.bootstrap_servers, is_kafka=True), kafka)
+
+
+def test_offsets_quotas_and_users_on_apache_kafka(kafka: KafkaCluster) -> None:
+    """Its brokers learn of a change shortly after the response."""
+    with Admin(kafka.bootstrap_servers, timeout_s=60) as admin:
+        first, second = admin.topics.create("offsets-by-hand", partitions=2).places()
+        admin.groups.commit("by-hand", {first: 0, second: Commit(7, "note")})
+        admin.groups.delete_offsets("by-hand", [first])
+        assert admin.groups.commits(["by-hand"]) == {"by-hand": {second: Commit(7, "note")}}
+        admin.groups.delete("by-hand")
+        assert admin.groups.find("by-hand") is None
+        admin.users.create("ann", "secret")
+        admin.quotas.alter({"user": "ann"}, {"producer_byte_rate": 1000})
+        for attempt in Retrying(stop=stop_after_delay(30), wait=wait_fixed(0.1), reraise=True):
+            with attempt:
+                assert admin.quotas.describe({"user": "ann"}) == [Limit({"user": "ann"}, "producer_byte_rate", 1000)]
+                assert sorted(admin.users.all()["ann"]) == ["SCRAM-SHA-256", "SCRAM-SHA-512"]
+        admin.users.delete("ann")

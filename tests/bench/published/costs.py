@@ -9,7 +9,7 @@ MODULE_HEAD = '"""Costs for `quorumlog capacity`. `make figures` writes this fil
 
 
 def costs_of(data: Data) -> dict[str, float]:
-    """By the names in cli/machine/measured.py. Raises MissingFigureError."""
+    """By the names in admin/measured.py. Raises MissingFigureError."""
     large = data.median("throughput", "1 KiB, four producers", PER_MB)
     small = data.median("many", "* producers, 10 records of 100 B at a time", PER_MB)
     empty_mib = data.median("start", "empty cluster", "resident memory")
