@@ -43,7 +43,7 @@ def read_text(path: str | PathLike[str], *, bytes_max: int = FILE_BYTES_MAX, fal
 def decode(data: bytes, name: str, *, fallback: str | None = None) -> str:
     """The text, with LF for each line end. `fallback` is the encoding of bytes that are not UTF-8. Raises TextError."""
     data = b"".join(_chunks(io.BytesIO(data), name, None))
-    data = re.sub(rb"\r*\n|\r", b"\n", data).replace(b"\n" + MARKS[UTF_8], b"\n")
+    data = re.sub(rb"\r{0,2}\n|\r", b"\n", data).replace(b"\n" + MARKS[UTF_8], b"\n")
     if (at := data.find(0)) >= 0:
         line = data.count(b"\n", 0, at) + 1
         raise TextError(f"{name}, line {line}: a NUL character; this is not a text file")
@@ -72,9 +72,9 @@ def parse_toml(text: str, name: str) -> dict[str, Any]:
 def located(message: str, text: str, name: str) -> str:
     """A message about a key of TOML or of properties, behind the file and, if only one line sets such a key, that line.
 
-    The key is the first word of the message, or the first one in quotation marks.
+    The key is the first word of the message, the first behind a colon, or the first in quotation marks.
     """
-    for key in (*re.findall(r"^[\w.]+", message), *re.findall(r"'([^']+)'", message)[:1]):
+    for key in (*re.findall(r"(?:^|: )([\w.]+)", message)[:2], *re.findall(r"'([^']+)'", message)[:1]):
         setting = re.compile(rf"""\s*\[*["']?{re.escape(key)}["']?\s*[=:\]]""")
         found = [number for number, line in enumerate(text.split("\n"), start=1) if setting.match(line)]
         if len(found) == 1:
@@ -148,6 +148,7 @@ def _chunks(file: BinaryIO, name: str, encoding: str | None) -> Iterator[bytes]:
         encoding = marked or _unmarked(data[:SAMPLE_BYTES])
         data = (data.removeprefix(MARKS[encoding]) or _read(file, name)) if data else data
     try:
+        "".encode(encoding)  # refuses codecs that are not for text, such as hex
         decoder = None if encoding == UTF_8 else codecs.getincrementaldecoder(encoding)()
     except LookupError:
         raise TextError(f"{encoding!r} is no known encoding") from None

@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 
 from quorumlog.cli.stopping import StopRequested, StopSignals
+from quorumlog.host.text import located, read_text
 from quorumlog.local.hosting.plan import (
     HostedNode,
     HostFile,
@@ -37,7 +38,11 @@ def host(context: click.Context, config_file: Path, check: bool) -> None:
     Example: quorumlog host --config /etc/quorumlog/host.toml
     """
     file = read_host_file(config_file)
-    nodes = plan_nodes(file)
+    try:
+        nodes = plan_nodes(file)
+    except LocalClusterError as error:
+        text = read_text(config_file) if config_file.is_file() else ""  # a pipe cannot be read again
+        raise LocalClusterError(located(str(error), text, str(config_file))) from error
     cores = core_sets(os.sched_getaffinity(0), len(nodes)) if file.pin_cores else None
     if check:
         for node in nodes:

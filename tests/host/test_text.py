@@ -50,6 +50,8 @@ def test_undecodable_bytes_are_named_with_their_line(data, message):
 
 
 def test_a_named_encoding_is_used():
+    with pytest.raises(TextError, match="'hex' is no known encoding"):
+        list(lines(io.BytesIO(b"a"), "f", encoding="hex"))
     assert list(lines(io.BytesIO("Zoë €\n".encode("cp1252")), "f", encoding="cp1252")) == ["Zoë €"]
 
 
@@ -86,6 +88,7 @@ def test_mistakes_in_toml_are_explained_without_the_value(row, cause):
 
 def test_a_message_gets_the_line_of_its_key_only_if_that_is_certain():
     assert located("b is wrong", "a = 1\nb = 2", "f") == "f, line 2: b is wrong"
+    assert located("node 1: b is wrong", "b = 2", "f") == "f, line 1: node 1: b is wrong"
     assert located("b is wrong", "b = 1\n[t]\nb = 2", "f") == "f: b is wrong"
 
 
