@@ -1,6 +1,6 @@
 """`quorumlog quotas`: how much users, clients and addresses may use."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any
 
 import click
@@ -12,7 +12,6 @@ from quorumlog.admin.suggest import unknown
 from quorumlog.cli.access.spelling import as_written_option, refuse
 from quorumlog.cli.options import admin_of, assignment, bootstrap_option, rate
 from quorumlog.cli.output import output_option, print_rows, printable
-from quorumlog.cli.python_client import check, send
 from quorumlog.security.authorizer import address_of
 
 BYTE_RATES = ("producer_byte_rate", "consumer_byte_rate")
@@ -152,31 +151,3 @@ def _row(limit: Limit) -> dict[str, Any]:
 
 def _title(entity: Entity) -> str:
     return printable(", ".join(f"{kind} {name or EACH}" for kind, name in entity.items()))
-
-
-EXACT, DEFAULT = 0, 1
-# --- requests
-
-
-def described(client: Any, entity: Entity, *, is_strict: bool) -> Sequence[Limit]:
-    """The quotas of an entity; unless it is strict, also of those with further parts. Raises ClickException."""
-    from kafka.protocol.admin import DescribeClientQuotasRequest
-
-    components = [(kind, EXACT if name is not None else DEFAULT, name) for kind, name in entity.items()]
-    response = send(client, DescribeClientQuotasRequest(components=components, strict=is_strict))
-    check(response)
-    return [
-        Limit({part.entity_type: part.entity_name for part in entry.entity}, limit.key, limit.value)
-        for entry in response.entries
-        for limit in entry.values
-    ]
-
-
-def alter(client: Any, entity: Entity, limits: Mapping[str, float | None]) -> None:
-    """None deletes a quota. Raises ClickException."""
-    from kafka.protocol.admin import AlterClientQuotasRequest
-
-    changes = [(key, value or 0.0, value is None) for key, value in limits.items()]
-    request = AlterClientQuotasRequest(entries=[(list(entity.items()), changes)], validate_only=False)
-    for result in send(client, request).entries:
-        check(result)

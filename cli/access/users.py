@@ -2,10 +2,9 @@
 
 import sys
 from collections.abc import Sequence
-from typing import Any, BinaryIO
+from typing import BinaryIO
 
 import click
-from confluent_kafka.admin import ScramMechanism
 
 from quorumlog.admin import Servers
 from quorumlog.admin.text import lines
@@ -13,7 +12,6 @@ from quorumlog.admin.users import MECHANISMS
 from quorumlog.cli.options import admin_of, bootstrap_option
 from quorumlog.cli.output import output_option, print_rows, printable
 
-NAMES = {one: one.name.replace("_", "-") for one in ScramMechanism}
 PASSWORD_BYTES_MAX = 1 << 16
 
 
@@ -81,8 +79,3 @@ def _password(file: BinaryIO | None) -> str:
     if not password:
         raise click.UsageError("the password is empty")
     return str(password)
-
-
-def described(client: Any) -> dict[str, Any]:
-    """For back-ups, with confluent-kafka's client."""
-    return {user: one.scram_credential_infos for user, one in client.describe_user_scram_credentials().result(20).items()}

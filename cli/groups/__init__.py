@@ -1,4 +1,4 @@
-"""`quorumlog groups`, and reading as a member of a group.
+"""`quorumlog groups`: options and printing for admin/groups.py and admin/diagnosis/groups*.py.
 
 Change here: a command about consumer groups.
 """

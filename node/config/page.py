@@ -27,6 +27,7 @@ HEAD = """# Configuration
 
 A setting can be in the TOML file by its name, in the environment as `{prefix}` followed by the name in capitals, or an argument
 `--set name=value`. If it is set several times, the last of these applies: default, file, environment, argument.
+In the file, a setting with several values can be a list. A path can begin with `~`.
 
 | Setting | Default | Allowed | Meaning |
 |---|---|---|---|

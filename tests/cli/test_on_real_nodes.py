@@ -36,7 +36,6 @@ from quorumlog.admin.records.positions import Span
 from quorumlog.admin.records.targets import ends
 from quorumlog.admin.records.writing import TopicWriting
 from quorumlog.admin.settings.servers import Servers
-from quorumlog.cli.groups.offsets import committed_offsets
 from quorumlog.local.cluster import unreadiness
 from quorumlog.local.demo.orders import made_up_orders
 from quorumlog.testing import LocalCluster
@@ -224,7 +223,8 @@ def test_a_backup_continues_and_is_restored(run: Run, cluster: LocalCluster) -> 
         restored = read(servers, "again")
         assert content(restored) == content(origin)
         assert [one.offset() for one in restored[0]] == list(range(40))
-        assert committed_offsets(Servers(servers), "keeper") == {("kept", 0): middle, ("again", 0): 30}
+        with Admin(servers) as admin:
+            assert admin.groups.offsets("keeper") == {("kept", 0): middle, ("again", 0): 30}
         described = json.loads(succeed(run, "topics", "describe", "again", "--output", "json", *at))
         assert described["config"] == {"message.timestamp.type": "CreateTime", "retention.ms": "86400000"}
 
