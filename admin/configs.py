@@ -89,6 +89,15 @@ class Setting:
         """Whether nobody has set it while the cluster ran."""
         return self.source in ("default", "static")
 
+    @property
+    def shown(self) -> str | None:
+        """The value for people."""
+        return "(hidden)" if self.is_sensitive else self.value
+
+    def row(self) -> dict[str, object]:
+        """As `quorumlog configs describe` prints it."""
+        return {"name": self.name, "value": self.shown, "source": self.source, "read_only": self.is_read_only}
+
 
 Settings = dict[str, Setting]  # by name, in order
 Changes = Mapping[str, str | None] | Sequence[Change]  # in a mapping, None resets a setting to its default
@@ -173,6 +182,14 @@ class Configs:
         except Refused:  # the user may change settings, but not see them
             return
         refuse_unknown(resource.kind.name.lower(), names, known)
+
+
+def changes_of(settings: Iterable[tuple[str, str]], deleted: Iterable[str]) -> list[Change]:
+    """The changes that set some settings, and reset others to their defaults."""
+    return [
+        *(Change(name, Operation.SET, value) for name, value in settings),
+        *(Change(one, Operation.DELETE) for one in deleted),
+    ]
 
 
 def state_in(values: Mapping[str, str | None], name: str) -> Any:

@@ -63,7 +63,7 @@ class Quorum:
 
     def add(self, node: int, observer: Observer = SILENT, *, timeout_s: float = COPY_S, start_s: float = START_S) -> None:
         """Make a node a voter as soon as it has the metadata log. It must begin to copy the log within `start_s`."""
-        body = {"cluster_id": None, "timeout_ms": ATTEMPT_MS, "voter_id": node, "listeners": []}
+        body: dict[str, object] = {"cluster_id": None, "timeout_ms": ATTEMPT_MS, "voter_id": node, "listeners": []}
         deadline, said = time.monotonic() + timeout_s, ""
         while True:
             self._wait_for_learner(node, min(deadline, time.monotonic() + start_s), observer)

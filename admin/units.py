@@ -11,6 +11,7 @@ BYTES = {"": 1, "b": 1} | {
     for index, prefix in enumerate("kmgt")
     for suffix, base in (("b", 1000), ("ib", 1024))
 }
+BINARY_UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 QUANTITY = re.compile(r"([0-9]{1,19})(?:\.([0-9]{1,9}))?\s*([a-z]*)")
 LARGEST = 2**63 - 1  # in Kafka's protocol
 
@@ -34,6 +35,17 @@ def bytes_per_s(text: str) -> int:
     if not (found := _quantity(text.lower().strip().removesuffix("/s"), BYTES)):
         raise InvalidInput(f"{text!r} is no rate such as 500000, 10MB/s or 4MiB/s; the least is 1 byte a second")
     return found
+
+
+def size_text(size: float | None) -> str:
+    """Bytes for people: 12.3 MiB."""
+    if size is None:
+        return "-"
+    for unit in BINARY_UNITS:
+        if size < 1024 or unit == BINARY_UNITS[-1]:
+            break
+        size /= 1024
+    return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
 
 
 def age(seconds: float | None) -> str:

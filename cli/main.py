@@ -27,7 +27,7 @@ COMMANDS = {
         "Copy topics to a directory, and restore them.",
     ),
     "balance": (
-        "quorumlog.cli.cluster.balance",
+        "quorumlog.cli.balance",
         "balance",
         "Even out replicas, leaders, disk space and traffic between the nodes.",
     ),
@@ -36,21 +36,21 @@ COMMANDS = {
     "certs": ("quorumlog.cli.access.certs", "certs", "Create certificates of nodes, listeners and clients."),
     "check": ("quorumlog.cli.check", "check", "Check a history of client operations for lost, repeated or reordered records."),
     "cluster": ("quorumlog.cli.cluster.commands", "cluster", "Show the state of a running cluster."),
-    "configs": ("quorumlog.cli.configs.commands", "configs", "Show and change the settings of topics, brokers and groups."),
+    "configs": ("quorumlog.cli.configs", "configs", "Show and change the settings of topics, brokers and groups."),
     "consume": ("quorumlog.cli.consume", "consume", "Print the records of a topic."),
     "copy": ("quorumlog.cli.copy", "copy", "Copy the records of a topic to another one, also in another cluster."),
     "demo": ("quorumlog.cli.demo", "demo", "Run three nodes, stream orders through them, and kill one node."),
-    "disk": ("quorumlog.cli.cluster.disk", "disk", "Show what fills the disks, and when they are full."),
+    "disk": ("quorumlog.cli.disk", "disk", "Show what fills the disks, and when they are full."),
     "dlq": ("quorumlog.cli.dlq", "dlq", "Show dead letters and their causes, and replay them."),
     "features": (
-        "quorumlog.cli.cluster.features",
+        "quorumlog.cli.features",
         "features",
         "Show and change the formats that the nodes use among themselves.",
     ),
     "groups": ("quorumlog.cli.groups.commands", "groups", "List, describe and delete consumer groups, and reset their offsets."),
     "host": ("quorumlog.cli.machine.host", "host", "Run several nodes on this machine as one service."),
     "local": ("quorumlog.cli.machine.local", "local", "Run a cluster of node processes on this machine."),
-    "nodes": ("quorumlog.cli.cluster.nodes.commands", "nodes", "List nodes, and take them out of service."),
+    "nodes": ("quorumlog.cli.nodes", "nodes", "List nodes, and take them out of service."),
     "outbox": ("quorumlog.cli.connect.outbox", "outbox", "Publish the events that a service stores in its own database."),
     "partitions": ("quorumlog.cli.partitions.commands", "partitions", "Find hot partitions, and the keys that cause them."),
     "produce": ("quorumlog.cli.produce", "produce", "Send the lines of the standard input to a topic as records."),
@@ -60,19 +60,19 @@ COMMANDS = {
         "projections",
         "Show and switch the versions of tables that services derive from topics.",
     ),
-    "quorum": ("quorumlog.cli.cluster.quorum", "quorum", "Show and change the voters of the metadata quorum."),
+    "quorum": ("quorumlog.cli.quorum", "quorum", "Show and change the voters of the metadata quorum."),
     "quotas": ("quorumlog.cli.access.quotas", "quotas", "Show and change how much users, clients and addresses may use."),
     "schema": ("quorumlog.cli.schema.commands", "schema", "Register, compare and check schemas."),
     "stray": ("quorumlog.cli.stray", "stray", "Show the logs that a node has moved aside, and restore their records."),
     "support-bundle": (
-        "quorumlog.cli.cluster.bundle",
+        "quorumlog.cli.support_bundle",
         "support_bundle",
         "Write a file for a bug report.",
     ),
     "tail": ("quorumlog.cli.tail", "tail", "Print the last records of a topic, and follow it."),
     "tokens": ("quorumlog.cli.access.tokens", "tokens", "Create and end credentials that expire."),
     "topics": ("quorumlog.cli.topics.commands", "topics", "Create, list, describe, change, delete and move topics."),
-    "transactions": ("quorumlog.cli.topics.transactions", "transactions", "List transactions, and abort hanging ones."),
+    "transactions": ("quorumlog.cli.transactions", "transactions", "List transactions, and abort hanging ones."),
     "users": ("quorumlog.cli.access.users", "users", "Create, list and delete users that log in with a password."),
 }
 
@@ -90,7 +90,7 @@ class LazyGroup(click.Group):
             from quorumlog.admin import AdminError  # not needed by --help
 
             if isinstance(error, AdminError):
-                raise click.ClickException(printable(str(error))) from error
+                raise click.ClickException("\n".join(map(printable, [str(error), *error.details]))) from error
             raise
 
     def list_commands(self, ctx: click.Context) -> list[str]:

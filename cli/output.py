@@ -60,7 +60,9 @@ def _print_again(command: Callable[[], None]) -> None:
     from quorumlog.admin import AdminError  # not needed by --help
 
     screen = Screen() if sys.stdout.isatty() else None
-    with contextlib.redirect_stdout(screen) if screen else contextlib.nullcontext():
+    outer = click.get_current_context(silent=True)
+    own = click.Context(outer.command, outer) if outer else contextlib.nullcontext()  # it closes the client of this run
+    with contextlib.redirect_stdout(screen) if screen else contextlib.nullcontext(), own:
         try:
             command()
         except click.ClickException as error:
@@ -97,6 +99,12 @@ def json_text(value: object, indent: int | None = None) -> str:
     return CONTROLS_IN_JSON.sub(lambda control: f"\\u{ord(control[0]):04x}", text)
 
 
+def say(*lines: str) -> None:
+    """Print lines for people, which may contain text from the cluster."""
+    for line in lines:
+        click.echo(printable(line))
+
+
 def printable(text: str) -> str:
     """Text from a client of the cluster, for people: a terminal would obey its control characters."""
     return CONTROLS.sub(lambda control: repr(control[0])[1:-1], text)
@@ -129,11 +137,31 @@ def print_rows(rows: Sequence[Mapping[str, Any]], output: str, columns: Sequence
     if output != "table":
         print_data(output, list(rows))
         return
-    from rich.console import Console
+    is_terminal = sys.stdout.isatty()
+    lines = plain_table(rows, columns)
+    if lines and (sys.stdout.encoding or "utf-8").lower().startswith("utf") and len(lines[0]) <= _width():
+        click.echo("\n".join([click.style(lines[0], bold=True) if is_terminal else lines[0], *lines[1:]]))
+        return
+    from rich.console import Console  # it takes longer to import than most commands take to run
 
-    # A pipe has no width: there every line is as long as its content.
-    console = Console(highlight=False, markup=False, width=None if sys.stdout.isatty() else PIPE_WIDTH)
-    console.print(table_of(rows, columns))
+    Console(highlight=False, markup=False, emoji=False, width=None if is_terminal else PIPE_WIDTH).print(table_of(rows, columns))
+
+
+def plain_table(rows: Sequence[Mapping[str, Any]], columns: Sequence[str]) -> list[str] | None:
+    """The lines of `table_of` with enough room. None unless all text is ASCII: other characters have other widths."""
+    cells = [[column.replace("_", " ") for column in columns], *([_cell(row[column]) for column in columns] for row in rows)]
+    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+    head, *lines = ("   ".join(map(str.ljust, line, widths)) for line in cells)
+    return [head, "─" * len(head), *lines] if all(map(str.isascii, [head, *lines])) else None
+
+
+def _width() -> int:
+    """A pipe has none: there every line is as long as its content."""
+    if not sys.stdout.isatty():
+        return PIPE_WIDTH
+    import shutil
+
+    return shutil.get_terminal_size().columns
 
 
 def table_of(rows: Sequence[Mapping[str, Any]], columns: Sequence[str]) -> "Table":

@@ -5,6 +5,9 @@ from collections.abc import Callable
 from types import FrameType, TracebackType
 from typing import Self
 
+import click
+from click.core import ParameterSource
+
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 
@@ -29,6 +32,16 @@ def limit_time(seconds: float) -> Callable[[], None]:
         signal.signal(signal.SIGALRM, before)
 
     return lift
+
+
+def has_own_timeout() -> bool:
+    """Whether the user has given --timeout to the running command."""
+    return click.get_current_context().get_parameter_source("timeout") is ParameterSource.COMMANDLINE
+
+
+def patience(seconds: float) -> float | None:
+    """How long a command waits without progress: without limit if the user has given --timeout."""
+    return None if has_own_timeout() else seconds
 
 
 class StopRequested(Exception):

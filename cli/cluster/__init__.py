@@ -1,4 +1,4 @@
-"""`quorumlog cluster`, `nodes`, `quorum`, `balance`, `disk` and `support-bundle`.
+"""`quorumlog cluster`: status, health, explain, events, safe-to-stop and top.
 
-Change here: a command about the whole cluster.
+Change here: how the diagnosis of a cluster is printed.
 """

@@ -1,20 +1,24 @@
-"""`quorumlog cluster`: the state of a running cluster."""
+"""`quorumlog cluster`: the state of a running cluster.
 
-from typing import Any
+A command imports its part of the diagnosis when it runs, so that `cluster status` starts quickly.
+"""
+
+import contextlib
+import time
 
 import click
 
-from quorumlog.admin.settings.servers import Servers
-from quorumlog.cli.cluster.events import events
-from quorumlog.cli.cluster.explain import explain
+from quorumlog.admin import AdminError, Servers, TopicPartition
+from quorumlog.admin.diagnosis.state import Summary, read_state
+from quorumlog.admin.plain import plain
 from quorumlog.cli.cluster.health import health
-from quorumlog.cli.cluster.nodes.safe_to_stop import safe_to_stop
-from quorumlog.cli.cluster.state import read_state
 from quorumlog.cli.cluster.top import top
-from quorumlog.cli.options import bootstrap_option
-from quorumlog.cli.output import output_option, print_data, print_rows
+from quorumlog.cli.options import Target, admin_of, bootstrap_option, topic_partitions
+from quorumlog.cli.output import output_option, print_data, print_item, print_rows, say
+from quorumlog.cli.progress import TERMINAL
 
 SHOWN_MAX = 20  # partitions in the table
+CHECK_S = 1.0
 NODE_COLUMNS = ("id", "address", "state", "leads", "replicas", "in_sync")
 PARTITION_COLUMNS = ("partition", "leader", "replicas", "in_sync")
 
@@ -24,8 +28,8 @@ def cluster() -> None:
     """Show the state of a running cluster."""
 
 
-for command in (health, explain, events, safe_to_stop, top):
-    cluster.add_command(command)
+cluster.add_command(health)
+cluster.add_command(top)
 
 
 @cluster.command()
@@ -45,29 +49,121 @@ def status(bootstrap_servers: Servers, output: str) -> None:
     \b
     quorumlog cluster status
     """
-    state = read_state(bootstrap_servers)
+    state = read_state(admin_of(bootstrap_servers, needs_quorum=False))
     if output != "table":
-        print_data(output, state.summary | {"problem": state.complaint})
+        print_data(output, plain(state.summary) | {"problem": state.complaint})
     else:
         _print(state.summary)
     if state.complaint:
-        raise click.ClickException(state.complaint)
+        raise AdminError(state.complaint)
 
 
-def _print(summary: dict[str, Any]) -> None:
-    controller = "none" if summary["controller"] is None else summary["controller"]
-    click.echo(f"cluster {summary['cluster_id']}, controller {controller}, {summary['topics']} topics")
-    print_rows(summary["nodes"], "table", columns=NODE_COLUMNS)
-    click.echo(
-        f"partitions: {summary['partitions']}, of these under-replicated {summary['under_replicated']}, "
-        f"without a leader {summary['leaderless']}"
+def _print(summary: Summary) -> None:
+    controller = "none" if summary.controller is None else summary.controller
+    say(f"cluster {summary.cluster_id}, controller {controller}, {summary.topics} topics")
+    print_rows(plain(summary.nodes), "table", columns=NODE_COLUMNS)
+    say(
+        f"partitions: {summary.partitions}, of these under-replicated {summary.under_replicated}, "
+        f"without a leader {summary.leaderless}"
     )
-    ill = summary["not_whole"]
+    ill = summary.not_whole
     if ill:
-        print_rows(ill[:SHOWN_MAX], "table", columns=PARTITION_COLUMNS)
+        print_rows(plain(ill[:SHOWN_MAX]), "table", columns=PARTITION_COLUMNS)
     if len(ill) > SHOWN_MAX:
-        click.echo(f"and {len(ill) - SHOWN_MAX} more; --output json shows them")
-    for voter in summary["uncounted_voters"]:
-        click.echo(
-            f"voter {voter} does not count: its disk was replaced. The others admit it when it has copied the metadata log"
-        )
+        say(f"and {len(ill) - SHOWN_MAX} more; --output json shows them")
+    for voter in summary.uncounted_voters:
+        say(f"voter {voter} does not count: its disk was replaced. The others admit it when it has copied the metadata log")
+
+
+@cluster.command()
+@click.argument("target", type=topic_partitions, metavar="TOPIC:PARTITION")
+@bootstrap_option
+@output_option
+def explain(target: Target, bootstrap_servers: Servers, output: str) -> None:
+    """Say why a partition has no leader, is under-replicated or does not move, and what to do.
+
+    \b
+    `cluster health` named orders-3:
+        quorumlog cluster explain orders:3
+    """
+    from quorumlog.admin.diagnosis.causes import causes
+    from quorumlog.admin.diagnosis.explain import read_facts
+
+    topic, numbers = target
+    if len(numbers) != 1:
+        raise click.UsageError("give one partition, such as orders:3")
+    facts = read_facts(admin_of(bootstrap_servers, needs_quorum=False), TopicPartition(topic, numbers[0]))
+    if output != "table":
+        known = {"partition": facts.name, "leader": facts.leader, "replicas": facts.replicas, "in_sync": facts.in_sync}
+        print_data(output, known | {"moving_to": facts.move.to if facts.move else None, "causes": causes(facts)})
+    else:
+        say(*causes(facts))
+
+
+@cluster.command()
+@click.option("--since", metavar="AGE|TIME", help="Only events from then on, such as 15m or 2026-01-31T12:00Z.")
+@click.option("--topic", help="Only events of this topic.")
+@click.option("--follow", is_flag=True, help="Continue with new events until Ctrl-C.")
+@bootstrap_option
+@output_option
+def events(since: str | None, topic: str | None, follow: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Show what the controller decided, and why: leaders, in-sync sets, nodes, topics, settings, moves, voters.
+
+    \b
+        quorumlog cluster events --since 1h
+        quorumlog cluster events --topic orders --follow
+
+    Each node remembers about 5,000 changes, at most since its start. With --follow, JSON has one event per line. Nodes that
+    do not keep the metadata log have no events of voters.
+    """
+    from quorumlog.admin.diagnosis.events import read_events
+
+    found = read_events(admin_of(bootstrap_servers), _time_ms(since) if since else 0, follow=follow, observer=TERMINAL)
+    shown = (event for event in found if topic in (None, event.topic))
+    if output != "table" and not follow:
+        print_data(output, plain(list(shown)))
+        return
+    with contextlib.suppress(KeyboardInterrupt):
+        for event in shown:
+            if output == "table":
+                say(str(event))
+            else:
+                print_item(output, plain(event))
+
+
+def _time_ms(text: str) -> int:
+    from quorumlog.admin.records.positions import Ago, At, goal
+
+    with contextlib.suppress(ValueError):
+        if isinstance(since := goal(text), At | Ago):
+            return since.timestamp_ms
+    raise click.BadParameter("expected is an age like 2h, or a time like 2026-01-31T12:00Z", param_hint="--since")
+
+
+@cluster.command("safe-to-stop")
+@click.argument("node_id", type=click.IntRange(min=0), metavar="ID")
+@click.option("--wait", "wait_s", type=click.FloatRange(min=0), default=0, metavar="SECONDS", help="Wait up to this long.")
+@bootstrap_option
+@output_option
+def safe_to_stop(node_id: int, wait_s: float, bootstrap_servers: Servers, output: str) -> None:
+    """Say whether a node can be stopped now, and if not, why. The exit status is 0 or 1.
+
+    It can if each partition keeps a leader and enough in-sync replicas for acks=all, and the metadata quorum keeps its majority.
+
+    \b
+    Stop node 2 as soon as the others can do without it:
+        quorumlog cluster safe-to-stop 2 --wait 300 && docker-compose stop node-2
+    """
+    from quorumlog.admin.diagnosis.departure import find_reasons
+
+    admin, deadline = admin_of(bootstrap_servers, needs_quorum=False), time.monotonic() + wait_s
+    while (reasons := find_reasons(admin, node_id)) and time.monotonic() + CHECK_S <= deadline:
+        time.sleep(CHECK_S)
+    if output != "table":
+        print_data(output, {"safe": not reasons, "reasons": reasons})
+    elif reasons:
+        say(f"node {node_id} is needed:", *(f"- {reason}" for reason in reasons))
+    else:
+        click.echo(f"node {node_id} can be stopped")
+    if reasons:
+        click.get_current_context().exit(1)

@@ -1,4 +1,4 @@
 """`quorumlog partitions`: how records spread over the partitions of a topic.
 
-Change here: how a hot partition is found.
+Change here: how hot partitions and the results of a verification are printed.
 """

@@ -1,9 +1,19 @@
-"""`quorumlog partitions`: the group of its commands."""
+"""`quorumlog partitions`: how records spread over partitions, and whether they are intact."""
+
+import json
 
 import click
 
-from quorumlog.cli.partitions.hot import hot
-from quorumlog.cli.partitions.verify import verify
+from quorumlog.admin import Servers
+from quorumlog.admin.diagnosis.hot.report import SAMPLE, examine
+from quorumlog.admin.plain import plain
+from quorumlog.admin.records.positions import Goal, goal
+from quorumlog.admin.waiting import STALLED_S
+from quorumlog.cli.options import admin_of, bootstrap_option, parsed
+from quorumlog.cli.output import output_option, print_data, print_rows, say
+from quorumlog.cli.partitions.drawing import draw
+from quorumlog.cli.progress import TERMINAL
+from quorumlog.cli.stopping import patience
 
 
 @click.group()
@@ -11,5 +21,57 @@ def partitions() -> None:
     """Find out how records spread over partitions, and whether they are intact."""
 
 
-partitions.add_command(hot)
-partitions.add_command(verify)
+@partitions.command()
+@click.argument("topic")
+@click.option("--by-field", is_flag=True, help="The values are JSON objects: compare their fields as keys.")
+@click.option(
+    "--by", "weight", type=click.Choice(["records", "bytes"]), default="records", show_default=True, help="Weight of a key."
+)
+@click.option("--from", "since", type=parsed(goal), metavar="beginning|-N|AGE|TIME", default="beginning", show_default=True)
+@click.option("--sample", type=click.IntRange(min=1), default=SAMPLE, show_default=True, help="Number of records to read.")
+@bootstrap_option
+@output_option
+def hot(topic: str, by_field: bool, weight: str, since: Goal, sample: int, bootstrap_servers: Servers, output: str) -> None:
+    """Show how evenly the records of TOPIC spread over its partitions, and the heaviest keys.
+
+    Records from everywhere in the topic are read, in proportion to the size of each partition. Nothing is committed or changed.
+
+    \b
+    Which partition is hot, because of which key, and which field would be a better key:
+        quorumlog partitions hot orders --by-field
+    Only what was written within the last hour:
+        quorumlog partitions hot orders --from 1h
+    """
+    found = examine(admin_of(bootstrap_servers), topic, since, sample=sample, by_bytes=weight == "bytes", by_field=by_field)
+    known = {name: value for name, value in plain(found).items() if value is not None}
+    report = json.loads(json.dumps(known), parse_float=lambda text: round(float(text), 4))
+    if output != "table":
+        print_data(output, report)
+    else:
+        draw(report)
+
+
+@partitions.command()
+@click.argument("topic")
+@click.option("--wait", is_flag=True, help="Show the progress, and the result of each replica that can be reached.")
+@bootstrap_option
+@output_option
+def verify(topic: str, wait: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Let each replica of TOPIC read its log and check every batch for damage.
+
+    \b
+    quorumlog partitions verify orders --wait
+
+    If a replica is damaged, it fetches the records again from another one. With --wait, the exit status is 1 if there was
+    damage, or if nothing is read for five minutes. With --timeout it waits for that time instead.
+    """
+    logs = admin_of(bootstrap_servers).logs
+    request = logs.verify(topic)
+    if not wait and output == "table":
+        say(f"{topic}: each replica checks its log; nodes log damage, and the metrics quorumlog_scrub_* count it")
+        return
+    found = logs.wait_for_verification(topic, request, TERMINAL, patience(STALLED_S)) if wait else []
+    rows = [plain(one) | {"result": one.result} for one in found]
+    print_rows(rows, output, columns=("partition", "node", "size", "damaged_segments", "result"))
+    if any(one.damaged_segments for one in found):
+        click.get_current_context().exit(1)

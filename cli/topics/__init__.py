@@ -1,4 +1,4 @@
-"""`quorumlog topics` and `quorumlog transactions`.
+"""`quorumlog topics`.
 
-Change here: a command about topics, moves, elections and transactions.
+Change here: a command about topics, moves and elections.
 """

@@ -1,39 +1,18 @@
-"""`quorumlog topics alter | partitions | delete-records`: what can be changed of a topic that is in use."""
+"""`quorumlog topics alter | partitions | delete-records | compact`: what can be changed of a topic that is in use."""
 
 from collections.abc import Iterable
-from typing import Any
 
 import click
-from confluent_kafka import OFFSET_END, KafkaError, KafkaException, TopicPartition
-from confluent_kafka.admin import (
-    AdminClient,
-    ConfigResource,
-    NewPartitions,
-    ResourceType,
-)
 
-from quorumlog.admin.settings.servers import Servers
-from quorumlog.cli.clients import (
-    REQUEST_TIMEOUT_S,
-    admin_client,
-    chosen_partitions,
-    cluster_at,
-    patiently,
-    topic_metadata,
-    wait_for_leaders,
-)
-from quorumlog.cli.configs.commands import alter_settings
-from quorumlog.cli.groups.lags import EARLIEST, LATEST, offsets
-from quorumlog.cli.options import assignment, bootstrap_option, may_remove, removal_options
-from quorumlog.cli.output import output_option, print_rows
-from quorumlog.cli.topics.moves import Target, topic_partitions
-
-RESULT_TIMEOUT_S = 2 * REQUEST_TIMEOUT_S
-REFUSALS = {  # the response to DeleteRecords has a code, and no message
-    KafkaError.TOPIC_EXCEPTION: "it is an internal topic",
-    KafkaError.POLICY_VIOLATION: "either its cleanup.policy lacks delete, or it is _schemas or the audit topic, and lacks "
-    "the setting quorumlog.allow.unsafe.changes=true",
-}
+from quorumlog.admin import Admin, ErrorCode, PartialFailure, Servers, partly
+from quorumlog.admin.configs import Resource, changes_of
+from quorumlog.admin.metadata import Topic
+from quorumlog.admin.topics import LATEST
+from quorumlog.admin.wording import utc_text
+from quorumlog.cli.options import Target, admin_of, assignment, bootstrap_option, may_remove, removal_options, topic_partitions
+from quorumlog.cli.output import output_option, print_rows, say
+from quorumlog.cli.progress import TERMINAL
+from quorumlog.cli.stopping import patience
 
 
 @click.command()
@@ -49,10 +28,8 @@ def alter(name: str, settings: tuple[tuple[str, str], ...], deleted: tuple[str, 
     """
     if not settings and not deleted:
         raise click.UsageError("give --config KEY=VALUE or --delete-config KEY")
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        topic_metadata(client, name)
-        alter_settings(client, ConfigResource(ResourceType.TOPIC, name), settings, deleted)
+    admin = admin_of(bootstrap_servers)
+    admin.configs.alter(Resource.topic(admin.topics.describe(name).name), changes_of(settings, deleted))
     click.echo(f"{name}: {len(settings) + len(deleted)} settings changed")
 
 
@@ -66,12 +43,7 @@ def add_partitions(name: str, count: int, bootstrap_servers: Servers) -> None:
     \b
     quorumlog topics partitions orders 12
     """
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        topic_metadata(client, name)
-        new = NewPartitions(name, count)
-        patiently(lambda: client.create_partitions([new], request_timeout=REQUEST_TIMEOUT_S)[name].result(RESULT_TIMEOUT_S))
-        wait_for_leaders(client, name)
+    admin_of(bootstrap_servers).topics.add_partitions(name, count)
     click.echo(f"{name}: {count} partitions")
 
 
@@ -90,35 +62,51 @@ def delete_records(target: Target, before: str, dry_run: bool, yes: bool, bootst
     """
     if before != "end" and not before.isdecimal():
         raise click.UsageError(f"--before is {before!r}; expected an offset or `end`")
-    topic, numbers = target
-    offset = OFFSET_END if before == "end" else int(before)
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        chosen = chosen_partitions(client, topic, numbers)
-        count = record_count(client, topic, chosen, before=None if before == "end" else offset)
-        if not may_remove(f"{count} records of {topic}", dry_run=dry_run, yes=yes):
-            return
-        ends = [TopicPartition(topic, number, offset) for number in chosen]
-        futures = client.delete_records(ends, request_timeout=REQUEST_TIMEOUT_S)
-        rows = [{"partition": tp.partition, "log_start": _log_start(tp, future)} for tp, future in futures.items()]
-    print_rows(sorted(rows, key=lambda row: row["partition"]), output, columns=("partition", "log_start"))
-
-
-def record_count(client: AdminClient, topic: str, partitions: Iterable[int], before: int | None = None) -> int:
-    """The offsets between the start and the end of some partitions, or an offset before it."""
-    places = [(topic, number) for number in partitions]
-    starts, ends = offsets(client, places, EARLIEST), offsets(client, places, LATEST)
-    lasts = {place: end if before is None else min(before, end) for place, end in ends.items()}
-    return sum(max(0, lasts[place] - start) for place, start in starts.items() if place in lasts)
-
-
-def _log_start(place: TopicPartition, future: Any) -> int:
+    admin, (name, numbers), offset = admin_of(bootstrap_servers), target, None if before == "end" else int(before)
+    topic = admin.topics.describe(name)
+    if not may_remove(f"{record_count(admin, topic, numbers, offset)} records of {name}", dry_run=dry_run, yes=yes):
+        return
     try:
-        return int(future.result(RESULT_TIMEOUT_S).low_watermark)
-    except KafkaException as error:
-        if reason := REFUSALS.get(error.args[0].code()):
-            raise click.ClickException(f"the records of {place.topic} cannot be deleted: {reason}") from None
-        if error.args[0].code() != KafkaError.OFFSET_OUT_OF_RANGE:
-            raise
-        where = f"{place.topic}:{place.partition}"
-        raise click.ClickException(f"{where} has no offset {place.offset} yet; --before end deletes all that is there") from None
+        starts = admin.topics.delete_records(dict.fromkeys(topic.places(numbers), LATEST if offset is None else offset))
+    except PartialFailure as failure:
+        failure.details = [
+            f"the records of {place} before offset {start} are deleted" for place, start in failure.results.items()
+        ]
+        if failure.code is ErrorCode.offset_out_of_range:
+            failure.details = [*failure.details, "--before end deletes all that is there"]
+        raise
+    rows = [{"partition": place.partition, "log_start": start} for place, start in starts.items()]
+    print_rows(rows, output, columns=("partition", "log_start"))
+
+
+def record_count(admin: Admin, topic: Topic, numbers: Iterable[int] = (), before: int | None = None) -> int:
+    """The offsets between the start and the end of the partitions that have a leader, or an offset before the end."""
+    logs, _ = partly(lambda: admin.topics.watermarks(topic.leaders().keys() & set(topic.places(numbers))))
+    return sum(max(0, (end if before is None else min(before, end)) - start) for start, end in logs.values())
+
+
+@click.command()
+@click.argument("name")
+@click.option("--wait", is_flag=True, help="Wait until all replicas that can be reached have compacted the topic.")
+@bootstrap_option
+@output_option
+def compact(name: str, wait: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Compact all records that topic NAME has now, on each replica.
+
+    --wait ends with status 1 if no compaction ends for an hour. With --timeout it waits for that time instead.
+
+    \b
+    quorumlog topics compact prices --wait
+    """
+    from quorumlog.admin.logs import COMPACTION_S
+
+    logs = admin_of(bootstrap_servers).logs
+    request = logs.compact(name)
+    if not wait and output == "table":
+        say(f"{name}: each replica compacts its log; `quorumlog topics describe {name}` shows the progress")
+        return
+    rows = [
+        {"partition": one.partition, "node": one.node, "dirty": one.dirty_ratio, "compacted": utc_text(one.last_run_ms)}
+        for one in (logs.wait_for_compaction(name, request, TERMINAL, patience(COMPACTION_S)) if wait else ())
+    ]
+    print_rows(rows, output, columns=("partition", "node", "dirty", "compacted"))

@@ -1,36 +1,23 @@
 """`quorumlog topics`: create, list, describe, change, delete and move topics."""
 
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 import click
-from confluent_kafka import KafkaError, KafkaException
-from confluent_kafka.admin import (
-    AdminClient,
-    ConfigSource,
-    NewTopic,
-)
 
-from quorumlog.admin.settings.servers import Servers
-from quorumlog.cli.clients import (
-    REQUEST_TIMEOUT_S,
-    admin_client,
-    cluster_at,
-    metadata,
-    patiently,
-    topic_metadata,
-    wait_for_leaders,
-)
-from quorumlog.cli.configs.described import topic_settings
-from quorumlog.cli.configs.setting_names import names_for_new_topic, refuse_unknown
-from quorumlog.cli.options import assignment, bootstrap_option, may_remove, removal_options
-from quorumlog.cli.output import output_option, print_data, print_rows, size_text, watch_option
-from quorumlog.cli.topics.changes import add_partitions, alter, delete_records, record_count
-from quorumlog.cli.topics.compaction import States, compact, states_of, utc_text
+from quorumlog.admin import Admin, AdminError, Servers, partly
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.metadata import Topic
+from quorumlog.admin.units import size_text
+from quorumlog.admin.wording import utc_text
+from quorumlog.cli.options import admin_of, assignment, bootstrap_option, may_remove, removal_options
+from quorumlog.cli.output import output_option, print_data, print_rows, say, watch_option
+from quorumlog.cli.progress import notify
+from quorumlog.cli.topics.changes import add_partitions, alter, compact, delete_records, record_count
 from quorumlog.cli.topics.moves import elect, move, moves
-from quorumlog.cli.topics.sizes import add_logs
 
-BROKER_DEFAULT = -1
+Result = TypeVar("Result")
+Row = dict[str, Any]
 
 
 @click.group()
@@ -64,37 +51,12 @@ def create(
     \b
     quorumlog topics create orders --partitions 6 --replication-factor 3 --config retention.ms=86400000
     """
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        new_topic = NewTopic(name, partitions or BROKER_DEFAULT, replication_factor or BROKER_DEFAULT, config=dict(settings))
-        try:
-            create_topic(client, new_topic)
-        except KafkaException as error:
-            if error.args[0].code() == KafkaError.INVALID_CONFIG:
-                known = names_for_new_topic(bootstrap_servers, name, dict(settings))
-                refuse_unknown("topic", (key for key, _ in settings), known)
-            raise
-        created = wait_for_leaders(client, name)
+    admin = admin_of(bootstrap_servers)
+    created = admin.topics.create(name, partitions=partitions, replication_factor=replication_factor, configs=dict(settings))
     if output != "table":
-        print_data(output, _describe(name, created, {}))
+        print_data(output, {"name": name, "config": {}, "partitions": _partition_rows(created)})
     else:
-        click.echo(f"created {name}: {len(created.partitions)} partitions")
-
-
-def create_topic(client: AdminClient, topic: NewTopic) -> None:
-    """Create a topic, patiently. An attempt whose answer was lost may have made it: then it is ours. Raises KafkaException."""
-    attempts = 0
-
-    def attempt() -> None:
-        nonlocal attempts
-        attempts += 1
-        try:
-            client.create_topics([topic], request_timeout=REQUEST_TIMEOUT_S)[topic.topic].result(timeout=2 * REQUEST_TIMEOUT_S)
-        except KafkaException as error:
-            if attempts == 1 or error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
-                raise
-
-    patiently(attempt)
+        say(f"created {name}: {len(created.partitions)} partitions")
 
 
 @topics.command("list")
@@ -106,21 +68,17 @@ def list_topics(bootstrap_servers: Servers, output: str) -> None:
     \b
     quorumlog topics list --output yaml
     """
-    with cluster_at(bootstrap_servers):
-        found = metadata(admin_client(bootstrap_servers)).topics
-    rows = [_summary(name, found[name]) for name in sorted(found)]
+    rows = [
+        {
+            "name": name,
+            "partitions": len(topic.partitions),
+            "replication_factor": max((len(one.replicas) for one in topic.partitions), default=0),
+            "under_replicated": sum(len(one.in_sync) < len(one.replicas) for one in topic.partitions),
+            "leaderless": sum(one.leader is None for one in topic.partitions),
+        }
+        for name, topic in admin_of(bootstrap_servers).topics.all().items()
+    ]
     print_rows(rows, output, columns=("name", "partitions", "replication_factor", "under_replicated", "leaderless"))
-
-
-def _summary(name: str, topic: Any) -> dict[str, Any]:
-    partitions = topic.partitions.values()
-    return {
-        "name": name,
-        "partitions": len(partitions),
-        "replication_factor": max((len(partition.replicas) for partition in partitions), default=0),
-        "under_replicated": sum(len(partition.isrs) < len(partition.replicas) for partition in partitions),
-        "leaderless": sum(partition.leader < 0 for partition in partitions),
-    }
 
 
 @topics.command()
@@ -139,68 +97,64 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
     \b
     quorumlog topics describe orders
     """
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        topic, described = topic_metadata(client, name), _permitted_settings(client, name)
-        description = _describe(name, topic, _own(described))
-        add_logs(description["partitions"], name, topic, client, bootstrap_servers)
-        is_compacted = bool(described) and "compact" in described["cleanup.policy"].value
-        if is_compacted:
-            _add_compactions(description["partitions"], states_of(name, bootstrap_servers))
+    admin = admin_of(bootstrap_servers)
+    topic = admin.topics.describe(name)
+    settings = _if_permitted("settings", lambda: admin.configs.describe(Resource.topic(name))) or {}
+    own, rows = {key: one.value for key, one in settings.items() if one.source == "topic"}, _partition_rows(topic)
+    _add_logs(rows, admin, topic)
+    if is_compacted := bool(settings) and "compact" in (settings["cleanup.policy"].value or ""):
+        _add_compactions(rows, admin, name)
     if output != "table":
-        print_data(output, description)
+        print_data(output, {"name": name, "config": own, "partitions": rows})
         return
-    settings = " ".join(f"{key}={value}" for key, value in description["config"].items())
-    click.echo(f"{name}: {len(description['partitions'])} partitions{', ' * bool(settings)}{settings}")
-    compactions = ("dirty", "compacted") if is_compacted else ()
-    rows = [row | {"size": size_text(row["bytes"])} for row in description["partitions"]]
-    print_rows(rows, output, columns=("partition", "leader", "replicas", "in_sync", "log_start", "log_end", "size", *compactions))
+    say(f"{name}: {len(rows)} partitions{', ' * bool(own)}{' '.join(f'{key}={value}' for key, value in own.items())}")
+    columns = (
+        "partition",
+        "leader",
+        "replicas",
+        "in_sync",
+        "log_start",
+        "log_end",
+        "size",
+        *("dirty", "compacted") * is_compacted,
+    )
+    print_rows([row | {"size": size_text(row["bytes"])} for row in rows], output, columns)
 
 
-def _describe(name: str, topic: Any, settings: dict[str, str]) -> dict[str, Any]:
-    return {"name": name, "config": settings, "partitions": partition_rows(topic)}
-
-
-def partition_rows(topic: Any) -> list[dict[str, Any]]:
-    """Leader (None if there is none), replicas and in-sync set of each partition."""
-    partitions: Sequence[Any] = [topic.partitions[number] for number in sorted(topic.partitions)]
+def _partition_rows(topic: Topic) -> list[Row]:
     return [
-        {
-            "partition": partition.id,
-            "leader": partition.leader if partition.leader >= 0 else None,
-            "replicas": list(partition.replicas),
-            "in_sync": sorted(partition.isrs),
-        }
-        for partition in partitions
+        {"partition": one.number, "leader": one.leader, "replicas": one.replicas, "in_sync": sorted(one.in_sync)}
+        for one in topic.partitions
     ]
 
 
-def _add_compactions(partitions: Sequence[dict[str, Any]], states: States) -> None:
-    numbered = {node: {one["partition"]: one for one in ones} for node, ones in states.items()}
-    for row in partitions:
-        by_node = {node: ones[row["partition"]] for node, ones in numbered.items() if row["partition"] in ones}
-        at_leader = by_node.get(row["leader"])
-        row["dirty"] = at_leader["dirty_ratio"] if at_leader else None
-        row["compacted"] = utc_text(at_leader["last_run_ms"]) if at_leader else None
-        row["compactions"] = [
-            {"node": node, "dirty_ratio": one["dirty_ratio"], "last_run_ms": one["last_run_ms"]} for node, one in by_node.items()
-        ]
+def _add_logs(rows: list[Row], admin: Admin, topic: Topic) -> None:
+    """What is not known is None."""
+    logs, _ = partly(lambda: admin.topics.watermarks(topic.leaders()))
+    sizes = _if_permitted("sizes", lambda: admin.logs.sizes(topic.places())) or {}
+    for row, place in zip(rows, topic.places(), strict=True):
+        (start, end), found = logs.get(place, (None, None)), sizes.get(place, {})
+        row.update(log_start=start, log_end=end, bytes=found.get(row["leader"]), bytes_on=found)
 
 
-def _permitted_settings(client: AdminClient, name: str) -> dict[str, Any]:
-    """All settings of a topic, or none if the user may describe only its partitions."""
+def _add_compactions(rows: list[Row], admin: Admin, name: str) -> None:
+    for row in rows:
+        row.update(dirty=None, compacted=None, compactions=[])
+    for one in admin.logs.compactions(name):
+        for row in rows[one.partition : one.partition + 1]:  # none, if the partition is new
+            row["compactions"].append({"node": one.node, "dirty_ratio": one.dirty_ratio, "last_run_ms": one.last_run_ms})
+            if one.node == row["leader"]:
+                row.update(dirty=one.dirty_ratio, compacted=utc_text(one.last_run_ms))
+
+
+def _if_permitted(what: str, request: Callable[[], Result]) -> Result | None:
     try:
-        return topic_settings(client, name)
-    except KafkaException as error:
-        if error.args[0].code() != KafkaError.TOPIC_AUTHORIZATION_FAILED:
+        return request()
+    except AdminError as error:
+        if not error.is_not_permitted:
             raise
-        click.echo(f"the settings are not shown: {error.args[0].str()}", err=True)
-        return {}
-
-
-def _own(settings: dict[str, Any]) -> dict[str, str]:
-    own = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
-    return {key: entry.value for key, entry in sorted(settings.items()) if entry.source == own}
+        notify(f"the {what} are not shown: {error}")
+        return None
 
 
 @topics.command()
@@ -215,22 +169,7 @@ def delete(name: str, dry_run: bool, yes: bool, bootstrap_servers: Servers) -> N
     \b
     quorumlog topics delete orders --dry-run      # how many records are in it
     """
-    with cluster_at(bootstrap_servers):
-        client = admin_client(bootstrap_servers)
-        count = record_count(client, name, topic_metadata(client, name).partitions)
-        if not may_remove(f"topic {name!r} with {count} records", dry_run=dry_run, yes=yes):
-            return
-        _delete_topic(client, name)
-    click.echo(f"deleted {name}")
-
-
-def _delete_topic(client: AdminClient, name: str) -> None:
-    try:
-        patiently(lambda: client.delete_topics([name], request_timeout=REQUEST_TIMEOUT_S)[name].result(2 * REQUEST_TIMEOUT_S))
-    except KafkaException as error:
-        if error.args[0].code() != KafkaError.POLICY_VIOLATION:
-            raise
-        raise click.ClickException(  # the version of the request that librdkafka sends has no place for the node's message
-            f"topic {name} is protected: the nodes keep offsets, transactions, schemas or the audit log in it. To delete it "
-            f"and lose them, first run: quorumlog topics alter {name} --config quorumlog.allow.unsafe.changes=true"
-        ) from None
+    admin = admin_of(bootstrap_servers)
+    if may_remove(f"topic {name!r} with {record_count(admin, admin.topics.describe(name))} records", dry_run=dry_run, yes=yes):
+        admin.topics.delete(name)
+        say(f"deleted {name}")

@@ -11,6 +11,7 @@ from typing import Any
 import click
 
 from tests.bench import compaction, dedup, fairness, groups, opening, report, schemas, security, table, targets, validation
+from tests.bench.commands import commands_command
 from tests.bench.contestants import Contestant, Site, kafka, nats, quorumlog
 from tests.bench.cores import Cores, decide, parse
 from tests.bench.hot_path import hotpath_command
@@ -144,6 +145,7 @@ main.add_command(hotpath_command)
 main.add_command(stream_command)
 main.add_command(versions_command)
 main.add_command(nodes_command)
+main.add_command(commands_command)
 main.add_command(partitions_command)
 main.add_command(compaction.command)
 main.add_command(dedup.command)

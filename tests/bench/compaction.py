@@ -16,11 +16,8 @@ from pathlib import Path
 import click
 import psutil
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
-from quorumlog.admin.settings.servers import Servers
-from quorumlog.cli.configs.commands import alter_settings
-from quorumlog.cli.topics.compaction import REQUEST, states_of
+from quorumlog.admin import Admin
 from quorumlog.testing import LocalCluster
 from tests.bench.cores import Cores
 from tests.bench.crew import Crew, WorkersGate
@@ -158,9 +155,9 @@ def fill(bootstrap: str, records: int, keys: int, size: int) -> dict[bytes, int]
 
 def compacted(cluster: LocalCluster, memory: Memory, turns: Turns, timeout_s: float) -> float:
     """Seconds until every replica has done it. Looks with as little work as it can: the machine is being measured."""
-    bootstrap, request, begun = cluster.bootstrap_servers, int(time.time() * 1000), time.monotonic()
-    admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 2})
-    alter_settings(admin, ConfigResource(ResourceType.TOPIC, FILLED), ((REQUEST, str(request)),), ())
+    begun = time.monotonic()
+    with Admin(cluster.bootstrap_servers) as admin:
+        request = admin.logs.compact(FILLED)
     seen = 0
     while time.monotonic() < begun + timeout_s:
         memory.look()
@@ -169,8 +166,9 @@ def compacted(cluster: LocalCluster, memory: Memory, turns: Turns, timeout_s: fl
         if min(passes) > 0 and sum(passes) > seen:
             seen, ended = sum(passes), time.monotonic()
             turns.end()
-            states = states_of(FILLED, Servers(bootstrap))
-            if len(states) == 3 and all(one["request_met"] == request for ones in states.values() for one in ones):
+            with Admin(cluster.bootstrap_servers) as admin:
+                states = admin.logs.compactions(FILLED)
+            if len({one.node for one in states}) == 3 and all(one.request_met == request for one in states):
                 return ended - begun
         time.sleep(LOOK_S)
     raise TimeoutError(f"not compacted within {timeout_s:g} s")

@@ -1,12 +1,13 @@
 """What `quorumlog balance` shows of the controller's description. The whole way is in test_nodes.py."""
 
 import json
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from quorumlog.cli.cluster import balance
+from quorumlog.admin.configs import Configs
+from quorumlog.admin.moves import Moves
+from quorumlog.admin.transport import Transport
 from tests.cli.conftest import Run
 
 
@@ -33,14 +34,8 @@ def described(moves: int = 0, **others: Any) -> dict[str, Any]:
 def answer(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     """What the cluster describes: the test fills it in. An empty one is a cluster without a balancer."""
     state: dict[str, Any] = {}
-    entries = [SimpleNamespace(name="quorumlog.balance.state", value=None)]
-
-    def settings_of_all(_client: object, _names: object) -> list[SimpleNamespace]:
-        entries[0].value = json.dumps(state)
-        return entries if state else []
-
-    monkeypatch.setattr(balance, "with_retries", lambda _servers, request: request(None))
-    monkeypatch.setattr(balance, "settings_of_all", settings_of_all)
+    monkeypatch.setattr(Transport, "persist", lambda _self, attempt: attempt())
+    monkeypatch.setattr(Configs, "state", lambda *_: json.loads(json.dumps(state)) or None)
     return state
 
 
@@ -70,3 +65,14 @@ def test_another_cluster_has_no_balancer(run: Run, answer: dict[str, Any]) -> No
     assert not answer
     refused = run("balance", "status")
     assert refused.exit_code == 1 and "this cluster does not describe its balance" in refused.output
+
+
+def test_a_wait_without_progress_ends_with_the_reason(run: Run, answer: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    answer |= described(2, waits_for="node 3 is down", moving=["orders-1:2"], is_running=True)
+    monkeypatch.setattr(Configs, "alter", lambda *_: None)
+    monkeypatch.setattr(Moves, "copies", lambda _: {})
+    monkeypatch.setattr("quorumlog.cli.balance.STALLED_S", 0.01)
+    monkeypatch.setattr("quorumlog.admin.balance.CHECK_S", 0.01)
+    ended = run("balance", "run", "--wait")
+    assert ended.exit_code == 1 and "nothing has moved for 0.01 s: node 3 is down" in ended.output
+    assert "no result within 0.2 s" in run("balance", "run", "--wait", "--timeout", 0.2).output

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from quorumlog.cli.cluster.events import line
+from quorumlog.admin.diagnosis.events import Event
 from tests.cli.conftest import Run
 
 
@@ -23,7 +23,7 @@ def event(**known: Any) -> dict[str, Any]:
     ],
 )
 def test_a_line_has_the_time_the_subject_and_the_reason(known: dict[str, Any], text: str) -> None:
-    assert line(event(**known)) == text
+    assert str(Event(index=1, **event(**known))) == text
 
 
 def test_an_offset_is_no_time(run: Run) -> None:

@@ -12,7 +12,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from quorumlog.cli.connection import reach
+from quorumlog.admin.transport import Transport
 from quorumlog.cli.main import COMMANDS
 from quorumlog.cli.options import may_remove
 from quorumlog.cli.output import watch_option
@@ -99,7 +99,7 @@ def test_a_command_gives_up_after_its_time(run: Run, monkeypatch: pytest.MonkeyP
             with contextlib.suppress(Exception):
                 time.sleep(60)
 
-    monkeypatch.setattr(reach, "complaint", wait)
+    monkeypatch.setattr(Transport, "contact", wait)
     result = run("topics", "list", "--timeout", 0.1)
     assert result.exit_code == 1 and result.output.startswith("Error: no result within 0.1 s")
     assert run("topics", "list", "--timeout", 0).exit_code == 2

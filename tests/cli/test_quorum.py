@@ -2,26 +2,27 @@
 
 import json
 from collections.abc import Iterator
-from typing import Any
+from types import SimpleNamespace as Fields
 
 import pytest
 
-from quorumlog.cli.cluster.quorum import present_tolerance, rows_of, tolerance, voters_of, why_no_learner
+from quorumlog.admin.quorum import Member, members_of, present_tolerance, tolerance, voters_of, why_no_learner
 from quorumlog.testing import LocalCluster
 from tests.cli.conftest import Run
 from tests.cluster.raw import eventually
 
 
-def node(node_id: int, end: int) -> dict[str, Any]:
-    return {"replica_id": node_id, "replica_directory_id": "d", "log_end_offset": end}
+def node(node_id: int, end: int) -> Fields:
+    return Fields(replica_id=node_id, replica_directory_id="d", log_end_offset=end)
 
 
 def test_each_node_has_a_role() -> None:
     """Voter 3 has a new disk and does not count yet. The log of node 5 is not known: it keeps none."""
-    partition = {"leader_id": 2, "current_voters": [node(1, 9), node(2, 10)], "observers": [node(3, -1), node(4, 7), node(5, -1)]}
-    voters = [{"node_id": number, "listeners": [{"host": "h", "port": number}]} for number in (1, 2, 3)]
-    rows = rows_of({"nodes": voters, "topics": [{"partitions": [partition]}]})
-    assert [(row["id"], row["role"], row["entries_behind"]) for row in rows] == [
+    partition = Fields(leader_id=2, current_voters=[node(1, 9), node(2, 10)], observers=[node(3, -1), node(4, 7), node(5, -1)])
+    voters = [Fields(node_id=number, listeners=[Fields(host="h", port=number)]) for number in (1, 2, 3)]
+    rows = members_of(Fields(nodes=voters, topics=[Fields(partitions=[partition])]), in_service=[1])
+    assert [row.id for row in rows if row.state == "up"] == [1, 2]
+    assert [(row.id, row.role, row.entries_behind) for row in rows] == [
         (1, "voter", 1),
         (2, "leader", 0),
         (3, "uncounted", None),
@@ -29,7 +30,7 @@ def test_each_node_has_a_role() -> None:
         (5, "observer", None),
     ]
     assert voters_of(rows) == [1, 2, 3]
-    assert [row["address"] for row in rows] == ["h:1", "h:2", "h:3", None, None]
+    assert [row.address for row in rows] == ["h:1", "h:2", "h:3", None, None]
 
 
 def test_an_even_number_of_voters_is_no_better() -> None:
@@ -41,8 +42,8 @@ def test_an_even_number_of_voters_is_no_better() -> None:
     ]
 
 
-def rows(*nodes: str) -> list[dict[str, Any]]:
-    return [{"id": number, "role": one.split()[0], "state": one.split()[1]} for number, one in enumerate(nodes, start=1)]
+def rows(*nodes: str) -> list[Member]:
+    return [Member(number, one.split()[0], state=one.split()[1]) for number, one in enumerate(nodes, start=1)]
 
 
 def test_a_voter_that_is_missing_lowers_the_number_that_can_fail() -> None:

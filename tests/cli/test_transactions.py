@@ -1,6 +1,6 @@
 """Which transactions `quorumlog transactions list --partition` shows."""
 
-from quorumlog.cli.topics.transactions import beside
+from quorumlog.cli.transactions import beside
 
 
 def test_a_hanging_transaction_is_shown_without_a_state() -> None:

@@ -7,9 +7,9 @@ from pathlib import Path
 import psutil
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
-from quorumlog.cli.configs.commands import alter_settings
+from quorumlog.admin import Admin
+from quorumlog.admin.configs import Resource
 from quorumlog.testing import LocalCluster
 from tests.events import create_topic, place_of
 
@@ -24,8 +24,7 @@ def test_kill_9_in_the_middle_of_a_compaction_costs_nothing(tmp_path: Path) -> N
     """Held back to a crawl it is caught at work; let go after the restart it does what it should."""
     settings = {"segment_bytes": 65_536, "log_cleaner_backoff_ms": 100}
     with LocalCluster(nodes=1, directory=tmp_path / "cluster", settings=settings) as cluster:
-        admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 2})
-        alter_settings(admin, ConfigResource(ResourceType.BROKER, "1"), ((RATE, "30000"),), ())
+        _set_rate(cluster, "30000")
         policy = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.1", "min.insync.replicas": "1"}
         create_topic(cluster.bootstrap_servers, TOPIC, partitions=1, replicas=1, config=policy)
         last = _fill(cluster.bootstrap_servers)
@@ -36,7 +35,7 @@ def test_kill_9_in_the_middle_of_a_compaction_costs_nothing(tmp_path: Path) -> N
         _eventually(lambda: _has_ended(child))
         logged = len(cluster.log(1))  # a compaction of the first segments may have finished before the kill
         cluster.start(1)
-        alter_settings(admin, ConfigResource(ResourceType.BROKER, "1"), ((RATE, "1e12"),), ())
+        _set_rate(cluster, "1e12")
         _eventually(lambda: f"{TOPIC}-0: compacted up to" in cluster.log(1)[logged:])
         found, count = _read(cluster.bootstrap_servers)
         assert found == last
@@ -85,3 +84,8 @@ def _eventually(is_so: Callable[[], bool], timeout_s: float = 90.0) -> None:
     while not is_so():
         assert time.monotonic() < deadline
         time.sleep(0.05)
+
+
+def _set_rate(cluster: LocalCluster, rate: str) -> None:
+    with Admin(cluster.bootstrap_servers) as admin:
+        admin.configs.alter(Resource.broker(1), {RATE: rate})

@@ -5,7 +5,7 @@ import json
 from dataclasses import asdict
 from types import SimpleNamespace
 
-from quorumlog.cli.cluster.large_state import state_in
+from quorumlog.admin.configs import state_in
 from quorumlog.metadata.events import History
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.records import ConfigRecord, ResourceKind, TopicRecord

@@ -1,0 +1,63 @@
+"""Everything that others need to help with a cluster, as a zip archive of JSON files. Nothing in it is secret."""
+
+import importlib.metadata
+import json
+import platform
+import zipfile
+from collections.abc import Callable
+from typing import BinaryIO
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import AdminError
+from quorumlog.admin.plain import plain
+from quorumlog.admin.settings.servers import Servers
+
+from .disks import read_usage
+from .groups import group_rows
+from .health import check_health
+from .state import read_state
+
+PACKAGES = ("quorumlog", "confluent-kafka")
+TOPICS_MAX = 500  # whose settings are included
+
+
+def write_bundle(servers: Servers, target: BinaryIO) -> list[str]:
+    """Returns the parts that could not be read. The file of each says why."""
+    missing = []
+    with (
+        Admin(servers) as admin,
+        Admin(servers, needs_quorum=False) as lenient,
+        zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED) as archive,
+    ):
+        parts: dict[str, Callable[[], object]] = {
+            "versions": lambda: (
+                {one: importlib.metadata.version(one) for one in PACKAGES} | {"python": platform.python_version()}
+            ),
+            "health": lambda: check_health(lenient),
+            "status": lambda: read_state(lenient).summary,
+            "quorum": lambda: admin.quorum.response().as_dict(),
+            "disks": lambda: read_usage(admin),
+            "groups": lambda: group_rows(admin),
+            "broker_settings": lambda: _broker_settings(admin),
+            "topic_settings": lambda: _topic_settings(admin),
+        }
+        for name, read in parts.items():
+            try:
+                content = plain(read())
+            except AdminError as error:
+                content = {"not_available": str(error)}
+                missing.append(name)
+            archive.writestr(f"{name}.json", json.dumps(content, indent=2, ensure_ascii=False))
+    return missing
+
+
+def _broker_settings(admin: Admin) -> object:
+    """What differs from the defaults on each broker. Brokers do not send sensitive values."""
+    found = admin.configs.describe_all(map(Resource.broker, admin.metadata(()).brokers))
+    return {node.name: [one.row() for one in ones.values() if one.source != "default"] for node, ones in found.items()}
+
+
+def _topic_settings(admin: Admin) -> object:
+    found = admin.configs.describe_all(map(Resource.topic, list(admin.topics.all())[:TOPICS_MAX]))
+    return {topic.name: {one.name: one.shown for one in ones.values() if one.source == "topic"} for topic, ones in found.items()}

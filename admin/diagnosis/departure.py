@@ -1,0 +1,59 @@
+"""Whether a node can be stopped now: the reasons against it."""
+
+from collections.abc import Collection, Iterable, Mapping
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.metadata import Topic
+from quorumlog.admin.wording import about_partitions
+from quorumlog.wire.codes import ErrorCode
+
+from .health import min_in_sync
+from .state import read_state
+
+
+def find_reasons(admin: Admin, node_id: int) -> list[str]:
+    """Empty if the node can stop. Raises AdminError for an unknown node, and if a setting that matters cannot be read."""
+    state = read_state(admin)
+    if state.complaint:
+        return [state.complaint]
+    state.node(node_id)
+    voters = admin.quorum.voters()
+    held = [topic for topic in state.topics.values() if any(node_id in one.in_sync for one in topic.partitions)]
+    least, errors = min_in_sync(admin, (topic.name for topic in held))
+    if errors := [error for error in errors if error.code is not ErrorCode.unknown_topic_or_partition]:
+        raise errors[0]
+    return reasons_against(node_id, held, least, voters, state.up - set(state.summary.uncounted_voters))
+
+
+def reasons_against(
+    node_id: int, topics: Iterable[Topic], least: Mapping[str, int], voters: Collection[int], up: Collection[int]
+) -> list[str]:
+    """`least` has `min.insync.replicas` of topics; `voters` are all of the metadata quorum, and `up` the nodes that respond.
+
+    A partition that refuses acks=all already does so whether the node stops or not.
+    """
+    waiting, lost, refusing = [], [], []
+    for topic in topics:
+        for place, partition in zip(topic.places(), topic.partitions, strict=True):
+            if node_id not in partition.in_sync:
+                continue
+            left, needed = len(partition.in_sync) - 1, min(least.get(topic.name, 1), len(partition.replicas))
+            if left == 0 and node_id not in up:
+                waiting.append(place)
+            elif left == 0:
+                lost.append(place)
+            elif left < needed <= len(partition.in_sync):
+                refusing.append(place)
+    return [
+        *_quorum(node_id, voters, up),
+        *about_partitions(waiting, "can have a leader only when this node is up"),
+        *about_partitions(lost, "would have no leader: no other replica is in sync"),
+        *about_partitions(refusing, "would refuse acks=all: fewer in-sync replicas than min.insync.replicas"),
+    ]
+
+
+def _quorum(node_id: int, voters: Collection[int], up: Collection[int]) -> list[str]:
+    left, majority = len(set(voters) & set(up) - {node_id}), len(voters) // 2 + 1
+    if node_id not in voters or left >= majority:
+        return []
+    return [f"the metadata quorum would lose its majority: {left} of {len(voters)} voters would be up, and it needs {majority}"]

@@ -1,0 +1,102 @@
+"""What fills the disks, and when they are full."""
+
+import time
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import partly
+from quorumlog.admin.logs import Directory
+from quorumlog.wire.codes import ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from .growth import Log, days_until, growth
+
+TOPICS_MAX = 20  # the largest ones
+
+
+@dataclass(frozen=True, slots=True)
+class NodeUsage:
+    """One directory, in bytes. `full_in_days` is None if retention ends the growth before, or if that is not known."""
+
+    node: int
+    directory: str
+    size: int | None
+    free: int | None
+    logs: int
+    full_in_days: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class TopicUsage:
+    """The bytes of all replicas. What is not known is None."""
+
+    topic: str
+    size: int
+    replicas: int
+    per_day: int | None
+    oldest_s: int | None
+    grows_to: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """The nodes that respond, and the largest topics."""
+
+    nodes: Sequence[NodeUsage]
+    topics: Sequence[TopicUsage]
+
+
+def read_usage(admin: Admin) -> Usage:
+    """Raises AdminError."""
+    disks = [one for one in admin.logs.directories() if not one.error]
+    totals, sizes = Counter[str](), dict[TopicPartition, int]()
+    for disk in disks:
+        for place, log in disk.logs.items():
+            totals[place.topic] += log.size
+            sizes[place] = max(log.size, sizes.get(place, 0))
+    largest = sorted(totals, key=lambda name: (-totals[name], name))[:TOPICS_MAX]
+    logs = _logs(admin, largest, sizes)
+    return Usage([_node(one, logs) for one in disks], [_topic(name, totals[name], disks, logs) for name in largest])
+
+
+def _logs(admin: Admin, names: Sequence[str], sizes: Mapping[TopicPartition, int]) -> dict[TopicPartition, Log]:
+    """The partitions of these topics, with the age of their first records, and what retention does."""
+    topics = admin.metadata(names).topics
+    written, _ = partly(lambda: admin.topics.first_times(place for topic in topics.values() for place in topic.leaders()))
+    found, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics)))
+    if refusals := [error for error in errors.values() if error.code is not ErrorCode.unknown_topic_or_partition]:
+        raise refusals[0]
+    settings = {topic.name: {key: one.value or "" for key, one in ones.items()} for topic, ones in found.items()}
+    return {
+        place: Log(
+            size=size,
+            oldest_s=time.time() - first_ms / 1000 if (first_ms := written.get(place)) is not None else None,
+            retention_ms=int(settings[place.topic]["retention.ms"]),
+            retention_bytes=int(settings[place.topic]["retention.bytes"]),
+            is_compacted="delete" not in settings[place.topic]["cleanup.policy"],
+        )
+        for place, size in sizes.items()
+        if place.topic in settings
+    }
+
+
+def _node(one: Directory, logs: Mapping[TopicPartition, Log]) -> NodeUsage:
+    growing = growth([logs[place] for place in one.logs if place in logs])
+    days = None if one.free_bytes is None else days_until(one.free_bytes, growing)
+    used = sum(log.size for log in one.logs.values())
+    return NodeUsage(one.node, one.path, one.total_bytes, one.free_bytes, used, None if days is None else round(days, 1))
+
+
+def _topic(name: str, size: int, disks: Sequence[Directory], logs: Mapping[TopicPartition, Log]) -> TopicUsage:
+    replicas = [logs[place] for one in disks for place in one.logs if place.topic == name and place in logs]
+    ages = [one.oldest_s for one in replicas if one.oldest_s is not None]
+    per_day, limit = _sum([one.per_day for one in replicas]), _sum([one.limit for one in replicas])
+    return TopicUsage(name, size, len(replicas), per_day, round(max(ages)) if ages else None, limit)
+
+
+def _sum(values: Sequence[float | None]) -> int | None:
+    """None if one of them is not known."""
+    return None if None in values or not values else round(sum(one or 0 for one in values))

@@ -1,0 +1,54 @@
+"""What the controller decided, and why. Each node remembers the latest changes, at most since its start."""
+
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import partial
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import ALL_BROKERS
+from quorumlog.admin.errors import Unsupported
+from quorumlog.admin.observer import SILENT, Observer
+from quorumlog.admin.plain import typed
+from quorumlog.admin.wording import utc_text
+
+NAME = "quorumlog.events"
+PAUSE_S = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """`index` is that of the metadata log. `kind` is leader, in-sync, node, topic, setting, move or voters."""
+
+    index: int
+    time_ms: int | None
+    kind: str
+    topic: str | None
+    partition: int | None
+    node: int | None
+    what: str
+    reason: str
+
+    def __str__(self) -> str:
+        subject = f"node {self.node}" if self.kind == "node" else "cluster"
+        if self.topic is not None:
+            subject = self.topic if self.partition is None else f"{self.topic}-{self.partition}"
+        reason = f" ({self.reason})" if self.reason else ""
+        return f"{utc_text(self.time_ms) if self.time_ms else 'unknown time'}  {self.kind:8} {subject}: {self.what}{reason}"
+
+
+def read_events(admin: Admin, since_ms: int = 0, *, follow: bool = False, observer: Observer = SILENT) -> Iterator[Event]:
+    """The events from a Unix time on, and with `follow` those that come. Another node continues if the first one fails."""
+    name = NAME
+    while True:
+        page = admin.transport.persist(partial(admin.configs.state, ALL_BROKERS, name))
+        if page is None:
+            raise Unsupported("the node does not know this request: its version is older")
+        if name == NAME and since_ms and page["first_time_ms"] > since_ms:
+            observer.notify(f"the node that responded knows the events since {utc_text(page['first_time_ms'])}")
+        yield from (typed(Event, one) for one in page["events"] if (one["time_ms"] or 0) >= since_ms)
+        if page["is_last"]:
+            if not follow:
+                return
+            time.sleep(PAUSE_S)
+        name = f"{NAME}.{page['next_index']}"

@@ -1,0 +1,66 @@
+"""Gathers the facts about one partition, from which `causes` says what is wrong with it."""
+
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.moves import LISTS, RATES
+from quorumlog.wire.ids import TopicPartition
+
+from .causes import Facts, Replica
+from .health import MIN_IN_SYNC
+from .state import read_state
+
+GROWTH_INTERVAL_S = 1.0
+THROTTLED, RATE = LISTS[1], RATES[1]  # of followers
+
+
+def read_facts(admin: Admin, place: TopicPartition) -> Facts:
+    """Takes a second if a replica lags. Raises AdminError."""
+    state, topic = read_state(admin), admin.topics.describe(place.topic)
+    topic.places([place.partition])
+    partition, settings = topic.partitions[place.partition], admin.configs.of_topic(place.topic)
+    responding = [node for node in partition.replicas if node in state.up]
+    lagging = [node for node in responding if node not in partition.in_sync]
+    return Facts(
+        name=f"{place.topic}:{place.partition}",
+        # Without a quorum, the in-sync set and the leader are those of the time before.
+        leader=partition.leader if state.complaint is None or partition.leader in state.up else None,
+        replicas=partition.replicas,
+        in_sync=sorted(partition.in_sync) or ([] if state.complaint else admin.topics.eligible_leaders(place)),
+        nodes={node.id: node.state for node in state.summary.nodes},
+        complaint=state.complaint,
+        move=state.moves.get(place),
+        found=_growing(admin, place, responding) if lagging else {},
+        throttles=_throttles(admin, settings.get(THROTTLED, ""), place.partition, lagging),
+        min_in_sync=int(settings[MIN_IN_SYNC]),
+    )
+
+
+def _growing(admin: Admin, place: TopicPartition, nodes: Sequence[int]) -> dict[int, Replica]:
+    first, began_s = _replicas(admin, place, nodes), time.monotonic()
+    time.sleep(GROWTH_INTERVAL_S)
+    second, passed_s = _replicas(admin, place, nodes), time.monotonic() - began_s
+    return {
+        node: replace(one, bytes_per_s=max(0, one.size - first.get(node, one).size) / passed_s) for node, one in second.items()
+    }
+
+
+def _replicas(admin: Admin, place: TopicPartition, nodes: Sequence[int]) -> Mapping[int, Replica]:
+    """A directory out of service lists nothing, so any of them may have the replica."""
+    found: dict[int, Replica] = {}
+    for directory in admin.logs.directories([place], nodes):
+        if directory.error:
+            found.setdefault(directory.node, Replica(0, 0, error=directory.error))
+        if log := directory.logs.get(place):
+            found[directory.node] = Replica(log.size, log.behind)
+    return found
+
+
+def _throttles(admin: Admin, listed: str, number: int, nodes: Sequence[int]) -> dict[int, int]:
+    """The rate of each of these nodes that is throttled for this partition."""
+    throttled = [node for node in nodes if listed.strip() == "*" or f"{number}:{node}" in listed.split(",")]
+    found = admin.configs.describe_all(map(Resource.broker, throttled))
+    return {int(node.name): int(rate) for node, one in found.items() if RATE in one and (rate := one[RATE].value)}

@@ -1,0 +1,98 @@
+"""Whether a cluster is healthy, and every reason why it is not."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import AdminError, partly
+from quorumlog.admin.wording import about_partitions
+from quorumlog.wire.ids import TopicPartition
+
+from .state import Condition, PartitionState, State, read_state
+
+TOPICS_MAX = 500  # whose settings are requested
+MIN_IN_SYNC = "min.insync.replicas"
+NODE_STATES: Mapping[str, str] = {
+    "down": "is down",
+    "fenced": "responds, but the controller has not admitted it (yet)",
+    "no answer": "does not respond to this command, but the controller counts it as in service",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Health:
+    """The defaults are those of a cluster that does not answer. `under_replicated` has the replicas that are missing."""
+
+    healthy: bool
+    reasons: Sequence[str]
+    quorum: bool = False
+    controller: int | None = None
+    nodes: Mapping[int, Condition] = field(default_factory=dict)
+    partitions: int | None = None
+    leaderless: Sequence[TopicPartition] = ()
+    under_min_in_sync: Sequence[TopicPartition] = ()
+    under_replicated: Mapping[TopicPartition, Sequence[int]] = field(default_factory=dict)
+    moving: Mapping[TopicPartition, Sequence[int]] = field(default_factory=dict)
+
+
+def check_health(admin: Admin, nodes_min: int = 0) -> Health:
+    """Never raises: a cluster that does not answer is not healthy. `nodes_min` are to be up."""
+    try:
+        state = read_state(admin)
+        topics = [] if state.complaint else sorted({one.partition.topic for one in state.summary.not_whole})
+        return assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min)
+    except AdminError as error:
+        return Health(healthy=False, reasons=[str(error)])
+
+
+def min_in_sync(admin: Admin, topics: Iterable[str]) -> tuple[dict[str, int], list[AdminError]]:
+    """`min.insync.replicas` of each topic, and the errors of those that are deleted or that the user may not see."""
+    found, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics), [MIN_IN_SYNC]))
+    values = {topic.name: int(one[MIN_IN_SYNC].value or 1) for topic, one in found.items() if MIN_IN_SYNC in one}
+    return values, list(errors.values())
+
+
+def assess(state: State, least: Mapping[str, int], nodes_min: int = 0) -> Health:
+    """`least` has `min.insync.replicas` of topics, as far as it is known.
+
+    A partition that moves has more replicas than it needs until the new ones are in sync: that is no reason.
+    """
+    summary, ill = state.summary, state.summary.not_whole
+    leaderless = [one.partition for one in ill if one.leader is None]
+    lacking = {one.partition: [node for node in _settled(one, state) if node not in one.in_sync] for one in ill}
+    missing = {place: nodes for place, nodes in lacking.items() if nodes}
+    refusing = [
+        one.partition for one in ill if len(one.in_sync) < min(least.get(one.partition.topic, 0), len(_settled(one, state)))
+    ]
+    conditions = {node.id: node.state for node in summary.nodes}
+    # Servers that do not list brokers out of service still name them as replicas.
+    unlisted = sorted({node for nodes in missing.values() for node in nodes} - conditions.keys())
+    reasons = [
+        *([state.complaint] if state.complaint else []),
+        *(f"node {node.id} ({node.address}) {NODE_STATES[node.state]}" for node in summary.nodes if node.state != "up"),
+        *([f"{len(state.up)} nodes are up, and {nodes_min} are expected"] if len(state.up) < nodes_min else []),
+        *(f"node {node} is not in service" for node in unlisted),
+        *(f"voter {voter} does not count: its disk was replaced" for voter in summary.uncounted_voters),
+        *about_partitions(leaderless, "without a leader"),
+        *about_partitions(refusing, "with fewer in-sync replicas than min.insync.replicas (acks=all is refused)"),
+        *about_partitions(list(missing), "under-replicated"),
+    ]
+    return Health(
+        healthy=not reasons,
+        reasons=reasons,
+        quorum=state.complaint is None,
+        controller=summary.controller,
+        nodes=conditions,
+        partitions=summary.partitions,
+        leaderless=leaderless,
+        under_min_in_sync=refusing,
+        under_replicated=missing,
+        moving={place: move.to for place, move in state.moves.items()},
+    )
+
+
+def _settled(one: PartitionState, state: State) -> list[int]:
+    """The replicas that are to be in sync. The new ones of a move do not count yet."""
+    move = state.moves.get(one.partition)
+    return [node for node in one.replicas if not move or node not in move.adding]

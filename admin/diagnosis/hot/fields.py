@@ -1,0 +1,132 @@
+"""The fields of JSON values as keys that a topic could have had: how evenly each one would spread the records."""
+
+import json
+import math
+import re
+import zlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from .heavy import SpaceSaving
+from .skew import even_limit
+
+FIELDS_MAX = 50
+COUNTERS = 500
+SLOTS = 1 << 17  # to estimate the number of different values
+CHECKED_MAX = 1000  # values whose form is checked
+PROPOSED_MAX = 3
+REPEATS_MIN = 1.2  # records of each value: a field that differs in every record groups nothing
+# A measurement, a time or a text is no identity: records that belong together do not share it.
+UNFIT = re.compile(r"[-+]?\d+[.,]\d+|\d{4}-\d\d-\d\d.*|\S+(\s+\S+){2,}")
+IDENTITY = re.compile(
+    r".*(ID|Id|UUID|Uuid|No|Nr|Number|Key)|(.*[_.-])?(id|uuid|no|nr|number|key)"
+    r"|(?i:customer|user|account|client|order|invoice|session|device|tenant)"
+)
+CODE = re.compile(r".*(Code|Ref|Sku|SKU)|(.*[_.-])?(code|ref|sku)")
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """One field as the key; shares are of all records."""
+
+    field: str
+    values: int  # about so many different ones
+    heaviest: str
+    heaviest_share: float
+    empty_share: float  # these records would have no key, and go to any partition
+    largest_partition: float
+    is_key: bool  # the records have this key now
+    is_fit: bool  # it could identify what a record is about
+
+
+@dataclass(slots=True)
+class _Field:
+    partitions: list[int]
+    values: SpaceSaving[str] = field(default_factory=lambda: SpaceSaving(COUNTERS))
+    slots: bytearray = field(default_factory=lambda: bytearray(SLOTS))
+    keys: int = 0  # records whose key is this value
+    unfit: int = 0
+    checked: int = 0
+
+    def add(self, text: str, key: bytes | None) -> None:
+        encoded = text.encode(errors="replace")
+        self.keys += encoded == key
+        if not text:
+            return
+        place = zlib.crc32(encoded)
+        self.partitions[place % len(self.partitions)] += 1
+        self.slots[(place >> 7) % SLOTS] = 1  # other bits than those that select the partition
+        self.values.add(text)
+        if self.checked < CHECKED_MAX:
+            self.checked += 1
+            self.unfit += UNFIT.fullmatch(text) is not None
+
+    def distinct(self) -> int:
+        """Linear counting (Whang et al., 1990): from the slots that are still free."""
+        free = self.slots.count(0)
+        return round(-SLOTS * math.log(max(free, 1) / SLOTS))
+
+
+class Fields:
+    """Takes the sampled records one by one."""
+
+    def __init__(self, partition_count: int) -> None:
+        self._partition_count = partition_count
+        self._fields: dict[str, _Field] = {}
+        self.records = 0
+        self.objects = 0
+
+    def add(self, key: bytes | None, value: bytes | None) -> None:
+        self.records += 1
+        try:
+            found = json.loads(value or b"null")
+        except (ValueError, RecursionError):
+            return
+        if isinstance(found, dict):
+            self.objects += 1
+            self._add(found, key)
+
+    def _add(self, found: Mapping[str, object], key: bytes | None) -> None:
+        for name, content in found.items():
+            one = self._fields.get(name)
+            if one is None:
+                if len(self._fields) == FIELDS_MAX:
+                    continue
+                one = self._fields[name] = _Field([0] * self._partition_count)
+            if isinstance(content, str | int | float):
+                one.add(str(content), key)
+
+    def candidates(self) -> list[Candidate]:
+        """The most even one first."""
+        found = [_candidate(name, one, self.records, self.objects) for name, one in self._fields.items() if one.values.total]
+        return sorted(found, key=lambda one: one.largest_partition)
+
+
+def _candidate(name: str, one: _Field, records: int, objects: int) -> Candidate:
+    (heaviest,) = one.values.heaviest(1)
+    empty = records - one.values.total
+    return Candidate(
+        field=name,
+        values=min(one.distinct(), one.values.total),
+        heaviest=heaviest.item,
+        heaviest_share=heaviest.count / records,
+        empty_share=empty / records,
+        largest_partition=(max(one.partitions) + empty / len(one.partitions)) / records,
+        is_key=one.keys == objects,
+        is_fit=2 * one.unfit < one.checked and one.values.total >= REPEATS_MIN * one.distinct(),
+    )
+
+
+def proposed(candidates: Sequence[Candidate], partition_count: int) -> list[str]:
+    """Fields that would spread the records evenly and still keep together what belongs together, the likeliest ones."""
+    if partition_count == 1:
+        return []
+    even = [one for one in candidates if one.is_fit and not one.is_key and one.largest_partition <= even_limit(partition_count)]
+    best = min((_rank(one.field) for one in even), default=0)
+    return [one.field for one in even if _rank(one.field) == best][:PROPOSED_MAX]
+
+
+def _rank(name: str) -> int:
+    if IDENTITY.fullmatch(name):
+        return 0
+    return 1 if CODE.fullmatch(name) else 2

@@ -1,0 +1,116 @@
+"""What a sample of a topic's records says about its partitions and keys."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.records.positions import EARLIEST, Goal, spans
+from quorumlog.admin.records.reading import Reader
+
+from .fields import Candidate, Fields, proposed
+from .heavy import SpaceSaving
+from .sample import pieces
+from .skew import HeavyKey, Load, hot_limit, verdict
+
+KEYS_SHOWN = 10
+COUNTERS = 2000
+SAMPLE = 50_000
+SETTINGS = {"queued.min.messages": 1000}  # by default, 100,000 records would be fetched ahead of each piece
+
+
+@dataclass(frozen=True, slots=True)
+class Share:
+    """What one partition has of the topic."""
+
+    partition: int
+    records: int
+    share: float
+    bytes_share: float
+    is_hot: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """`fields` and `proposed` are None unless fields were compared. `without_key` is a share."""
+
+    topic: str
+    records: int
+    sampled: int
+    partitions: Sequence[Share]
+    keys: Sequence[HeavyKey]
+    without_key: float
+    verdict: Sequence[str]
+    fields: Sequence[Candidate] | None = None
+    proposed: Sequence[str] | None = None
+
+
+@dataclass(slots=True)
+class _Tally:
+    """What the sampled records add up to."""
+
+    weighs_bytes: bool
+    fields: Fields | None
+    records: Counter[int] = field(default_factory=Counter)
+    sizes: Counter[int] = field(default_factory=Counter)
+    keys: SpaceSaving[tuple[bytes, int]] = field(default_factory=lambda: SpaceSaving(COUNTERS))
+    without_key: int = 0
+
+    def add(self, partition: int, key: bytes | None, value: bytes | None) -> None:
+        size = len(key or b"") + len(value or b"")
+        self.records[partition] += 1
+        self.sizes[partition] += size
+        if key is None:
+            self.without_key += 1
+        else:
+            self.keys.add((key, partition), size if self.weighs_bytes else 1)
+        if self.fields is not None:
+            self.fields.add(key, value)
+
+
+def examine(
+    admin: Admin, topic: str, since: Goal = EARLIEST, *, sample: int = SAMPLE, by_bytes: bool = False, by_field: bool = False
+) -> Report:
+    """Reads about `sample` records, and commits nothing. With `by_field`, the fields of JSON values are compared as keys."""
+    found = spans(admin, admin.topics.describe(topic).places(), since)
+    tally = _Tally(by_bytes, Fields(len(found)) if by_field else None)
+    with Reader(admin.servers, SETTINGS) as reader:
+        for piece in pieces(found, sample):
+            for message in reader.read(piece):
+                tally.add(message.partition() or 0, message.key(), message.value())
+    return _report(topic, {place.partition: one.count for place, one in found.items()}, tally)
+
+
+def _report(topic: str, counts: Mapping[int, int], tally: _Tally) -> Report:
+    loads, sampled = _loads(counts, tally), tally.records.total()
+    limit, weight = hot_limit(len(loads)), tally.sizes.total() if tally.weighs_bytes else sampled
+    keys = [
+        HeavyKey(one.item[0].decode(errors="backslashreplace"), one.item[1], _share(one.count, weight))
+        for one in tally.keys.heaviest(KEYS_SHOWN)
+    ]
+    candidates = None if tally.fields is None else tally.fields.candidates()
+    return Report(
+        topic=topic,
+        records=sum(counts.values()),
+        sampled=sampled,
+        partitions=[
+            Share(one.partition, counts[one.partition], one.records, one.bytes, max(one.records, one.bytes) > limit)
+            for one in loads
+        ],
+        keys=keys,
+        without_key=_share(tally.without_key, sampled),
+        verdict=verdict(loads, keys, sampled),
+        fields=candidates,
+        proposed=None if candidates is None else proposed(candidates, len(loads)),
+    )
+
+
+def _loads(counts: Mapping[int, int], tally: _Tally) -> list[Load]:
+    """The sizes of records are those of the sample; their numbers are known."""
+    sizes = {number: count * _share(tally.sizes[number], tally.records[number]) for number, count in counts.items()}
+    records, size = sum(counts.values()), sum(sizes.values())
+    return [Load(number, _share(count, records), _share(sizes[number], size)) for number, count in sorted(counts.items())]
+
+
+def _share(part: float, whole: float) -> float:
+    return part / whole if whole else 0.0

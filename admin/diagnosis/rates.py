@@ -1,0 +1,94 @@
+"""What happened between two snapshots of a cluster: where records were written, and which groups catch up."""
+
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import partly
+from quorumlog.admin.topics import LATEST
+from quorumlog.wire.ids import TopicPartition
+
+from .groups import group_rows
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """`time_s` is that of a clock that never goes back. `lags` are those of groups."""
+
+    time_s: float
+    ends: Mapping[TopicPartition, int]
+    leaders: Mapping[TopicPartition, int]
+    lags: Mapping[str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class NodeRate:
+    """Of the partitions that a node leads."""
+
+    node: int
+    records_per_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class PartitionRate:
+    """`partition` is TOPIC:NUMBER."""
+
+    partition: str
+    leader: int
+    records_per_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class GroupRate:
+    """`caught_up_in_s` is None for a group that does not catch up."""
+
+    group: str
+    lag: int
+    change_per_s: float
+    caught_up_in_s: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class Rates:
+    """The heaviest partitions and groups come first. Idle partitions are left out."""
+
+    seconds: float
+    records_per_s: float
+    nodes: Sequence[NodeRate]
+    partitions: Sequence[PartitionRate]
+    groups: Sequence[GroupRate]
+
+
+def take_snapshot(admin: Admin) -> Snapshot:
+    """Partitions whose leader does not respond are left out. Raises AdminError."""
+    leaders = {place: leader for topic in admin.topics.all().values() for place, leader in topic.leaders().items()}
+    found, _ = partly(lambda: admin.topics.offsets(leaders, LATEST))
+    time_s, ends = time.monotonic(), {place: end for place, end in found.items() if end is not None}
+    return Snapshot(time_s, ends, leaders, {row["group"]: row["lag"] for row in group_rows(admin)})
+
+
+def rates(before: Snapshot, after: Snapshot) -> Rates:
+    """A partition that is not in the first snapshot has no rate yet."""
+    seconds = after.time_s - before.time_s
+    assert seconds > 0, seconds
+    written = {place: max(0, end - before.ends.get(place, end)) / seconds for place, end in after.ends.items()}
+    nodes = dict.fromkeys(sorted(set(after.leaders.values())), 0.0)
+    for place, rate in written.items():
+        nodes[after.leaders[place]] += rate
+    heaviest = sorted(written.items(), key=lambda one: (-one[1], one[0]))
+    return Rates(
+        seconds=round(seconds, 2),
+        records_per_s=round(sum(written.values()), 1),
+        nodes=[NodeRate(node, round(rate, 1)) for node, rate in nodes.items()],
+        partitions=[PartitionRate(f"{one[0]}:{one[1]}", after.leaders[one], round(rate, 1)) for one, rate in heaviest if rate],
+        groups=[
+            _group(group, lag, (lag - before.lags.get(group, lag)) / seconds)
+            for group, lag in sorted(after.lags.items(), key=lambda one: (-one[1], one[0]))
+        ],
+    )
+
+
+def _group(group: str, lag: int, change: float) -> GroupRate:
+    left = 0.0 if not lag else round(lag / -change, 1) if change < 0 else None
+    return GroupRate(group, lag, round(change, 1), left)

@@ -1,0 +1,143 @@
+"""A whole cluster in numbers, from what its nodes say and from which of them answer."""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Literal
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import NotFound
+from quorumlog.admin.metadata import Broker, Metadata, Partition, Topic
+from quorumlog.admin.moves import Move
+from quorumlog.admin.quorum import members_of
+from quorumlog.admin.transport import in_parallel
+from quorumlog.admin.wording import ids_text
+from quorumlog.wire.ids import TopicPartition
+
+INTERNAL = "__"  # how names of internal topics begin
+PROBE_TIMEOUT_S = 1.5
+
+Condition = Literal["up", "fenced", "down", "no answer"]
+
+
+@dataclass(frozen=True, slots=True)
+class NodeState:
+    """The numbers count partitions."""
+
+    id: int
+    address: str
+    state: Condition
+    leads: int = 0
+    replicas: int = 0
+    in_sync: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class PartitionState:
+    """Without a quorum, only nodes that answer count as the leader or as in sync."""
+
+    partition: TopicPartition
+    leader: int | None
+    replicas: Sequence[int]
+    in_sync: Sequence[int]
+
+
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """`not_whole` has the partitions that are under-replicated or have no leader, those of users first."""
+
+    cluster_id: str | None
+    controller: int | None
+    topics: int
+    partitions: int
+    under_replicated: int
+    leaderless: int
+    nodes: Sequence[NodeState]
+    not_whole: Sequence[PartitionState]
+    uncounted_voters: Sequence[int] = ()  # whose disk was replaced, and which the others have not admitted yet
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """`complaint` says why there is no quorum. Moves are known only to a user who may describe the cluster."""
+
+    summary: Summary
+    complaint: str | None = None
+    moves: Mapping[TopicPartition, Move] = field(default_factory=dict)
+    topics: Mapping[str, Topic] = field(default_factory=dict)
+
+    @property
+    def up(self) -> set[int]:
+        """The nodes that are in service and answer."""
+        return {node.id for node in self.summary.nodes if node.state == "up"}
+
+    def node(self, node_id: int) -> NodeState:
+        """Raises NotFound for a node that is not registered."""
+        for node in self.summary.nodes:
+            if node.id == node_id:
+                return node
+        raise NotFound(f"there is no node {node_id}; there are {ids_text(node.id for node in self.summary.nodes)}")
+
+
+def read_state(admin: Admin) -> State:
+    """Raises AdminError if no node answers. Without a quorum, a client with `needs_quorum=False` gets the last known state."""
+    transport = admin.transport
+    transport.renew_contact()
+    metadata, brokers, contact = admin.metadata(), list(admin.nodes.all().values()), transport.contact()
+    answers = in_parallel(lambda broker: transport.responds(broker.address, PROBE_TIMEOUT_S), brokers)
+    responding = {broker.id for broker, responds in zip(brokers, answers, strict=True) if responds}
+    if contact.controller is None:  # there is none, or the user may not describe the cluster
+        controller = None if contact.complaint else metadata.controller
+        summary = summarize(metadata, brokers, responding, controller, has_quorum=contact.complaint is None)
+        return State(summary, contact.complaint, topics=metadata.topics)
+    uncounted = [one.id for one in members_of(admin.quorum.response(), ()) if one.role == "uncounted"]
+    summary = summarize(metadata, brokers, responding, contact.controller, uncounted=uncounted)
+    return State(summary, None, admin.moves.all(), metadata.topics)
+
+
+def summarize(
+    metadata: Metadata,
+    brokers: Iterable[Broker],
+    responding: Collection[int],
+    controller: int | None,
+    *,
+    has_quorum: bool = True,
+    uncounted: Sequence[int] = (),
+) -> Summary:
+    """Without a quorum nobody takes a dead node out of the in-sync sets: only nodes that answer count then."""
+    conditions = {broker: _condition(broker, responding) for broker in sorted(brokers, key=lambda broker: broker.id)}
+    lost = set() if has_quorum else {broker.id for broker, condition in conditions.items() if condition != "up"}
+    topics = sorted(metadata.topics.values(), key=lambda topic: (topic.name.startswith(INTERNAL), topic.name))
+    partitions = [_partition(topic.name, one, lost) for topic in topics for one in topic.partitions]
+    return Summary(
+        cluster_id=metadata.cluster_id,
+        controller=controller,
+        topics=len(topics),
+        partitions=len(partitions),
+        under_replicated=sum(len(one.in_sync) < len(one.replicas) for one in partitions),
+        leaderless=sum(one.leader is None for one in partitions),
+        nodes=[_node(broker, condition, partitions) for broker, condition in conditions.items()],
+        not_whole=[one for one in partitions if len(one.in_sync) < len(one.replicas) or one.leader is None],
+        uncounted_voters=uncounted,
+    )
+
+
+def _condition(broker: Broker, responding: Collection[int]) -> Condition:
+    if broker.id in responding:
+        return "fenced" if broker.is_fenced else "up"
+    return "down" if broker.is_fenced else "no answer"
+
+
+def _partition(topic: str, one: Partition, lost: set[int]) -> PartitionState:
+    leader = None if one.leader in lost else one.leader
+    return PartitionState(TopicPartition(topic, one.number), leader, one.replicas, sorted(set(one.in_sync) - lost))
+
+
+def _node(broker: Broker, condition: Condition, partitions: Sequence[PartitionState]) -> NodeState:
+    return NodeState(
+        broker.id,
+        broker.address,
+        condition,
+        leads=sum(one.leader == broker.id for one in partitions),
+        replicas=sum(broker.id in one.replicas for one in partitions),
+        in_sync=sum(broker.id in one.in_sync for one in partitions),
+    )

@@ -1,0 +1,104 @@
+"""A node on its way out of the cluster: its leaderships move, then its replicas, and then it is forgotten."""
+
+import time
+from collections.abc import Callable
+
+from .client import Admin
+from .diagnosis.state import NodeState, State, read_state
+from .errors import AdminError
+from .nodes import Service
+from .observer import SILENT, Observer
+from .waiting import BLOCKED_S, Stalled
+from .wording import ids_text, some_of
+
+CHECK_S = 0.5
+HANDED_OVER_WITHIN_S = 5.0  # the node that answers may receive the change late
+FENCED_WITHIN_S = 15.0  # a node that has just stopped is in service until its session ends
+SLOW_S = 6 * 3600.0  # for the copy of one replica
+HINT_AFTER_S = 60.0
+SLOW = "`quorumlog topics moves` shows what is copied, and `quorumlog cluster health` what is missing"
+
+
+def drain(admin: Admin, node_id: int) -> NodeState:
+    """Drain a node, and wait briefly until it leads nothing. It keeps the partitions that no other replica can lead."""
+    read_state(admin).node(node_id)
+    admin.nodes.drain(node_id)
+    return _awaited(admin, node_id, lambda node: not node.leads, HANDED_OVER_WITHIN_S)
+
+
+def remove(admin: Admin, node_id: int) -> None:
+    """Forget a node. Raises AdminError unless it has stopped and has no replicas."""
+    state = read_state(admin)
+    if replicas := state.node(node_id).replicas:
+        step = without_leader(state, node_id) or f"move them first: quorumlog nodes decommission {node_id} --wait"
+        raise AdminError(f"node {node_id} has {replicas} replicas; {step}")
+    condition = _awaited(admin, node_id, lambda node: node.state != "no answer", FENCED_WITHIN_S).state
+    if condition == "no answer":
+        raise AdminError(f"node {node_id} does not answer this command, but the controller counts it as running")
+    if condition != "down":
+        raise AdminError(f"node {node_id} is still running ({condition}); stop it first")
+    admin.nodes.unregister(node_id)
+
+
+def read_evacuation(admin: Admin, node_id: int) -> State:
+    """Raises AdminError if the node was returned to service before it was empty."""
+    state = read_state(admin)
+    if (left := state.node(node_id).replicas) and admin.nodes.services().get(node_id, Service()).word != "decommissioned":
+        raise AdminError(f"node {node_id} was returned to service; {left} replicas are left")
+    return state
+
+
+def wait_until_empty(
+    read: Callable[[], State], node_id: int, held: int, observer: Observer = SILENT, *, is_patient: bool = False
+) -> None:
+    """`read` is `read_evacuation`. Raises Stalled if no replica leaves for too long, unless the caller `is_patient`."""
+    left, said = held, ""
+    progress_at = copying_at = time.monotonic()
+    with observer.progress(f"moving {held} replicas", held) as advance:
+        while count := (state := read()).node(node_id).replicas:
+            now, reason = time.monotonic(), obstacle(state, node_id)
+            advance(left - count)
+            if count != left:
+                left, progress_at, copying_at = count, now, now
+            elif reason is None:
+                copying_at = now
+            if not is_patient and (now - copying_at > BLOCKED_S or now - progress_at > SLOW_S):
+                raise Stalled(
+                    f"node {node_id} still has {left} of {held} replicas: {reason or SLOW}. The controller continues when it "
+                    f"can, and a throttle stays. `quorumlog nodes undrain {node_id}` ends the decommission"
+                )
+            if now - progress_at > HINT_AFTER_S and said != (reason or SLOW):
+                said = reason or SLOW
+                observer.notify(f"no replica has arrived for {now - progress_at:.0f} s; {said}")
+            time.sleep(CHECK_S)
+
+
+def obstacle(state: State, node_id: int) -> str | None:
+    """Why no replica of the node is being copied. None if one is."""
+    held = [one for one in state.summary.not_whole if node_id in one.replicas]  # a replica that is copied is not in sync
+    targets = [set(move.adding) for one in held if one.leader is not None and (move := state.moves.get(one.partition))]
+    if any(adding <= state.up for adding in targets):
+        return None
+    if leaderless := without_leader(state, node_id):
+        return leaderless
+    if targets:
+        return f"the moves wait for nodes that are down: {ids_text(sorted(set().union(*targets) - state.up))}"
+    return "no other node that is up and in service can take them; start or add one"
+
+
+def without_leader(state: State, node_id: int) -> str | None:
+    """A sentence about the partitions of the node that cannot be copied, if there are any."""
+    places = [one.partition for one in state.summary.not_whole if node_id in one.replicas and one.leader is None]
+    if not places:
+        return None
+    return (
+        f"partitions without a leader cannot be copied ({some_of(places)}); start a node that has their records, "
+        "or delete their topics"
+    )
+
+
+def _awaited(admin: Admin, node_id: int, is_ready: Callable[[NodeState], bool], timeout_s: float) -> NodeState:
+    deadline = time.monotonic() + timeout_s
+    while not is_ready(node := read_state(admin).node(node_id)) and time.monotonic() < deadline:
+        time.sleep(CHECK_S)
+    return node

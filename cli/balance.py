@@ -1,0 +1,157 @@
+"""`quorumlog balance`: even out the load of the nodes. The controller does the work."""
+
+from collections.abc import Sequence
+
+import click
+
+from quorumlog.admin import AdminError, Servers
+from quorumlog.admin.balance import Load, Plan, PlannedMove
+from quorumlog.admin.plain import plain
+from quorumlog.admin.units import size_text
+from quorumlog.admin.waiting import STALLED_S
+from quorumlog.cli.options import admin_of, bootstrap_option, rate
+from quorumlog.cli.output import output_option, print_data, print_rows, say
+from quorumlog.cli.progress import TERMINAL
+from quorumlog.cli.stopping import patience
+
+SHOWN_MAX = 20  # moves in the table
+NODE_COLUMNS = ("node", "replicas", "leaders", "disk", "traffic")
+MOVE_COLUMNS = ("partition", "from", "to", "copied", "reason")
+
+
+@click.group()
+def balance() -> None:
+    """Even out replicas, leaders, disk space and traffic between the nodes.
+
+    \b
+    quorumlog balance plan                fill a new node: show the moves ...
+    quorumlog balance run --wait          ... and carry them out
+    quorumlog balance run --continuous    do this from now on, whenever the load is uneven
+    """
+
+
+@balance.command()
+@bootstrap_option
+@output_option
+def plan(bootstrap_servers: Servers, output: str) -> None:
+    """Show what `balance run` would move, and why. Changes nothing.
+
+    \b
+    quorumlog balance plan
+    """
+    state = admin_of(bootstrap_servers).balance.plan()
+    if output != "table":
+        print_data(output, plain(state))
+        return
+    if state.waits_for:
+        raise AdminError(f"nothing can be planned now: {state.waits_for}")
+    _print_nodes(state.before, state.after)
+    moves = state.moves
+    if not moves:
+        say("the load is even: there is nothing to move")
+        return
+    print_rows([_move_row(move) for move in moves[:SHOWN_MAX]], "table", columns=MOVE_COLUMNS)
+    if len(moves) > SHOWN_MAX:
+        say(f"and {len(moves) - SHOWN_MAX} more; --output json shows them")
+    more, copied = "" if state.is_complete else "at least ", sum(move.copied_bytes for move in moves)
+    say(f"{more}{len(moves)} moves, which copy {size_text(copied)}; begin them with: quorumlog balance run")
+
+
+@balance.command()
+@click.option("--continuous", is_flag=True, help="Also from now on, whenever the load is uneven.")
+@click.option("--throttle", "speed", type=rate, metavar="RATE", help="Maximum rate at which each node copies, such as 10MB/s.")
+@click.option("--wait", is_flag=True, help="Wait until the load is even, show the progress, and remove the throttle.")
+@bootstrap_option
+def run(continuous: bool, speed: int | None, wait: bool, bootstrap_servers: Servers) -> None:
+    """Move replicas and leaderships until the load is even, a few at a time.
+
+    The controller does the work, also after this command has ended. It pauses while a node is down or a partition is
+    under-replicated. Without --wait, a throttle applies until `quorumlog topics moves --lift-throttles` removes it.
+
+    --wait ends with status 1 if nothing moves for five minutes. With --timeout it waits for that time instead.
+
+    Example: quorumlog balance run --throttle 20MB/s --wait
+    """
+    admin = admin_of(bootstrap_servers)
+    state = admin.balance.plan()
+    topics = admin.balance.topics_of(state) if speed else []
+    if topics:
+        admin.moves.throttle(topics, speed)
+    admin.balance.start(continuous=continuous)
+    if wait:
+        admin.balance.wait(len(state.moves), TERMINAL, patience(STALLED_S))
+        if topics:
+            admin.moves.throttle(topics, None)
+        say("the balance has ended")
+    elif state.waits_for:
+        say(f"the balance begins later: {state.waits_for}")
+    else:
+        say(f"{len(state.moves)} moves begin; quorumlog balance status shows the progress")
+
+
+@balance.command()
+@bootstrap_option
+@output_option
+def status(bootstrap_servers: Servers, output: str) -> None:
+    """Show the load of each node, whether replicas are moving, and what the balancer waits for.
+
+    \b
+    quorumlog balance status
+    """
+    state = admin_of(bootstrap_servers).balance.plan()
+    if output != "table":
+        print_data(output, plain(state))
+        return
+    _print_nodes(state.before, state.before)
+    say(f"continuous balance: {'on' if state.is_continuous else 'off'}")
+    say(_activity(state))
+
+
+@balance.command()
+@bootstrap_option
+def stop(bootstrap_servers: Servers) -> None:
+    """Turn the balance of replicas off, and cancel its moves in progress. What has moved stays.
+
+    Example: quorumlog balance stop
+    """
+    admin = admin_of(bootstrap_servers)
+    moving = len(admin.balance.plan().moving)
+    admin.balance.stop()
+    say(f"the balance is off; {moving} moves were cancelled")
+
+
+def _activity(state: Plan) -> str:
+    moving = ", ".join(state.moving)
+    if state.waits_for:
+        return f"waiting: {state.waits_for}" + (f"; moves in progress: {moving}" if moving else "")
+    if state.is_running:
+        return f"moving {moving or 'nothing yet'}; {len(state.moves)} moves follow"
+    return f"idle; `quorumlog balance plan` shows {len(state.moves)} useful moves" if state.moves else "idle: the load is even"
+
+
+def _print_nodes(before: Sequence[Load], after: Sequence[Load]) -> None:
+    rows = [
+        {
+            "node": old.node_id,
+            "replicas": _change(str(old.replicas), str(new.replicas)),
+            "leaders": _change(str(old.leaders), str(new.leaders)),
+            "disk": _change(size_text(old.disk_bytes), size_text(new.disk_bytes)),
+            "traffic": _change(f"{size_text(old.traffic_bytes_per_s)}/s", f"{size_text(new.traffic_bytes_per_s)}/s"),
+        }
+        for old, new in zip(before, after, strict=True)
+    ]
+    print_rows(rows, "table", columns=NODE_COLUMNS)
+
+
+def _change(old: str, new: str) -> str:
+    return old if old == new else f"{old} -> {new}"
+
+
+def _move_row(move: PlannedMove) -> dict[str, object]:
+    return {
+        "partition": f"{move.topic}-{move.partition}",
+        "from": move.replicas,
+        "to": move.target,
+        "copied": size_text(move.copied_bytes),
+        "reason": move.reason,
+    }

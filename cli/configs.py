@@ -1,0 +1,103 @@
+"""`quorumlog configs`: the settings of topics, brokers and groups, with where each value comes from."""
+
+import click
+
+from quorumlog.admin import Admin, Servers, partly
+from quorumlog.admin.configs import ALL_BROKERS, Kind, Resource, changes_of
+from quorumlog.admin.suggest import no_such_setting
+from quorumlog.cli.options import admin_of, assignment, bootstrap_option
+from quorumlog.cli.output import output_option, print_rows, say
+from quorumlog.cli.progress import notify
+
+KINDS = {"topic": Kind.TOPIC, "broker": Kind.BROKER, "group": Kind.GROUP}
+
+kind_argument = click.argument("kind", type=click.Choice(list(KINDS)))
+name_argument = click.argument("name", required=False)
+every_option = click.option("--all-brokers", "is_for_all", is_flag=True, help="All brokers at once, instead of the NAME of one.")
+
+
+@click.group()
+def configs() -> None:
+    """Show and change the settings of topics, brokers and groups.
+
+    A value for all brokers applies to each broker that has no value of its own.
+    """
+
+
+@configs.command()
+@kind_argument
+@name_argument
+@every_option
+@click.option("--all", "with_defaults", is_flag=True, help="Include defaults and the static settings of the nodes.")
+@bootstrap_option
+@output_option
+def describe(kind: str, name: str | None, is_for_all: bool, with_defaults: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Show the settings of a topic, a broker or a group that differ from the defaults.
+
+    \b
+    What was set for all brokers, and what applies to broker 1:
+        quorumlog configs describe broker --all-brokers
+        quorumlog configs describe broker 1
+    """
+    admin, resource = admin_of(bootstrap_servers), _chosen(kind, name, is_for_all=is_for_all)
+    if resource.kind is Kind.TOPIC:
+        admin.topics.describe(resource.name)
+    rows = [one.row() for one in admin.configs.describe(resource).values() if with_defaults or not one.is_default]
+    print_rows(rows, output, columns=("name", "value", "source"))
+
+
+@configs.command()
+@kind_argument
+@name_argument
+@every_option
+@click.option("--set", "settings", multiple=True, type=assignment, metavar="KEY=VALUE", help="Repeatable.")
+@click.option("--delete", "deleted", multiple=True, metavar="KEY", help="Reset a setting to its default. Repeatable.")
+@bootstrap_option
+def alter(
+    kind: str,
+    name: str | None,
+    is_for_all: bool,
+    settings: tuple[tuple[str, str], ...],
+    deleted: tuple[str, ...],
+    bootstrap_servers: Servers,
+) -> None:
+    """Change settings of a topic, a broker or a group. Other settings do not change.
+
+    \b
+    Keep the records of all topics without a setting of their own for a week:
+        quorumlog configs alter broker --all-brokers --set log.retention.ms=604800000
+    """
+    admin, resource = admin_of(bootstrap_servers), _chosen(kind, name, is_for_all=is_for_all)
+    if not settings and not deleted:
+        raise click.UsageError("give --set KEY=VALUE or --delete KEY")
+    if resource.kind is Kind.TOPIC:  # a group may get settings before its first member comes
+        admin.topics.describe(resource.name)
+    admin.configs.alter(resource, changes_of(settings, deleted))
+    if resource.kind is Kind.BROKER and settings:
+        _warn_of_unknown(admin, resource, [key for key, _ in settings])
+    say(f"{f'{kind} {name}' if name else 'all brokers'}: {len(settings) + len(deleted)} settings changed")
+
+
+def _chosen(kind: str, name: str | None, *, is_for_all: bool) -> Resource:
+    """Raises UsageError."""
+    if is_for_all and (kind != "broker" or name is not None):
+        raise click.UsageError("--all-brokers goes with `broker`, and without a NAME")
+    if is_for_all:
+        return ALL_BROKERS
+    if not name:
+        raise click.UsageError(f"give the NAME of the {kind}{', or --all-brokers' if kind == 'broker' else ''}")
+    if kind == "broker" and not (name.isdecimal() and len(name) < 10):
+        raise click.UsageError(f"{name!r} is no broker's id")
+    return Resource.broker(int(name)) if kind == "broker" else Resource(KINDS[kind], name)
+
+
+def _warn_of_unknown(admin: Admin, resource: Resource, names: list[str]) -> None:
+    """Brokers keep any name, as in Kafka, where plug-ins may know it. They show what they do not know as sensitive."""
+    if resource == ALL_BROKERS:
+        resource = Resource.broker(min(admin.metadata(()).brokers))  # any broker knows all names
+    found, _ = partly(lambda: admin.configs.describe_all([resource]))
+    known = [name for name, one in found.get(resource, {}).items() if not one.is_sensitive]
+    for name in names:
+        if known and name not in known:
+            notify(no_such_setting("broker", name, known))
+            notify("It is kept, and has no effect")

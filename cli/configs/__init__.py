@@ -1,4 +1,0 @@
-"""`quorumlog configs`: settings of topics, brokers and groups.
-
-Change here: how settings are shown and changed.
-"""

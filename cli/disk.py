@@ -1,0 +1,50 @@
+"""`quorumlog disk usage`: what fills the disks, and when they are full."""
+
+from typing import Any
+
+import click
+
+from quorumlog.admin import Servers
+from quorumlog.admin.diagnosis.disks import read_usage
+from quorumlog.admin.diagnosis.growth import DAY_S
+from quorumlog.admin.plain import plain
+from quorumlog.admin.units import age, size_text
+from quorumlog.cli.options import admin_of, bootstrap_option
+from quorumlog.cli.output import output_option, print_data, print_rows
+
+NODE_COLUMNS = ("node", "directory", "size", "free", "logs", "full_in")
+TOPIC_COLUMNS = ("topic", "size", "replicas", "per_day", "oldest", "grows_to")
+
+
+@click.group()
+def disk() -> None:
+    """Show what fills the disks of the nodes."""
+
+
+@disk.command()
+@bootstrap_option
+@output_option
+def usage(bootstrap_servers: Servers, output: str) -> None:
+    """Show the space on each node, the largest topics, and how large they become.
+
+    The growth is the average over the records that a topic still has. It is shown if the oldest one is older than an hour.
+
+    \b
+    Which topic fills the disks, and how long does the space last?
+        quorumlog disk usage
+    """
+    report = plain(read_usage(admin_of(bootstrap_servers)))
+    if output != "table":
+        print_data(output, report)
+        return
+    print_rows([_readable(row) for row in report["nodes"]], "table", columns=NODE_COLUMNS)
+    click.echo()
+    print_rows([_readable(row) for row in report["topics"]], "table", columns=TOPIC_COLUMNS)
+
+
+def _readable(row: dict[str, Any]) -> dict[str, Any]:
+    shown = {name: size_text(row[name]) for name in ("size", "free", "logs", "per_day", "grows_to") if name in row}
+    if "oldest_s" in row:
+        return row | shown | {"oldest": age(row["oldest_s"])}
+    days = row["full_in_days"]
+    return row | shown | {"full_in": "-" if days is None else age(days * DAY_S)}

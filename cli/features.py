@@ -1,0 +1,92 @@
+"""`quorumlog features`: the formats that the nodes of a cluster use among themselves (KIP-584)."""
+
+import click
+
+from quorumlog.admin import Admin, Servers
+from quorumlog.admin.features import FEATURE, Direction
+from quorumlog.admin.plain import plain
+from quorumlog.cli.options import admin_of, bootstrap_option
+from quorumlog.cli.output import output_option, print_data, print_rows, say
+
+level_argument = click.argument("level", type=click.IntRange(min=1))
+dry_run_option = click.option("--dry-run", is_flag=True, help="Only say whether the cluster can do it.")
+yes_option = click.option("--yes", is_flag=True, help="Change the formats without confirmation.")
+
+
+@click.group()
+def features() -> None:
+    """Show which formats the nodes use among themselves, and change them after an upgrade.
+
+    After an upgrade of all nodes, the cluster still uses the formats of the old version, and each node can return to it.
+    `features upgrade` ends this, and makes new features available.
+    """
+
+
+@features.command()
+@bootstrap_option
+@output_option
+def describe(bootstrap_servers: Servers, output: str) -> None:
+    """Show the level of each feature, and which levels the nodes support. Example: quorumlog features describe
+
+    Only quorumlog.version can be changed. The other features are those of Apache Kafka that clients use.
+    """
+    found = admin_of(bootstrap_servers).features.describe()
+    rows = [
+        {"feature": name, "level": one.level, "supported": f"{one.least} to {one.most}"} for name, one in found.features.items()
+    ]
+    if output != "table":
+        print_data(output, {"features": rows, "nodes": plain(found.nodes)})
+        return
+    print_rows(rows, "table", columns=("feature", "level", "supported"))
+    say(*found.findings())
+
+
+@features.command()
+@click.argument("level", type=click.IntRange(min=1), required=False)
+@dry_run_option
+@yes_option
+@bootstrap_option
+def upgrade(level: int | None, dry_run: bool, yes: bool, bootstrap_servers: Servers) -> None:
+    """Let the nodes use newer formats: those of LEVEL, or the newest that all nodes support.
+
+    Afterwards no node can return to an older version, unless the level is lowered first. Examples:
+
+    \b
+    quorumlog features upgrade --dry-run
+    quorumlog features upgrade --yes
+    """
+    admin = admin_of(bootstrap_servers)
+    found = admin.features.describe()
+    wanted = level or max(found.level, found.highest)
+    if wanted == found.level:
+        say(f"{FEATURE} has level {wanted} already")
+    else:
+        _change(admin, found.level, wanted, Direction.UPGRADE, dry_run=dry_run, yes=yes)
+
+
+@features.command()
+@level_argument
+@click.option("--unsafe", is_flag=True, help="Also if settings are lost that the older formats cannot express.")
+@dry_run_option
+@yes_option
+@bootstrap_option
+def downgrade(level: int, unsafe: bool, dry_run: bool, yes: bool, bootstrap_servers: Servers) -> None:
+    """Let the nodes use the older formats of LEVEL, so that an older version can run. All nodes must be up.
+
+    Example: quorumlog features downgrade 1 --dry-run
+    """
+    admin, direction = admin_of(bootstrap_servers), Direction.UNSAFE_DOWNGRADE if unsafe else Direction.SAFE_DOWNGRADE
+    _change(admin, admin.features.describe().level, level, direction, dry_run=dry_run, yes=yes)
+
+
+def _change(admin: Admin, held: int, wanted: int, direction: Direction, *, dry_run: bool, yes: bool) -> None:
+    """Change the level if the controller agrees and the operator confirms."""
+    admin.features.update(wanted, direction, validate_only=True)
+    click.echo(f"{FEATURE}: level {held} now, {wanted} then", err=True)
+    if dry_run:
+        click.echo("the controller agrees; nothing was changed")
+        return
+    if not yes:
+        click.confirm("Change the formats?", abort=True, err=True)
+    admin.features.update(wanted, direction)
+    click.echo(f"{FEATURE} has level {wanted}")

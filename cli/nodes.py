@@ -1,0 +1,143 @@
+"""`quorumlog nodes`: take nodes out of service, for a while or for good."""
+
+import time
+from functools import partial
+
+import click
+
+from quorumlog.admin import Servers, evacuation
+from quorumlog.admin.diagnosis.state import read_state
+from quorumlog.admin.nodes import Facts, Service
+from quorumlog.admin.plain import plain
+from quorumlog.cli.options import admin_of, bootstrap_option, rate
+from quorumlog.cli.output import output_option, print_rows, watch_option
+from quorumlog.cli.progress import TERMINAL, notify
+from quorumlog.cli.stopping import has_own_timeout
+
+COLUMNS = ("id", "address", "host", "rack", "version", "state", "service", "leads", "replicas", "in_sync")
+OPTIONAL = ("host", "rack")
+
+node_argument = click.argument("node_id", type=click.IntRange(min=0), metavar="ID")
+
+
+@click.group()
+def nodes() -> None:
+    """List nodes, and take them out of service.
+
+    \b
+    For a while:   drain, stop, start, undrain
+    For good:      decommission, stop, remove
+    """
+
+
+@nodes.command("list")
+@watch_option
+@bootstrap_option
+@output_option
+def list_nodes(bootstrap_servers: Servers, output: str) -> None:
+    """List the nodes, their versions, whether they are in service, and the partitions that they lead and hold.
+
+    A certificate that expires within two weeks is a warning. JSON and YAML have the days left of each certificate.
+
+    \b
+    quorumlog nodes list
+    """
+    admin, now, rows = admin_of(bootstrap_servers), time.time(), []
+    found, services = read_state(admin).summary.nodes, admin.nodes.services()
+    facts = admin.nodes.facts_of_each(node.id for node in found if node.state in ("up", "fenced"))
+    for node in found:
+        service, own = services.get(node.id, Service()), facts.get(node.id, Facts())
+        word = "decommissioning" if service.word == "decommissioned" and node.replicas else service.word
+        place = {"service": word, "host": service.host, "rack": service.rack}
+        rows.append(plain(node) | place | {"version": own.version, "certificate_days_left": own.days_left(now)})
+        for warning in own.warnings(node.id, now):
+            notify(f"warning: {warning}")
+    print_rows(rows, output, columns=[name for name in COLUMNS if name not in OPTIONAL or any(row[name] for row in rows)])
+
+
+@nodes.command()
+@node_argument
+@bootstrap_option
+def drain(node_id: int, bootstrap_servers: Servers) -> None:
+    """Move the leaderships of a node to others. It leads nothing until `undrain`, also after a restart.
+
+    Its replicas stay in sync. New topics use other nodes if there are enough. Example: quorumlog nodes drain 2
+    """
+    leads = evacuation.drain(admin_of(bootstrap_servers), node_id).leads
+    rest = f"; it still leads {leads} partitions: their other replicas are drained or not in sync" if leads else ""
+    click.echo(f"node {node_id} is drained{rest}")
+
+
+@nodes.command()
+@node_argument
+@bootstrap_option
+def undrain(node_id: int, bootstrap_servers: Servers) -> None:
+    """Return a drained or decommissioned node to service.
+
+    It leads the partitions of which it is the preferred replica again. Replicas that have moved away do not return, and moves
+    that have begun are finished. Example: quorumlog nodes undrain 2
+    """
+    admin = admin_of(bootstrap_servers)
+    state = read_state(admin).node(node_id).state
+    admin.nodes.undrain(node_id)
+    click.echo(f"node {node_id} is in service" + ("" if state == "up" else f" when it returns; its state is: {state}"))
+
+
+@nodes.command()
+@node_argument
+@click.option("--dry-run", is_flag=True, help="Only check whether the other nodes can take the replicas.")
+@click.option("--throttle", "speed", type=rate, metavar="RATE", help="Maximum rate at which each node copies, such as 10MB/s.")
+@click.option("--wait", is_flag=True, help="Wait until the node has no replicas, show the progress, and remove the throttle.")
+@bootstrap_option
+def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, bootstrap_servers: Servers) -> None:
+    """Drain a node, and move its replicas to others, a few at a time. The node can be down.
+
+    A partition always keeps its number of replicas. The controller does the work, also after this command has ended:
+    `quorumlog nodes list` shows how many replicas are left. `undrain` stops it.
+
+    --wait ends with status 1 if no replica can be copied for 45 seconds, or if none arrives for six hours. With --timeout it
+    waits for that time instead.
+
+    Without --wait, a throttle applies until `quorumlog topics moves --lift-throttles` removes it.
+
+    \b
+    Remove node 4 for good:
+        quorumlog nodes decommission 4 --throttle 20MB/s --wait
+        docker-compose stop node-4
+        quorumlog nodes remove 4
+    """
+    admin = admin_of(bootstrap_servers)
+    state = read_state(admin)
+    held = state.node(node_id).replicas
+    topics = [name for name, topic in state.topics.items() if speed and any(node_id in one.replicas for one in topic.partitions)]
+    if dry_run or topics:  # a decommission that is refused must leave no throttle
+        admin.nodes.decommission(node_id, validate_only=True)
+    if leaderless := evacuation.without_leader(state, node_id):
+        notify(f"warning: {leaderless}")
+    if dry_run:
+        click.echo(f"{held} replicas would move from node {node_id} to others")
+        return
+    if topics:
+        admin.moves.throttle(topics, speed)
+    admin.nodes.decommission(node_id)
+    if not wait:
+        click.echo(f"{held} replicas move from node {node_id} to others; quorumlog nodes list shows how many are left")
+        return
+    read = partial(evacuation.read_evacuation, admin, node_id)
+    evacuation.wait_until_empty(read, node_id, held, TERMINAL, is_patient=has_own_timeout())
+    if topics:
+        admin.moves.throttle(topics, None)
+    click.echo(f"node {node_id} has no replicas. Stop it, then: quorumlog nodes remove {node_id}")
+
+
+@nodes.command()
+@node_argument
+@bootstrap_option
+def remove(node_id: int, bootstrap_servers: Servers) -> None:
+    """Forget a node that has stopped for good and has no replicas. Example: quorumlog nodes remove 4"""
+    admin = admin_of(bootstrap_servers)
+    is_voter = node_id in admin.quorum.voters()
+    evacuation.remove(admin, node_id)
+    click.echo(f"node {node_id} is removed")
+    if is_voter:
+        notify(f"warning: it is still a voter, and counts as a failed one. Run: quorumlog quorum remove {node_id}")

@@ -1,0 +1,152 @@
+"""`quorumlog quorum`: the voters of the metadata quorum, and how they change."""
+
+from collections.abc import Sequence
+
+import click
+
+from quorumlog.admin import Admin, Servers
+from quorumlog.admin.connection import split_address
+from quorumlog.admin.plain import plain
+from quorumlog.admin.quorum import COPY_S, START_S, present_tolerance, require_voter, tolerance, voters_of
+from quorumlog.admin.wording import ids_text
+from quorumlog.cli.options import admin_of, bootstrap_option, connection_option
+from quorumlog.cli.output import output_option, print_rows, say, watch_option
+from quorumlog.cli.progress import TERMINAL
+from quorumlog.cli.stopping import has_own_timeout
+
+COLUMNS = ("id", "role", "state", "entries_behind", "address", "storage_id")
+
+node_argument = click.argument("node_id", type=click.IntRange(min=0), metavar="ID")
+yes_option = click.option("--yes", is_flag=True, help="Change the voters without confirmation.")
+timeout_option = click.option(
+    "--timeout",
+    type=click.FloatRange(min=1),
+    default=COPY_S,
+    show_default=True,
+    metavar="SECONDS",
+    help="Time to copy the log. Without this option, a node that has not begun within 20 seconds is given up.",
+)
+
+
+@click.group()
+def quorum() -> None:
+    """Show the voters of the metadata quorum, and change them while the cluster runs.
+
+    The voters elect the controller. The cluster needs a majority of them: of three voters one can fail, of five two. A node can
+    become a voter if it keeps the metadata log (setting quorum_learner = true).
+    """
+
+
+@quorum.command()
+@watch_option
+@bootstrap_option
+@output_option
+def status(bootstrap_servers: Servers, output: str) -> None:
+    """List the voters, and the other nodes. Example: quorumlog quorum status
+
+    \b
+    leader      the voter that is the active controller
+    voter       it elects the controller, and a majority of the voters must have each change
+    uncounted   a voter whose disk was replaced; it counts when it has copied the metadata log
+    learner     it keeps the metadata log, and can become a voter
+    observer    it only follows the metadata, or it is no voter and is down
+
+    The state is down for a node that has stopped, that the controller cannot reach, or that is still starting.
+    """
+    members = admin_of(bootstrap_servers).quorum.members()
+    print_rows(plain(members), output, columns=COLUMNS)
+    if output == "table":
+        say(f"{len(voters_of(members))} voters; {present_tolerance(members)}")
+
+
+@quorum.command()
+@node_argument
+@yes_option
+@timeout_option
+@connection_option
+def add(node_id: int, yes: bool, timeout: float, bootstrap_servers: Servers) -> None:
+    """Make a running node a voter, as soon as it has the metadata log. Example: quorumlog quorum add 4"""
+    admin = admin_of(bootstrap_servers)
+    voters = admin.quorum.voters()
+    if node_id in voters:
+        raise click.ClickException(f"node {node_id} is a voter already; the voters are {ids_text(voters)}")
+    _confirm(voters, sorted({*voters, node_id}), yes=yes)
+    _add(admin, node_id, timeout)
+    _say_voters(admin)
+
+
+@quorum.command()
+@node_argument
+@yes_option
+@bootstrap_option
+def remove(node_id: int, yes: bool, bootstrap_servers: Servers) -> None:
+    """Take a node out of the voters. It can be down. It stays in the cluster as a broker. Example: quorumlog quorum remove 4"""
+    admin = admin_of(bootstrap_servers)
+    voters = admin.quorum.voters()
+    require_voter(node_id, voters)
+    _confirm(voters, [voter for voter in voters if voter != node_id], yes=yes)
+    admin.quorum.remove(node_id)
+    _say_voters(admin)
+
+
+@quorum.command()
+@click.argument("old", type=click.IntRange(min=0))
+@click.argument("new", type=click.IntRange(min=0))
+@yes_option
+@timeout_option
+@connection_option
+def replace(old: int, new: int, yes: bool, timeout: float, bootstrap_servers: Servers) -> None:
+    """Make the node NEW a voter, then take OLD out of the voters. Example, if node 3 is lost: quorumlog quorum replace 3 4
+
+    If the command is interrupted in between, run it again.
+    """
+    admin = admin_of(bootstrap_servers)
+    voters = admin.quorum.voters()
+    if old == new:
+        raise click.UsageError("OLD and NEW are the same node. A voter that returns with an empty disk needs no command")
+    require_voter(old, voters)
+    _confirm(voters, sorted({*voters, new} - {old}), yes=yes)
+    if new not in voters:
+        _add(admin, new, timeout)
+    admin.quorum.remove(old)
+    _say_voters(admin)
+
+
+@quorum.command()
+@node_argument
+@click.argument("address", metavar="HOST:PORT")
+@bootstrap_option
+def update(node_id: int, address: str, bootstrap_servers: Servers) -> None:
+    """Give a voter another address, where other nodes reach it. Example: quorumlog quorum update 2 node2.example:9192
+
+    The voter must respond there already. One that starts with another peer_advertised needs no command.
+    """
+    if split_address(address) is None:
+        raise click.UsageError(f"the address is {address!r}; expected HOST:PORT")
+    admin = admin_of(bootstrap_servers)
+    require_voter(node_id, admin.quorum.voters())
+    admin.quorum.update(node_id, address)
+    click.echo(f"all nodes reach voter {node_id} at {address} from now on")
+    click.echo(f"Write this into the configuration of node {node_id}, for later starts: peer_advertised = {address}")
+    _say_voters(admin)
+
+
+def _confirm(before: Sequence[int], after: Sequence[int], *, yes: bool) -> None:
+    click.echo(f"voters now: {ids_text(before)} ({tolerance(len(before))})", err=True)
+    click.echo(f"voters then: {ids_text(after)} ({tolerance(len(after)) if after else 'there must be one'})", err=True)
+    if not yes:
+        click.confirm("Change the voters?", abort=True, err=True)
+
+
+def _add(admin: Admin, node_id: int, timeout_s: float) -> None:
+    admin.quorum.add(node_id, TERMINAL, timeout_s=timeout_s, start_s=timeout_s if has_own_timeout() else START_S)
+
+
+def _say_voters(admin: Admin) -> None:
+    """A node that starts needs the address of some voter, and a voter with an empty disk must know all of them."""
+    members = admin.quorum.members()
+    voters, addresses = voters_of(members), {one.id: one.address for one in members if one.address is not None}
+    say(f"the voters are {ids_text(voters)}; {present_tolerance(members)}")
+    if len(voters) % 2 and set(voters) <= addresses.keys():
+        setting = ",".join(f"{voter}@{addresses[voter]}" for voter in voters)
+        say(f"Write this into the configuration of all nodes, for later starts: voters = {setting}")

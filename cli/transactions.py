@@ -1,0 +1,158 @@
+"""`quorumlog transactions`: which are under way, and which hang on a partition though nobody will ever end them."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+import click
+
+from quorumlog.admin import Admin, Servers, TopicPartition
+from quorumlog.admin.plain import plain
+from quorumlog.admin.transactions import Producer, seconds_since
+from quorumlog.cli.options import Target, admin_of, bootstrap_option, topic_partitions
+from quorumlog.cli.output import output_option, print_data, print_rows, say
+
+MAX_TIMEOUT_MS = 900_000  # transaction.max.timeout.ms, where nobody has changed it
+PATIENCE_MS = 300_000  # on top of it, as Kafka's tool has it: for the coordinator to abort it, and for clocks
+LIST_COLUMNS = ("transactional_id", "producer_id", "state", "coordinator")
+PLACE_COLUMNS = ("topic", "partition", "start_offset", "idle_s")
+HANGING_COLUMNS = ("topic", "partition", "producer_id", "producer_epoch", "start_offset", "idle_s")
+STATES = ("Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "PrepareEpochFence", "Dead")
+
+Row = dict[str, Any]
+
+
+@click.group()
+def transactions() -> None:
+    """List transactions, and abort hanging ones."""
+
+
+@transactions.command("list")
+@click.option("--state", "states", multiple=True, type=click.Choice(STATES), help="Only those; repeatable.")
+@click.option("--producer-id", "producer_ids", multiple=True, type=int, help="Only those; repeatable.")
+@click.option("--longer-than", type=click.IntRange(min=0), metavar="SECONDS", help="Minimum age of a transaction.")
+@click.option(
+    "--partition",
+    "targets",
+    type=topic_partitions,
+    multiple=True,
+    metavar="TOPIC[:PARTITION,...]",
+    help="Only transactions that are open on this partition, with their first offset. Repeatable.",
+)
+@bootstrap_option
+@output_option
+def list_transactions(
+    states: Sequence[str],
+    producer_ids: Sequence[int],
+    longer_than: int | None,
+    targets: Sequence[Target],
+    bootstrap_servers: Servers,
+    output: str,
+) -> None:
+    """List the transactional ids of the cluster, and the states of their transactions.
+
+    \b
+    Which transaction do consumers of orders:3 wait for?
+        quorumlog transactions list --partition orders:3
+
+    A transaction without a state is unknown to its coordinator: see `quorumlog transactions find-hanging`.
+    """
+    admin = admin_of(bootstrap_servers)
+    rows = plain(admin.transactions.all(states, producer_ids, None if longer_than is None else 1000 * longer_than))
+    if targets:
+        is_filtered = bool(states or producer_ids) or longer_than is not None
+        rows = beside(map(_row, admin.transactions.open_on(_places(admin, targets))), rows, only_known=is_filtered)
+    print_rows(rows, output, columns=(*PLACE_COLUMNS, *LIST_COLUMNS) if targets else LIST_COLUMNS)
+
+
+@transactions.command()
+@click.argument("transactional_id")
+@bootstrap_option
+@output_option
+def describe(transactional_id: str, bootstrap_servers: Servers, output: str) -> None:
+    """Show the transaction of TRANSACTIONAL_ID and its partitions.
+
+    \b
+    quorumlog transactions describe billing-1
+    """
+    found = admin_of(bootstrap_servers).transactions.describe(transactional_id)
+    row = {
+        "transactional_id": transactional_id,
+        "state": found.state,
+        "producer_id": found.producer_id,
+        "producer_epoch": found.producer_epoch,
+        "coordinator": found.coordinator,
+        "timeout_s": found.timeout_ms / 1000,
+        "began_s_ago": seconds_since(found.began_ms),
+        "partitions": [f"{topic}:{number}" for topic, number in found.partitions],
+    }
+    if output != "table":
+        print_data(output, row)
+    else:
+        print_rows([row], output, columns=list(row))
+
+
+@transactions.command("find-hanging")
+@click.option("--topic", "targets", type=topic_partitions, multiple=True, metavar="TOPIC[:PARTITION,...]", help="Repeatable.")
+@click.option(
+    "--max-timeout-ms",
+    type=click.IntRange(min=0),
+    default=MAX_TIMEOUT_MS,
+    show_default=True,
+    help="transaction.max.timeout.ms of the cluster: transactions younger than that and five minutes are not shown.",
+)
+@bootstrap_option
+@output_option
+def find_hanging(targets: Sequence[Target], max_timeout_ms: int, bootstrap_servers: Servers, output: str) -> None:
+    """Find hanging transactions: partitions keep them open, but no coordinator knows them.
+
+    \b
+    quorumlog transactions find-hanging
+    """
+    admin = admin_of(bootstrap_servers)
+    hanging = admin.transactions.hanging(_places(admin, targets), max_timeout_ms + PATIENCE_MS if max_timeout_ms else 0)
+    print_rows([_row(one) for one in hanging], output, columns=HANGING_COLUMNS)
+
+
+@transactions.command()
+@click.argument("target", type=topic_partitions, metavar="TOPIC:PARTITION")
+@click.option("--start-offset", type=click.IntRange(min=0), required=True, help="First offset, as find-hanging shows it.")
+@bootstrap_option
+def abort(target: Target, start_offset: int, bootstrap_servers: Servers) -> None:
+    """Abort the transaction that starts at an offset of one partition, on this partition only.
+
+    \b
+    quorumlog transactions abort orders:3 --start-offset 10250
+    """
+    topic, numbers = target
+    if len(numbers) != 1:
+        raise click.BadParameter("expected TOPIC:PARTITION")
+    producer = admin_of(bootstrap_servers).transactions.abort(TopicPartition(topic, numbers[0]), start_offset)
+    say(f"aborted the transaction of producer {producer.producer_id} on {topic}:{numbers[0]}")
+
+
+def beside(opened: Iterable[Row], listed: Iterable[Row], *, only_known: bool) -> list[Row]:
+    """The open transactions of partitions, with what the coordinators know of their producers. A hanging one is unknown."""
+    by_producer = {row["producer_id"]: row for row in listed}
+    unknown = dict.fromkeys(LIST_COLUMNS)
+    return [
+        by_producer.get(row["producer_id"], unknown) | row
+        for row in opened
+        if not only_known or row["producer_id"] in by_producer
+    ]
+
+
+def _places(admin: Admin, targets: Sequence[Target]) -> list[TopicPartition]:
+    if not targets:
+        return [place for topic in admin.topics.all().values() for place in topic.places()]
+    return [place for name, numbers in targets for place in admin.topics.describe(name).places(numbers)]
+
+
+def _row(one: Producer) -> Row:
+    return {
+        **one.place._asdict(),
+        "producer_id": one.producer_id,
+        "producer_epoch": one.producer_epoch,
+        "coordinator_epoch": one.coordinator_epoch,
+        "start_offset": one.start_offset,
+        "idle_s": seconds_since(one.last_ms),
+    }

@@ -1,0 +1,68 @@
+"""What `cluster explain` says of one partition."""
+
+from typing import Any
+
+import pytest
+
+from quorumlog.admin.diagnosis.causes import Facts, Replica, causes
+from quorumlog.admin.moves import Move
+
+MIB = 1 << 20
+UP = {1: "up", 2: "up", 3: "up"}
+
+
+def facts(**changes: Any) -> Facts:
+    """A partition on three nodes, led by the first, with all replicas in sync."""
+    common: dict[str, Any] = {"name": "t:0", "leader": 1, "replicas": [1, 2, 3], "in_sync": [1, 2, 3], "nodes": UP}
+    return Facts(**(common | changes))
+
+
+def whole(size: int) -> Replica:
+    return Replica(size, behind=0)
+
+
+@pytest.mark.parametrize(
+    ("case", "expected"),
+    [
+        (facts(), ["t:0 is whole: node 1 leads, and all replicas (1, 2, 3) are in sync."]),
+        (facts(in_sync=[1, 2], nodes=UP | {3: "down"}), ["on node 3 is not in sync: the node is down."]),
+        (
+            facts(in_sync=[1, 2], found={1: whole(50 * MIB), 3: Replica(10 * MIB, 7, 2.0 * MIB)}, throttles={3: 2 * MIB}),
+            ["it copies 2.0 MiB/s, about 20 s left. A throttle limits it to 2.0 MiB/s"],
+        ),
+        (
+            facts(in_sync=[1, 2], found={1: whole(9), 3: Replica(5, 7)}),
+            ["it lacks 4 B, and receives nothing"],
+        ),
+        (facts(in_sync=[1, 2], found={3: Replica(0, 0, error="error 56 in /d")}), ["(error 56 in /d). Check the disk."]),
+        (facts(in_sync=[1], min_in_sync=2), ["node 2", "node 3", "acks=all are refused: 1 of the needed 2"]),
+        (facts(replicas=[1], in_sync=[1], min_in_sync=2), ["is whole"]),
+        (facts(leader=2), ["is whole", "The preferred leader is node 1, not 2"]),
+        (
+            facts(leader=None, in_sync=[2], replicas=[1, 2], nodes=UP | {2: "down"}),
+            ["on node 2 only", "Start node 2: it is down.", "RECORDS CAN BE LOST", "The replica on node 1"],
+        ),
+        (
+            facts(leader=None, in_sync=[], replicas=[1]),
+            ["no replica counts", "RECORDS CAN BE LOST", "may be missing"],
+        ),
+        (
+            facts(leader=None, in_sync=[2], replicas=[2], nodes={2: "down"}),
+            ["on node 2 only", "Start node 2", "There is no"],
+        ),
+        (facts(leader=None, complaint="no quorum"), ["Nothing can change: no quorum", "would be elected: nodes 1, 2, 3."]),
+    ],
+)
+def test_each_state_has_its_sentences(case: Facts, expected: list[str]) -> None:
+    """In this order, and no others."""
+    found = causes(case)
+    assert len(found) == len(expected), found
+    assert all(part in sentence for part, sentence in zip(expected, found, strict=True)), found
+
+
+def test_a_move_names_the_node_that_it_waits_for() -> None:
+    """And how to go on without it."""
+    moving = facts(replicas=[1, 2, 4], in_sync=[1, 2], nodes=UP | {4: "down"}, move=Move(to=[2, 4], adding=[4]))
+    found = causes(moving)
+    assert "t:0 moves to 2, 4: the old replicas stay until 4 is in sync." in found
+    assert "The move waits for node 4." in found[-1] and "`quorumlog topics move t:0 --cancel`" in found[-1]

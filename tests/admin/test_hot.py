@@ -1,0 +1,87 @@
+"""`partitions hot`: the sketch against exact counts, the sample, and the verdict."""
+
+import csv
+import gzip
+import itertools
+import json
+import os
+from collections import Counter
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from quorumlog.admin.diagnosis.hot.fields import Fields, proposed
+from quorumlog.admin.diagnosis.hot.heavy import SpaceSaving
+from quorumlog.admin.diagnosis.hot.sample import PIECES, pieces
+from quorumlog.admin.diagnosis.hot.skew import HeavyKey, Load, verdict
+from quorumlog.admin.records.positions import Span
+from tests.machine import leave_out
+
+
+@given(st.integers(1, 8), st.lists(st.tuples(st.integers(0, 20), st.integers(1, 5)), max_size=200))
+def test_the_sketch_never_counts_too_little(capacity: int, stream: list[tuple[int, int]]) -> None:
+    """Against a Counter: counts are within their error, nothing heavy is missing, and there are never more counters."""
+    sketch, exact = SpaceSaving[int](capacity), Counter[int]()
+    for item, weight in stream:
+        sketch.add(item, weight)
+        exact[item] += weight
+    found = {one.item: one for one in sketch.heaviest(1000)}
+    assert len(found) <= capacity and sketch.total == exact.total() == sum(one.count for one in found.values())
+    assert all(one.count - one.error <= exact[item] <= one.count for item, one in found.items())
+    assert {item for item, count in exact.items() if count > exact.total() / capacity} <= found.keys()
+
+
+@given(st.dictionaries(st.integers(0, 9), st.tuples(st.integers(0, 500), st.integers(0, 5000)), min_size=1), st.integers(1, 2000))
+def test_the_sample_is_a_picture_of_the_topic(sizes: dict[int, tuple[int, int]], wanted: int) -> None:
+    """No offset twice, none outside the partition, no fewer than wanted, and few more."""
+    found = {number: Span(start, start + count) for number, (start, count) in sizes.items()}
+    parts = pieces(found, wanted)
+    total, read = sum(one.count for one in found.values()), sum(one.count for part in parts for one in part.values())
+    assert read == total if total <= wanted else read <= wanted + PIECES * len(found)
+    for number, whole in found.items():
+        offsets = [offset for part in parts if number in part for offset in range(part[number].start, part[number].end)]
+        assert len(set(offsets)) == len(offsets) and set(offsets) <= set(range(whole.start, whole.end))
+
+
+def loads(*shares: float) -> list[Load]:
+    return [Load(number, share, share) for number, share in enumerate(shares)]
+
+
+def test_the_verdict_names_partition_and_key() -> None:
+    """A heavy key, a hot partition without one, large records, and nothing of the kind."""
+    hot, cause = verdict(loads(0.05, 0.9, 0.05), [HeavyKey("UK", 1, 0.88)], 1000)
+    assert hot.startswith("Partition 1 is hot: it has 90.0% of the records, 2.7 times") and "'UK' alone makes up 88.0%" in cause
+    assert "No single key" in verdict(loads(0.05, 0.9, 0.05), [HeavyKey("UK", 1, 0.1)], 1000)[1]
+    assert "90.0% of the bytes" in verdict([Load(0, 0.5, 0.9), Load(1, 0.5, 0.1)], [], 1000)[0]
+    assert "are even" in verdict(loads(0.3, 0.4, 0.3), [], 1000)[0]
+    assert "Too few" in verdict(loads(1, 0), [], 99)[0]
+
+
+def test_a_better_key_is_an_identity_that_spreads() -> None:
+    """Neither the key of now, nor what differs in each record, nor amounts, times and texts."""
+    fields = Fields(6)
+    for number in range(3000):
+        value = {"country": "UK" if number % 10 else "FR", "customer_id": number % 300, "event": f"e{number}"}
+        value |= {"total": f"{number % 97}.50", "at": f"2025-01-01T00:{number % 60:02}", "text": f"a b c {number % 200}"}
+        fields.add(b"FR" if number % 10 == 0 else b"UK", json.dumps(value).encode())
+    fields.add(b"UK", b"no JSON")
+    fields.add(None, None)
+    candidates = fields.candidates()
+    assert [one.field for one in candidates if one.is_key] == ["country"]
+    assert proposed(candidates, 6) == ["customer_id"]
+    (customer,) = [one for one in candidates if one.field == "customer_id"]
+    assert 290 <= customer.values <= 310
+
+
+@pytest.mark.realdata
+def test_real_orders_keyed_by_country() -> None:
+    """The customer or the invoice would spread them."""
+    path = os.environ.get("QUORUMLOG_REAL_EVENTS")
+    if not path:
+        leave_out("QUORUMLOG_REAL_EVENTS names no file")
+    fields = Fields(6)
+    with gzip.open(path, "rt", encoding="utf-8", newline="") as file:
+        for row in itertools.islice(csv.DictReader(file), 5000):
+            fields.add(row["Country"].encode(), json.dumps(row).encode())
+    assert set(proposed(fields.candidates(), 6)) == {"CustomerID", "InvoiceNo"}

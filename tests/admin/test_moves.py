@@ -1,0 +1,70 @@
+"""What the commands for moving partitions read from their arguments, and make of what the cluster says."""
+
+from types import SimpleNamespace
+
+import click
+import pytest
+
+from quorumlog.admin import TopicPartition
+from quorumlog.admin.moves import Move, Moves, copy_of, spread
+from quorumlog.cli.options import rate, topic_partitions
+
+
+def test_a_topic_or_some_of_its_partitions() -> None:
+    """Numbers come sorted, each once."""
+    assert topic_partitions("orders") == ("orders", ())
+    assert topic_partitions("orders:3,0,3") == ("orders", (0, 3))
+
+
+@pytest.mark.parametrize("text", ["", ":1", "orders:", "orders:x", "orders:-1", "orders:1,,2"])
+def test_what_names_no_partitions_is_wrong_usage(text: str) -> None:
+    """The message shows the form."""
+    with pytest.raises(click.BadParameter, match="TOPIC or TOPIC:PARTITION"):
+        topic_partitions(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [("500000", 500_000), ("1B/s", 1), ("10MB/s", 10_000_000), ("4 MiB", 4 << 20), ("2kb/S", 2_000), ("1GiB/s", 1 << 30)],
+)
+def test_a_rate_has_a_unit_or_is_in_bytes(text: str, expected: int) -> None:
+    """Decimal and binary units, in any case."""
+    assert rate(text) == expected
+
+
+@pytest.mark.parametrize("text", ["", "0", "fast", "10MB/h", "-1MB/s", "1.5B/s", "MB/s", "10 MB s"])
+def test_what_is_no_rate_is_wrong_usage(text: str) -> None:
+    """Nothing is guessed."""
+    with pytest.raises(click.BadParameter, match="is no rate"):
+        rate(text)
+
+
+def test_leadership_is_spread_over_several_partitions() -> None:
+    """One partition is placed exactly as told."""
+    places = [TopicPartition("a", number) for number in range(6)]
+    assert spread([4, 2, 1], places[5:]) == {("a", 5): [4, 2, 1]}
+    assert list(spread([4, 2, 1], places[:4]).values()) == [[4, 2, 1], [2, 1, 4], [1, 4, 2], [4, 2, 1]]
+
+
+def test_the_share_of_what_is_copied() -> None:
+    """Over all new replicas, against the largest old one; nothing is known of an empty partition."""
+    sizes = {1: 100, 2: 90, 4: 50, 5: 0}
+    assert copy_of(Move([], [4, 5]), sizes).share == 0.25
+    assert copy_of(Move([], [7]), sizes).share == 0.0
+    assert copy_of(Move([], [1]), {}).share == copy_of(Move([], []), sizes).share == 0.0
+
+
+@pytest.mark.parametrize(
+    ("moving", "lifted"),
+    [([], ["orders", "1", "2"]), ([("orders", 0)], ["orders", "1", "2"]), ([("other", 0)], ["orders"]), ([("orders", 1)], [])],
+)
+def test_a_throttle_ends_with_the_last_move_that_it_limits(
+    monkeypatch: pytest.MonkeyPatch, moving: list[tuple[str, int]], lifted: list[str]
+) -> None:
+    """The lists of a topic end with its own moves, and the rates of the nodes with those of all topics. Partition 0 has ended."""
+    altered = {}
+    configs, metadata = SimpleNamespace(alter_all=altered.update), SimpleNamespace(brokers=[1, 2])
+    moves = Moves(SimpleNamespace(transport=None, configs=configs, metadata=lambda _: metadata))
+    monkeypatch.setattr(moves, "all", lambda: [TopicPartition(*one) for one in moving])
+    moves.lift_throttles(["orders"], ended=[TopicPartition("orders", 0)])
+    assert [resource.name for resource in altered] == lifted

@@ -1,0 +1,44 @@
+"""The processor time of `topics list` and `cluster status`, of the working tree and of a release in turn."""
+
+import os
+import resource
+import statistics
+import tempfile
+from pathlib import Path
+
+import click
+
+from quorumlog.admin import Admin
+from quorumlog.testing import LocalCluster
+from tests.upgrade.released import RELEASES, WORKING_TREE, Program, install
+
+COMMANDS = (("topics", "list"), ("cluster", "status"))
+TOPICS = 10
+
+
+@click.command("commands")
+@click.option("--release", type=click.Choice([one.version for one in RELEASES]), default="0.2.0", show_default=True)
+@click.option("--rounds", type=click.IntRange(1), default=11, show_default=True, help="How often each has its turn.")
+def commands_command(release: str, rounds: int) -> None:
+    """The processor time of two commands, beside that of a release. Both use the same three nodes."""
+    with tempfile.TemporaryDirectory() as directory, LocalCluster(nodes=3) as cluster:
+        old = install(next(one for one in RELEASES if one.version == release), Path(directory, "release"))
+        with Admin(cluster.bootstrap_servers) as admin:
+            for number in range(TOPICS):
+                admin.topics.create(f"topic-{number}", partitions=6)
+        # Users have bytecode: pip compiles it. The first round writes it, and is not counted.
+        os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+        os.environ["PYTHONPYCACHEPREFIX"] = str(Path(directory, "bytecode"))
+        for words in COMMANDS:
+            command = (*words, "--bootstrap-server", cluster.bootstrap_servers)
+            _, *turns = ([_processor_s(program, command) for program in (WORKING_TREE, old)] for _ in range(1 + rounds))
+            new_s, old_s = map(statistics.median, zip(*turns, strict=True))
+            click.echo(f"{' '.join(words):15} working tree {new_s:.3f} s, {release} {old_s:.3f} s, ratio {new_s / old_s:.2f}")
+
+
+def _processor_s(program: Program, words: tuple[str, ...]) -> float:
+    """User and system time. The nodes do not count: they are children that have not ended."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    program.run(*words)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
