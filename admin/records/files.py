@@ -10,6 +10,7 @@ from typing import BinaryIO, cast
 
 from quorumlog.admin import text
 from quorumlog.admin.errors import InvalidInput
+from quorumlog.host.text import LINE_BYTES_MAX
 
 GZIP = b"\x1f\x8b\x08"
 OTHERS = {
@@ -59,8 +60,8 @@ class Input:
         while chunk := self.read(CHUNK_BYTES):
             first, *others = chunk.split(b"\n")
             held += first
-            if len(held) > text.LINE_BYTES_MAX:
-                raise InvalidInput(f"{self.name}, line {count + 1}: the line is longer than {text.LINE_BYTES_MAX} bytes")
+            if len(held) > LINE_BYTES_MAX:
+                raise InvalidInput(f"{self.name}, line {count + 1}: the line is longer than {LINE_BYTES_MAX} bytes")
             if others:
                 yield from (bytes(held), *others[:-1])
                 count, held = count + len(others), bytearray(others[-1])

@@ -20,7 +20,7 @@ def select(
 
 def _matching(admin: Admin, patterns: Sequence[str]) -> list[Topic]:
     expressions = {pattern: expression(pattern, is_whole=True) for pattern in patterns}
-    known, found = admin.topics.all(), {}
+    known, found = admin.topics.all(), dict[str, Topic]()
     for pattern, matches in expressions.items():
         some = {name: topic for name, topic in known.items() if not topic.is_internal and matches(name.encode())}
         if not some:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 
 from quorumlog.admin.errors import InvalidInput
-from quorumlog.admin.text import LINE_BYTES_MAX
+from quorumlog.host.text import LINE_BYTES_MAX
 
 SEPARATORS = ",;\t|"
 DECLARED = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)  # Excel's first line

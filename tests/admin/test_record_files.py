@@ -11,7 +11,7 @@ from quorumlog.admin import InvalidInput
 from quorumlog.admin.records.files import Input
 from quorumlog.admin.records.lines import read_record
 from quorumlog.admin.records.sources import key_from_field, lines_of, rows_of
-from quorumlog.admin.text import LINE_BYTES_MAX
+from quorumlog.host.text import LINE_BYTES_MAX
 
 TABLE = 'Id,Name\n007,"Müller, ""A""\nB"\n,Ada\n'
 ROWS = [(b"007", {"Id": "007", "Name": 'Müller, "A"\nB'}), (None, {"Id": "", "Name": "Ada"})]
