@@ -66,7 +66,13 @@ class Transport:
         """Repeat an attempt while its error may pass. A cluster that has never responded is not waited for."""
         if not self._had_contact:
             self._healthy_contact()
-        return persist(attempt, self.timeout_s)
+        try:
+            return persist(attempt, self.timeout_s)
+        except NodeUnavailable:
+            if self._needs_quorum:  # without a quorum, a dead node stays in the metadata: that is the cause to name
+                self._contact = None
+                self._healthy_contact()
+            raise
 
     def change(self, attempt: Callable[[], object], done: ErrorCode, *, is_done_ok: bool = False) -> None:
         """As `persist`. The error `done` says that the change exists: after a lost response, this client may have made it."""
