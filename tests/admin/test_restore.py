@@ -14,8 +14,10 @@ import pytest
 from click.testing import CliRunner, Result
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from quorumlog.admin import Admin
 from quorumlog.admin.backup.event_ids import unique_end
 from quorumlog.admin.backup.restore import Restoration
+from quorumlog.admin.records import targets
 from quorumlog.admin.records.block import Block
 from quorumlog.admin.records.writing import TopicWriting
 from quorumlog.cli.main import quorumlog as command
@@ -180,3 +182,14 @@ def test_a_reset_creates_a_new_group_and_says_so(target: Cluster) -> None:
     assert ask(target, reset).stderr == ""
     with member(target) as consumer:
         assert consumer.committed([TopicPartition("orders", 0)], 30)[0].offset == 0
+
+
+def test_a_protected_topic_gets_its_retention_back() -> None:
+    """The audit topic refuses a shorter retention, also at the end of the temporary one."""
+    with Cluster(nodes=1, settings={"audit_topic": "audit"}) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        admin.topics.create("audit", exist_ok=True)
+        before = targets.own_settings(admin, "audit")
+        targets.adopt(admin, "audit")
+        assert admin.configs.of_topic("audit")["retention.ms"] == "-1"
+        targets.settle(admin, "audit", before | {"retention.ms": "86400000"})
+        assert targets.own_settings(admin, "audit") == before | {"retention.ms": "86400000"}
