@@ -8,8 +8,9 @@ import click
 from quorumlog.admin.backup.catalogue import NO_SETTINGS, Catalogue, locked, make_folder, writing
 from quorumlog.admin.records.positions import Ago, At, goal
 from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.units import size_text
 from quorumlog.cli.options import admin_of, assignment, client_options, parsed
-from quorumlog.cli.output import output_option, print_data, print_rows, printable, size_text
+from quorumlog.cli.output import output_option, print_data, print_rows, printable
 from quorumlog.cli.progress import TERMINAL, notify
 
 directory = click.argument("directory", type=click.Path(path_type=Path, file_okay=False))

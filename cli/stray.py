@@ -10,8 +10,9 @@ import click
 
 from quorumlog.admin.records.block import Block
 from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.units import size_text
 from quorumlog.cli.options import admin_of, client_options
-from quorumlog.cli.output import output_option, print_rows, size_text
+from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.progress import notify, progress
 
 if TYPE_CHECKING:

@@ -1,5 +1,6 @@
 """Positions in a partition as people write them, and their offsets."""
 
+import contextlib
 import datetime
 import re
 import time
@@ -9,12 +10,11 @@ from dataclasses import dataclass
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.topics import Watermarks
+from quorumlog.admin.units import duration_ms
 from quorumlog.wire.ids import TopicPartition
 
 ENDLESS = 1 << 63  # the end of a span that includes all future records
 START, END = -2, -1  # librdkafka resolves them when a partition has a leader
-UNITS_S = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
-AGO = re.compile(r"(\d{1,9})([smhd])")
 SHIFT = re.compile(r"[+-]\d{1,18}")
 
 
@@ -53,7 +53,7 @@ class At:
 class Ago:
     """The first record that is not older than so many seconds before now."""
 
-    seconds: int
+    seconds: float
 
     @property
     def timestamp_ms(self) -> int:
@@ -86,8 +86,8 @@ def goal(text: str) -> Goal:
         return Exactly(int(text))
     if SHIFT.fullmatch(text):
         return Shift(int(text))
-    if ago := AGO.fullmatch(text):
-        return Ago(int(ago[1]) * UNITS_S[ago[2]])
+    with contextlib.suppress(InvalidInput):
+        return Ago(duration_ms(text) / 1000)
     try:
         return At(round(datetime.datetime.fromisoformat(text).astimezone().timestamp() * 1000))
     except (ValueError, OverflowError) as error:
