@@ -12,6 +12,7 @@ import struct
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
+from quorumlog.admin.records import exact
 from quorumlog.admin.schemas.avro_values import native, spelled
 from quorumlog.admin.schemas.earlier import read_version
 from quorumlog.admin.schemas.registry import Refusal, Registry
@@ -54,6 +55,8 @@ class Payloads:
         if codec is None:
             return content
         try:
+            if isinstance(codec, JsonCodec):
+                return _with_all_digits(content[HEAD.size :])
             value = codec.decode(content[HEAD.size :])
         except Exception as error:  # the libraries raise whatever damaged data leads to
             raise PayloadError(f"it is no data of the schema {schema_id}: {error!r}") from error
@@ -107,10 +110,18 @@ class Encoder:
         problem: Exception | None = None
         for read in (json.loads, bytes.decode) if is_key else (json.loads,):
             try:
-                return self._head + self._codec.encode(read(text))
+                data = self._codec.encode(read(text))
+                return self._head + (
+                    _with_all_digits(text) if isinstance(self._codec, JsonCodec) and read is json.loads else data
+                )
             except Exception as error:  # as above
                 problem = problem or error
         raise PayloadError(f"does not fit the schema of {self._subject}: {problem}") from problem
+
+
+def _with_all_digits(text: bytes) -> bytes:
+    """JSON on one line. A float would round long decimals."""
+    return exact.dumps(exact.loads(text, exact.BY_VALUE)).encode()
 
 
 class AvroCodec:

@@ -19,9 +19,9 @@ from quorumlog.admin.capacity import (
     stored_bytes,
     written,
 )
-from quorumlog.admin.units import duration_ms
+from quorumlog.admin.units import duration_ms, size_text
 from quorumlog.cli.options import parsed, rate
-from quorumlog.cli.output import output_option, print_data, print_rows, size_text
+from quorumlog.cli.output import output_option, print_data, print_rows
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,8 +10,9 @@ import click
 from quorumlog.admin.schemas.directory import TYPES, decoded
 from quorumlog.admin.schemas.registry import Refusal, Registry, each
 from quorumlog.admin.schemas.subjects import request_body, schema_text, versions_of
+from quorumlog.admin.wording import some_of
 from quorumlog.cli.options import may_remove, removal_options
-from quorumlog.cli.output import listed, output_option, print_data, print_rows, printable
+from quorumlog.cli.output import output_option, print_data, print_rows, printable
 from quorumlog.cli.registry import registry_option
 from quorumlog.cli.schema.check import check, lint
 from quorumlog.cli.schema.compatibility import compatibility
@@ -141,10 +142,10 @@ def delete(subject: str, version: int | None, permanent: bool, dry_run: bool, ye
     living = registry.versions(subject)
     known = versions_of(registry, subject, with_deleted=permanent)
     if version is not None and version not in known:
-        raise click.ClickException(f"{subject} has no version {version}; it has {listed(list(map(str, known)), SHOWN_MAX)}")
+        raise click.ClickException(f"{subject} has no version {version}; it has {some_of(list(map(str, known)), SHOWN_MAX)}")
     chosen = known if version is None else [version]
     ids = each(chosen, lambda number: registry.get("subjects", subject, "versions", number, deleted=True)["id"])
-    shown = listed([f"{number} (id {schema_id})" for number, schema_id in zip(chosen, ids, strict=True)], SHOWN_MAX)
+    shown = some_of([f"{number} (id {schema_id})" for number, schema_id in zip(chosen, ids, strict=True)], SHOWN_MAX)
     what = f"version{'s' * (len(chosen) != 1)} {shown} of {subject}{' for good' * permanent}"
     if not may_remove(what, dry_run=dry_run, yes=yes):
         return
@@ -166,4 +167,4 @@ def _users(registry: Registry, subject: str, versions: Sequence[int]) -> str:
     of_version = each(versions, lambda number: registry.get("subjects", subject, "versions", number, "referencedby"))
     ids = sorted({schema_id for found in of_version for schema_id in found})
     places = [place for found in each(ids, lambda one: registry.get("schemas", "ids", one, "versions")) for place in found]
-    return listed([f"version {place['version']} of {place['subject']}" for place in places], SHOWN_MAX)
+    return some_of([f"version {place['version']} of {place['subject']}" for place in places], SHOWN_MAX)

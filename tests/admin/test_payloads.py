@@ -109,3 +109,11 @@ def test_other_records_stay_as_they_are(registry: FakeRegistry) -> None:
     SchemaRegistryClient({"url": registry.url}).register_schema("a", Schema('"string"', "AVRO"))
     with pytest.raises(PayloadError, match="schema 1"):
         payloads.text_of(b"\0\0\0\0\1\x20abc")
+
+
+def test_json_keeps_all_digits(registry: FakeRegistry) -> None:
+    client, text = Registry([registry.url]), b'{"price": 1.123456789012345678}'
+    client.send("POST", "subjects", "prices-value", "versions", body={"schemaType": "JSON", "schema": '{"type": "object"}'})
+    payloads = Payloads(client)
+    sent = payloads.encoder("prices-value").encode(text)
+    assert sent[5:] == payloads.text_of(sent) == text

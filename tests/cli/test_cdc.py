@@ -10,7 +10,7 @@ def test_wrong_files_are_explained(run: Run, mock_cluster: str, tmp_path: Path) 
     at = ("--config", path, "--bootstrap-server", mock_cluster)
     assert f"cannot read {path}" in run("cdc", "run", *at).output
     path.write_text('name = "shop"\ntables = ["public.*"]\ndatabase = "postgresql://127.0.0.1:1/shop"\nslot = "s"')
-    assert "shop.toml: there is no setting 'slot'; allowed are name, tables, database" in run("cdc", "run", *at).output
+    assert "shop.toml, line 4: there is no setting 'slot'; allowed are name, tables, database" in run("cdc", "run", *at).output
     path.write_text('name = "shop"\ntables = ["public.*"]\ndatabase = "postgresql://127.0.0.1:1/shop"')
     for command in ("run", "drop"):
         result = run("cdc", command, *at)

@@ -122,3 +122,10 @@ def test_a_misspelled_property_ends_the_command(run: Run, tmp_path: Path) -> Non
         result.exit_code == 1
         and "line 2: unknown property 'security.protcol'; did you mean 'security.protocol'?" in result.output
     )
+
+
+@pytest.mark.parametrize("servers", ["localhost", "localhost:", "localhost:0", "localhost:9092,,", "http://localhost:9092", ""])
+def test_wrong_addresses_are_wrong_usage(run: Run, servers: str) -> None:
+    """Said at once, before anything is asked."""
+    result = run("topics", "list", "--bootstrap-server", servers)
+    assert result.exit_code == 2 and "HOST:PORT" in result.output
