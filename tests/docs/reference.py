@@ -16,7 +16,7 @@ from quorumlog.node.api_table import API_TABLE
 from quorumlog.wire.catalogue import api_name, known_apis
 from tests.docs.blocks import ROOT
 
-PUBLIC_MODULES = ("testing", "clients.retries", "clients.once", "clients.projections", "connect.outbox")
+PUBLIC_MODULES = ("admin", "testing", "clients.retries", "clients.once", "clients.projections", "connect.outbox")
 HELP_WIDTH, PAGE_WIDTH = 90, 130
 
 
