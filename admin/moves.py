@@ -42,7 +42,7 @@ class Move:
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """How far a move is: the bytes on its new replicas, and their share of what is to be copied."""
+    """How far a move is: the bytes of the smallest new replica, and the share of all bytes that is copied."""
 
     move: Move
     size: int
@@ -185,8 +185,8 @@ def astray(wanted: Assignment, found: Mapping[TopicPartition, Partition]) -> lis
 
 def copy_of(move: Move, sizes: Mapping[int, int]) -> Copy:
     """`sizes` are those of the partition, by node. The largest replica shows how much is to be copied."""
-    size, whole = sum(sizes.get(node, 0) for node in move.adding), max(sizes.values(), default=0) * len(move.adding)
-    return Copy(move, size, size / whole if whole else 0.0)
+    copied, whole = [sizes.get(node, 0) for node in move.adding], max(sizes.values(), default=0) * len(move.adding)
+    return Copy(move, min(copied, default=0), sum(copied) / whole if whole else 0.0)
 
 
 def throttle_of(held: Assignment, wanted: Assignment, bytes_per_s: int, in_service: Collection[int]) -> dict[Resource, Changes]:

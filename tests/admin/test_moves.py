@@ -50,6 +50,7 @@ def test_the_share_of_what_is_copied() -> None:
     """Over all new replicas, against the largest old one; nothing is known of an empty partition."""
     sizes = {1: 100, 2: 90, 4: 50, 5: 0}
     assert copy_of(Move([], [4, 5]), sizes).share == 0.25
+    assert copy_of(Move([], [4, 5]), sizes).size == 0, "a replica that grows does not hide one that stands still"
     assert copy_of(Move([], [7]), sizes).share == 0.0
     assert copy_of(Move([], [1]), {}).share == copy_of(Move([], []), sizes).share == 0.0
 
