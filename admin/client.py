@@ -4,7 +4,6 @@ from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Self
 
-from .configs import Configs
 from .metadata import Metadata, read_metadata
 from .settings.servers import Servers, servers_of
 from .topics import Topics
@@ -13,6 +12,7 @@ from .transport import Transport
 if TYPE_CHECKING:
     from .acls import Acls
     from .balance import Balance
+    from .configs import Configs
     from .features import Features
     from .groups import Groups
     from .logs import Logs
@@ -54,7 +54,13 @@ class Admin:
         self.servers = servers_of(servers)
         self.transport = Transport(self.servers, client_id=client_id, timeout_s=timeout_s, needs_quorum=needs_quorum)
         self.topics = Topics(self.transport)
-        self.configs = Configs(self.transport)
+
+    @cached_property
+    def configs(self) -> "Configs":
+        """The settings of topics, brokers and groups."""
+        from .configs import Configs
+
+        return Configs(self.transport)
 
     @cached_property
     def groups(self) -> "Groups":

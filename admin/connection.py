@@ -3,15 +3,12 @@
 import contextlib
 import math
 import re
-import secrets
 import socket
-import ssl
 import time
 from collections.abc import Iterator
 from enum import Enum
 
-from quorumlog.wire.client.conversation import Conversation, Request, UnsupportedVersion
-from quorumlog.wire.client.sasl import BearerLogin, Login, LoginFailed, PlainLogin, ScramLogin
+from quorumlog.wire.client.conversation import Conversation, Login, LoginFailed, Request, UnsupportedVersion
 from quorumlog.wire.codec import DecodeError, EncodeError, Struct
 
 from .errors import InvalidInput, Unavailable, Unsupported
@@ -105,7 +102,11 @@ class Connection:
         request = next(opening)
         try:
             response = self._exchange(request, timeout_s, OPENING_BYTES_MAX)
-        except (ConnectionError, ssl.SSLError) as error:
+        except OSError as error:
+            import ssl
+
+            if not isinstance(error, ConnectionError | ssl.SSLError):
+                raise
             if not self._security.uses_tls:
                 raise NodeUnavailable(self.address, Finding.FOREIGN, _reason(error)) from error
             # With TLS 1.3 the client learns only now that its certificate is refused.
@@ -139,6 +140,8 @@ class Connection:
 
 
 def _explanation(address: str, error: BaseException) -> Exception | None:
+    import ssl  # a connection without TLS needs it only here
+
     match error:
         case UnsupportedVersion():
             return Unsupported(f"{address} does not support the request {error}")
@@ -181,6 +184,10 @@ def _receive(connection: socket.socket, size: int, deadline: float) -> bytes:
 def _login(security: Security) -> Login | None:
     if not security.uses_sasl:
         return None
+    import secrets  # only clients that log in pay for the import of hashes
+
+    from quorumlog.wire.client.sasl import BearerLogin, PlainLogin, ScramLogin
+
     if security.mechanism == OAUTHBEARER:
         return BearerLogin(token_source(security).token().text)
     if security.mechanism == "PLAIN":

@@ -3,7 +3,9 @@
 A command's module is imported only when the command runs, so that completion and --help answer at once.
 """
 
+import atexit
 import errno
+import gc
 import importlib
 import os
 import sys
@@ -13,9 +15,9 @@ import click
 
 from quorumlog.cli.output import printable
 from quorumlog.cli.stopping import TimeIsUp
-from quorumlog.local.layout import LocalClusterError
 
 NODE_MODULE = "quorumlog.node"
+NEW_OBJECTS_MAX = 50_000  # between two collections
 PASS_ON = {"ignore_unknown_options": True, "help_option_names": []}
 
 # Command -> (module, the attribute in it, what the list of commands says about it).
@@ -178,11 +180,11 @@ def become_node_program(*arguments: str) -> NoReturn:
 
 def main() -> None:
     """The console script. Known failures are one line on stderr and status 1; wrong usage is status 2."""
+    # Imports make many objects and no garbage. By default they are searched for cycles again and again, also at the exit.
+    gc.set_threshold(NEW_OBJECTS_MAX)
+    atexit.register(gc.freeze)
     try:
         quorumlog(prog_name="quorumlog")
-    except LocalClusterError as error:
-        click.echo(f"Error: {error}", err=True)
-        sys.exit(1)
     except OSError as error:
         if error.filename is None and error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO):
             os.dup2(os.open(os.devnull, os.O_WRONLY), 1)  # the interpreter would flush the output again when it exits
@@ -191,6 +193,13 @@ def main() -> None:
         if error.filename is None:
             raise
         click.echo(f"Error: cannot use {error.filename}: {error.strerror}", err=True)
+        sys.exit(1)
+    except Exception as error:
+        from quorumlog.local.layout import LocalClusterError  # only the commands that raise it need its module
+
+        if not isinstance(error, LocalClusterError):
+            raise
+        click.echo(f"Error: {error}", err=True)
         sys.exit(1)
 
 

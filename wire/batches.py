@@ -24,9 +24,8 @@ from typing import NamedTuple
 
 from crc32c import crc32c
 
+from .cursor import Buffer as Buffer  # noqa: PLC0414
 from .ids import LeaderEpoch, Offset, ProducerEpoch
-
-Buffer = bytes | bytearray | memoryview
 
 HEADER = struct.Struct(">qiibIhiqqqhii")
 HEADER_SIZE = HEADER.size

@@ -8,8 +8,7 @@ Produce and Fetch requests have codecs of their own (produce.py, fetch.py), whic
 
 import struct
 
-from quorumlog.wire.batches import Buffer
-from quorumlog.wire.cursor import ITEMS_MAX, RESPONSE_ITEMS_MAX, Cursor, DecodeError, FirstItems
+from quorumlog.wire.cursor import ITEMS_MAX, RESPONSE_ITEMS_MAX, Buffer, Cursor, DecodeError, FirstItems
 from quorumlog.wire.decoding import compile_decoder
 from quorumlog.wire.encoding import Body, EncodeError, compile_encoder
 from quorumlog.wire.message import Struct

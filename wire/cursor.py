@@ -10,8 +10,9 @@ from functools import lru_cache
 from typing import Any
 from uuid import UUID
 
-from quorumlog.wire.batches import Buffer
 from quorumlog.wire.ids import NO_TOPIC_ID
+
+Buffer = bytes | bytearray | memoryview
 
 INT8 = struct.Struct(">b")
 INT16 = struct.Struct(">h")

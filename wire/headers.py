@@ -10,9 +10,8 @@ response header  v0  correlation id int32
 import struct
 from typing import NamedTuple
 
-from quorumlog.wire.batches import Buffer
 from quorumlog.wire.catalogue import API_VERSIONS, known_versions
-from quorumlog.wire.cursor import Cursor
+from quorumlog.wire.cursor import Buffer, Cursor
 from quorumlog.wire.schema import is_flexible
 
 REQUEST_START = struct.Struct(">hhi")

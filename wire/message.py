@@ -20,6 +20,20 @@ class Struct:
         """Reached for a name that no version has; declared so that type checkers let the others pass."""
         raise AttributeError(f"{type(self).__name__} has no field {name!r}")
 
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, type(self)) and self._values() == other._values()
+
+    def __hash__(self) -> int:
+        return hash(self._values())
+
+    def __repr__(self) -> str:
+        names: tuple[str, ...] = self.__slots__
+        return f"{type(self).__name__}({', '.join(f'{name}={getattr(self, name)!r}' for name in names)})"
+
+    def _values(self) -> tuple[Any, ...]:
+        names: tuple[str, ...] = self.__slots__
+        return tuple(getattr(self, name) for name in names)
+
     def as_dict(self) -> dict[str, Any]:
         """The fields, nested structs included, as the encoder takes them."""
         names: tuple[str, ...] = self.__slots__
@@ -27,8 +41,9 @@ class Struct:
 
 
 def struct_type(name: str, fields: Iterable[str]) -> type[Struct]:
-    """A class of structs with these fields, in this order."""
-    return dataclasses.make_dataclass(name, fields, bases=(Struct,), frozen=True, slots=True)
+    """A class of structs with these fields, in this order. It inherits what it can: compiling methods slows each command."""
+    own = {"__doc__": name}
+    return dataclasses.make_dataclass(name, fields, bases=(Struct,), namespace=own, frozen=True, slots=True, repr=False, eq=False)
 
 
 def _plain(value: Any) -> Any:

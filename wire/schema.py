@@ -11,13 +11,12 @@ Names are kio's, which are Kafka's in snake case; a span or a point of time is a
 back: `throttle_time_ms`, `log_append_time_ms`.
 """
 
-import dataclasses
 import json
 from collections.abc import Iterator, Mapping
 from enum import Enum
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from quorumlog.wire.catalogue import api_name, known_versions
 from quorumlog.wire.ids import NO_TOPIC_ID
@@ -46,8 +45,7 @@ class Direction(Enum):
     RESPONSE = "response"
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
-class FieldSchema:
+class FieldSchema(NamedTuple):
     name: str
     kind: str
     """A key of FIXED_FORMATS, or "uuid", "string", "bytes", "records", or STRUCT; with `is_array` that of the items."""
@@ -60,8 +58,7 @@ class FieldSchema:
     """The fields, if the kind is STRUCT."""
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
-class StructSchema:
+class StructSchema(NamedTuple):
     name: str
     is_flexible: bool
     fields: tuple[FieldSchema, ...]

@@ -7,16 +7,18 @@ settings      the same for confluent-kafka
 
 import os
 import re
-import ssl
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from quorumlog.admin.settings.oauth import TokenSource
 from quorumlog.admin.settings.properties import LOGIN, PropertyError, parse_login, without_password
 from quorumlog.host.text import meant_path
+
+if TYPE_CHECKING:
+    import ssl
 
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 OAUTHBEARER = "OAUTHBEARER"
@@ -98,8 +100,10 @@ class Security:
     def uses_sasl(self) -> bool:
         return self.protocol.startswith("SASL")
 
-    def tls_context(self) -> ssl.SSLContext:
+    def tls_context(self) -> "ssl.SSLContext":
         """Raises OSError (also ssl.SSLError) for files that cannot be used."""
+        import ssl
+
         file, folder = (None, self.ca_file) if os.path.isdir(self.ca_file or "") else (self.ca_file, None)
         context = ssl.create_default_context(cafile=file, capath=folder, cadata=self.ca_text or None)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # as in Java and librdkafka: an authority need not have keyUsage

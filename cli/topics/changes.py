@@ -5,7 +5,6 @@ from collections.abc import Iterable
 import click
 
 from quorumlog.admin import Admin, ErrorCode, PartialFailure, Servers, partly
-from quorumlog.admin.configs import Resource, changes_of
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.topics import LATEST
 from quorumlog.admin.wording import utc_text
@@ -26,6 +25,8 @@ def alter(name: str, settings: tuple[tuple[str, str], ...], deleted: tuple[str, 
     \b
     quorumlog topics alter orders --config retention.ms=86400000 --delete-config segment.ms
     """
+    from quorumlog.admin.configs import Resource, changes_of
+
     if not settings and not deleted:
         raise click.UsageError("give --config KEY=VALUE or --delete-config KEY")
     admin = admin_of(bootstrap_servers)

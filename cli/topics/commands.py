@@ -6,7 +6,6 @@ from typing import Any, TypeVar
 import click
 
 from quorumlog.admin import Admin, AdminError, Servers, partly
-from quorumlog.admin.configs import Resource
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import utc_text
@@ -97,6 +96,8 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
     \b
     quorumlog topics describe orders
     """
+    from quorumlog.admin.configs import Resource
+
     admin = admin_of(bootstrap_servers)
     topic = admin.topics.describe(name)
     settings = _if_permitted("settings", lambda: admin.configs.describe(Resource.topic(name))) or {}

@@ -5,7 +5,6 @@ which one of the request: the one with the same name, or the only array of struc
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from itertools import chain
 from typing import Any
 from uuid import UUID
@@ -50,7 +49,7 @@ def refusal_of_items(api_key: int, version: int, requested: Struct, error: Clust
     """Only the array of items, refused one by one, although the response may have a code for the whole."""
     schema = message_schema(api_key, version, Direction.RESPONSE)
     arrays = tuple(field for field in schema.fields if field.is_array and field.items is not None)
-    return _refused(replace(schema, fields=arrays), requested, error)
+    return _refused(schema._replace(fields=arrays), requested, error)
 
 
 def _is_said(field: FieldSchema) -> bool:

@@ -2,7 +2,8 @@
 
 import pytest
 
-from quorumlog.wire.client.sasl import BearerLogin, LoginFailed, ScramLogin
+from quorumlog.wire.client.conversation import LoginFailed
+from quorumlog.wire.client.sasl import BearerLogin, ScramLogin
 
 NONCE = "rOprNGfwEbeRWgbNEkqO"
 BOTH = f"r={NONCE}%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"

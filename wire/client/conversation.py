@@ -5,6 +5,7 @@ opening: ApiVersions -> (SaslHandshake -> SaslAuthenticate ...) -> any request
 
 from collections.abc import Generator
 from dataclasses import dataclass
+from typing import Protocol
 
 from quorumlog.wire.catalogue import known_versions
 from quorumlog.wire.codec import DecodeError, Struct, decode_response, encode_request
@@ -12,9 +13,24 @@ from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.encoding import Body
 from quorumlog.wire.headers import RequestHeader, encode_request_header, read_response_header
 
-from .sasl import Login, LoginFailed
-
 ALL_VERSIONS = range(1 << 15)
+
+
+class LoginFailed(Exception):
+    """The server does not accept the credentials, or cannot prove that it knows them. The message contains no secret."""
+
+
+class Login(Protocol):
+    """One exchange of a mechanism."""
+
+    @property
+    def mechanism(self) -> str: ...
+
+    def first(self) -> bytes: ...
+
+    def step(self, challenge: bytes) -> bytes | None:
+        """The next message, or None if the exchange has succeeded. Raises LoginFailed."""
+        ...
 
 
 class UnsupportedVersion(Exception):

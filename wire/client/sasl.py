@@ -8,29 +8,13 @@ import hashlib
 import hmac
 import re
 from dataclasses import dataclass, field
-from typing import Protocol
+
+from .conversation import LoginFailed
 
 DIGESTS = {"SCRAM-SHA-256": "sha256", "SCRAM-SHA-512": "sha512"}
 ITERATIONS = range(4096, 1_000_001)  # fewer would weaken the password, more would stall the client
 BASE64 = r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"
 CHALLENGE = re.compile(rf"r=(?P<nonce>[^,]+),s=(?P<salt>{BASE64}),i=(?P<count>[0-9]{{1,9}})(?:,.*)?")
-
-
-class LoginFailed(Exception):
-    """The server does not accept the credentials, or cannot prove that it knows them. The message contains no secret."""
-
-
-class Login(Protocol):
-    """One exchange of a mechanism."""
-
-    @property
-    def mechanism(self) -> str: ...
-
-    def first(self) -> bytes: ...
-
-    def step(self, challenge: bytes) -> bytes | None:
-        """The next message, or None if the exchange has succeeded. Raises LoginFailed."""
-        ...
 
 
 @dataclass(slots=True)
