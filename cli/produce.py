@@ -1,6 +1,8 @@
 """`quorumlog produce`: each line of the standard input, each row or each file becomes a record."""
 
+import io
 import os
+import sys
 from collections.abc import Iterable, Iterator
 from functools import partial
 from pathlib import Path
@@ -45,7 +47,7 @@ def separator(text: str) -> str:
     show_default=True,
     help="Format of the input.",
 )
-@click.option("--file", type=click.File("rb"), default="-", metavar="FILE", help="Read this file instead of the standard input.")
+@click.option("--file", type=click.File("rb"), metavar="FILE", help="Read this file instead of the standard input.")
 @click.option("--encoding", metavar="NAME", help="Of a text that is neither UTF-8 nor UTF-16, such as cp1252.")
 @click.option("--csv-separator", type=separator, metavar="CHARACTER", help="[default: , ; | or tab, as in the header]")
 @click.option("--key-file", type=FILE, metavar="FILE", help="The content of this file is the key of each record.")
@@ -72,7 +74,9 @@ def separator(text: str) -> str:
 @schema_options("Values are JSON: send them with the latest schema of TOPIC-value. Keys, too, if there is a TOPIC-key.")
 @client_options
 @output_option
-def produce(topic: str, file: BinaryIO, print_offsets: bool, bootstrap_servers: Servers, output: str, **options: Any) -> None:
+def produce(
+    topic: str, file: BinaryIO | None, print_offsets: bool, bootstrap_servers: Servers, output: str, **options: Any
+) -> None:
     """Send the lines of the standard input to TOPIC as records, with acks=all and an idempotent producer.
 
     \b
@@ -93,8 +97,10 @@ def produce(topic: str, file: BinaryIO, print_offsets: bool, bootstrap_servers: 
         from quorumlog.admin.records.schemas import encoding
 
         read = encoding(read, payloads, topic)
-    name = getattr(file, "name", "<stdin>")
-    source = Input(file, "the input" if name == "<stdin>" else name, options["encoding"])
+    if file is None and sys.stdin is None and not options["value_files"]:
+        raise click.UsageError("the standard input is closed; see --file")
+    opened = file or (io.BytesIO() if options["value_files"] else sys.stdin.buffer)
+    source = Input(opened, getattr(file, "name", "the input"), options["encoding"])
     how = {name: options[name] for name in ("partition", "rate", "acks", "compression")}
     with progress(topic, None if options["value_files"] else source.size, in_bytes=True) as advance:
         outcome = send(

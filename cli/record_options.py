@@ -13,7 +13,7 @@ from quorumlog.admin.records import filters
 from quorumlog.admin.records.lines import record_fields
 from quorumlog.admin.records.shown import FIELDS, formatted, line_format, table_line
 from quorumlog.cli.options import parsed
-from quorumlog.cli.output import output_option, print_item
+from quorumlog.cli.output import json_text, output_option, yaml_text
 from quorumlog.cli.progress import notify
 from quorumlog.cli.registry import registry_of, url_option
 
@@ -111,7 +111,8 @@ def _printer(output: str, line: str | None, *, is_raw: bool, with_topic: bool) -
     if output != "table":
         if line is not None or is_raw:
             raise click.UsageError(f"{'--raw' if is_raw else '--format'} and --output exclude each other")
-        return lambda message: print_item(output, record_fields(message))
+        text = json_text if output == "json" else lambda fields: f"---\n{yaml_text(fields)}"
+        return lambda message: click.echo(text(record_fields(message)).encode())  # UTF-8 in any locale, as `produce` reads it
     for_terminal = sys.stdout.isatty()
     if is_raw:
         return lambda message: click.echo(formatted(message, line or "{value}", for_terminal=for_terminal, null=b""), nl=False)
