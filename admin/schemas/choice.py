@@ -28,6 +28,7 @@ from quorumlog.wire.codes import ApiKey
 HTTP_PORT_OFFSET = 200  # of `quorumlog local`, and of the ports in the documentation
 FACTS = "quorumlog.node.facts"
 BROKER = 4  # a kind of resource
+REGISTRY = 100  # a kind of coordinator that only quorumlog has
 
 
 def registry_of(url: str | None, servers: Servers, notify: Callable[[str], None] = lambda _text: None) -> Registry:
@@ -71,7 +72,9 @@ def _of_nodes(servers: Servers) -> Iterator[tuple[str, bool]]:
             yield _url("https", host, port + HTTP_PORT_OFFSET), False
     for host, port in places:
         if http := _http_of(servers.at([join_address(host, port)])):
-            yield from ((_url(scheme, host, http["port"]), False) for scheme in (("https",) if http.get("tls") else schemes))
+            yield from (
+                (_url(scheme, host, http["port"]), False) for scheme in (("https",) if http.get("tls") else (*schemes, "https"))
+            )
     if _has_secrets(servers):
         yield from guesses
 
@@ -89,7 +92,7 @@ def _certificate_at(host: str, port: int, servers: Servers) -> bytes | None:
 
 
 def _http_of(node: Servers) -> dict[str, Any]:
-    """What a node says about its HTTP port; empty if it does not respond, or the user may not describe its settings.
+    """What a node says about its HTTP port; empty if it does not respond, or is another kind of server.
 
     Raises AdminError if the node refuses the login.
     """
@@ -97,12 +100,15 @@ def _http_of(node: Servers) -> dict[str, Any]:
     try:
         with closing(Connection(node.addresses, node.security, "quorumlog-admin", PROBE_TIMEOUT_S)) as connection:
             results = connection.send(Request(ApiKey.DESCRIBE_CONFIGS, body), PROBE_TIMEOUT_S).results
+            if facts := [entry.value for result in results for entry in result.configs if entry.name == FACTS]:
+                return dict(json.loads(facts[0]).get("http", {}))
+            # For a user who may not describe the settings. Nodes before version 0.3 refuse it.
+            found = connection.send(Request(ApiKey.FIND_COORDINATOR, {"key_type": REGISTRY}, range(1, 4)), PROBE_TIMEOUT_S)
     except NodeUnavailable as error:
         if error.is_retriable:
             return {}
         raise
-    facts = [entry.value for result in results for entry in result.configs if entry.name == FACTS]
-    return dict(json.loads(facts[0]).get("http", {})) if facts else {}
+    return {} if found.error_code else {"port": found.port}
 
 
 def _url(scheme: str, host: str, port: int) -> str:

@@ -1,17 +1,21 @@
 # FindCoordinator, v0 to v6
 # v1: key type, error messages    v3: flexible    v4: many keys    v6: share groups (KIP-932), which are not offered
-"""Returns the broker that coordinates a group or a transactional id. Creates the coordinators' topics when needed."""
+"""Returns the broker that coordinates a group or a transactional id. Creates the coordinators' topics when needed.
+
+Our own key type REGISTRY returns this node with its HTTP port, so that any user can find the schema registry without a guess.
+"""
 
 from quorumlog.metadata.image import Broker, Endpoint
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
+from ..config import parse_address
 from ..coordination.groups import GroupCoordinator
 from ..coordination.transactions import TransactionCoordinator
 from ..kafka.dispatch import Api, Body, Call
 from ..kafka.request_parts import parts
 from ..kafka.services import Services
 
-GROUP, TRANSACTION = 0, 1
+GROUP, TRANSACTION, REGISTRY = 0, 1, 100
 MANY_KEYS_VERSION = 4
 
 
@@ -25,6 +29,9 @@ async def handle_find_coordinator(services: Services, call: Call) -> Body:
 
 
 async def _find(services: Services, call: Call, key: str, *, all_is_well: str) -> Body:
+    if call.message.key_type == REGISTRY:
+        http = parse_address("http_listen", services.config.http_listen)
+        return {"error_message": all_is_well, "node_id": services.config.node_id, "port": http.port}
     try:
         broker = await _coordinator(services, call.message.key_type).find(key)
         endpoint = _endpoint(broker, call.client.listener)

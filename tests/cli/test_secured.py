@@ -39,7 +39,7 @@ def options(servers: str, directory: Path, user: str, password: str) -> tuple[st
 
 @pytest.mark.essential
 def test_every_client_of_the_commands_authenticates(run: Run, secured: str, tmp_path: Path) -> None:
-    """confluent-kafka, kafka-python and the commands' own questions, each with the same file."""
+    """confluent-kafka and the admin client, with the same file."""
     at = options(secured, tmp_path, "admin", "secret")
     assert run("topics", "create", "a", *at).exit_code == 0
     assert run("produce", "a", *at, text="x\n").exit_code == 0
@@ -47,6 +47,13 @@ def test_every_client_of_the_commands_authenticates(run: Run, secured: str, tmp_
     for words in (("cluster", "status"), ("groups", "describe", "g"), ("transactions", "list"), ("topics", "moves")):
         result = run(*words, *at)
         assert result.exit_code == 0, result.output
+
+
+def test_a_user_without_any_permission_finds_the_registry_and_logs_in(run, secured, tmp_path):
+    admin = options(secured, tmp_path, "admin", "secret")
+    assert run("users", "create", "ann", *admin, text="a-password\n").exit_code == 0
+    listed = run("schema", "list", "--output", "json", *options(secured, tmp_path, "ann", "a-password"))
+    assert (listed.exit_code, listed.output) == (0, "[]\n")
 
 
 def test_what_is_wrong_with_the_credentials_is_said_at_once(run: Run, secured: str, tmp_path: Path) -> None:
