@@ -362,7 +362,8 @@ def unreadiness(address: str) -> str:
         return f"{address} does not answer: {error}"
     except (OSError, http.client.HTTPException):
         # Perhaps http_tls is set. A program that has the port of a node on this machine is not worth a certificate.
-        no_trust = ssl._create_unverified_context()
+        no_trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        no_trust.check_hostname, no_trust.verify_mode = False, ssl.CERT_NONE
         secure = http.client.HTTPSConnection(host, int(port), timeout=PROBE_TIMEOUT_S, context=no_trust)
     try:
         return _requested(secure)

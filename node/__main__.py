@@ -17,7 +17,6 @@ from uuid import UUID, uuid4
 import click
 
 from quorumlog.host.grpc_tuning import tune_grpc
-from quorumlog.host.late_methods import late_methods
 from quorumlog.host.ports import KVStore, StorageError
 
 from .storage.opening import EXIT_REFUSED, open_storage
@@ -28,8 +27,8 @@ USERS_NAMES = {"run": "node", "format": "format", "rebuild": "rebuild", "voters"
 # The objects of a batch are hardly ever in cycles: search for cycles seldom, and among old objects more seldom still.
 GC_THRESHOLDS = (20_000, 5, 200)
 
-# kio and pysyncobj import these wherever they are installed, for functions that a node does not use.
-OPTIONAL_FOR_LIBRARIES = ("hypothesis", "cryptography")
+# pysyncobj imports this for a function that a node does not use.
+OPTIONAL_FOR_LIBRARIES = ("cryptography",)
 
 # Command -> the module that has it under the same name, imported when the command runs.
 LATE = {"doctor": "quorumlog.node.storage.doctor", "log": "quorumlog.node.storage.log_command"}
@@ -163,8 +162,7 @@ def _importing_a_node() -> Iterator[None]:
     gc.disable()
     hidden = [name for name in OPTIONAL_FOR_LIBRARIES if name not in sys.modules]
     sys.modules.update(dict.fromkeys(hidden, cast(ModuleType, None)))  # None makes an import fail
-    with late_methods():
-        yield
+    yield
     for name in hidden:
         del sys.modules[name]
     gc.freeze()

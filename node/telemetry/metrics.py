@@ -9,7 +9,6 @@ import time
 from collections.abc import Mapping
 from importlib.metadata import version
 
-from opentelemetry.exporter.prometheus import PrometheusMetricReader
 from opentelemetry.sdk.metrics.export import (
     AggregationTemporality,
     Gauge,
@@ -30,6 +29,7 @@ from ..config import NodeConfig
 from ..measures.durations import BOUNDS_S
 from .declared import METRICS, PREFIX, Kind
 from .observed import Observe, ObserveDurations, Sources, observers, observers_of_durations
+from .scraping import Scraped
 
 logger = logging.getLogger(__name__)
 
@@ -44,12 +44,11 @@ class Metrics:
         observed, durations = observers(sources), observers_of_durations(sources)
         assert {*observed, *durations} == METRICS.keys(), {*observed, *durations} ^ METRICS.keys()
         self._readings = Readings(resource_of(sources.services.config), observed, durations, started_ns)
-        self._scraped = PrometheusMetricReader(scope_info_enabled=False)
-        # What a provider of the SDK would do: the reader translates whatever it gets.
-        self._scraped._set_collect_callback(lambda _reader, timeout_millis: self._readings.read())
+        self._scraped = Scraped(self._readings.read)
+        REGISTRY.register(self._scraped)
 
     def close(self) -> None:
-        self._scraped.shutdown()
+        REGISTRY.unregister(self._scraped)
 
     @staticmethod
     def render() -> bytes:
