@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 PIPE_WIDTH = 10_000
-UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 CONTROLS_IN_JSON = re.compile(r"[\x7f-\x9f]")  # json escapes the others
 
@@ -108,28 +107,6 @@ def say(*lines: str) -> None:
 def printable(text: str) -> str:
     """Text from a client of the cluster, for people: a terminal would obey its control characters."""
     return CONTROLS.sub(lambda control: repr(control[0])[1:-1], text)
-
-
-def size_text(size: float | None) -> str:
-    """Bytes for people: 12.3 MiB."""
-    if size is None:
-        return "-"
-    for unit in UNITS:
-        if size < 1024 or unit == UNITS[-1]:
-            break
-        size /= 1024
-    return f"{size:.0f} {unit}" if unit == "B" else f"{size:.1f} {unit}"
-
-
-def utc_text(wall_ms: int) -> str:
-    """For people; "never" for -1."""
-    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(wall_ms // 1000)) if wall_ms >= 0 else "never"
-
-
-def listed(names: Sequence[str], most: int) -> str:
-    """For a sentence: the first ones, and how many more there are."""
-    rest = f" and {len(names) - most} more" if len(names) > most else ""
-    return ", ".join(names[:most]) + rest
 
 
 def print_rows(rows: Sequence[Mapping[str, Any]], output: str, columns: Sequence[str]) -> None:
