@@ -37,7 +37,7 @@ def separator(text: str) -> str:
 @click.command()
 @click.argument("topic")
 @click.option("--key", "key_field", metavar="FIELD", help="The key is this field of JSON objects, or this column of CSV.")
-@click.option("--key-separator", metavar="SEP", help="Each line contains the key, SEP and the value.")
+@click.option("--key-separator", metavar="SEP", help=r"Each line contains the key, SEP and the value. \t is a tab.")
 @click.option("-k", "--fixed-key", metavar="TEXT", help="The key of each record.")
 @click.option(
     "--input",

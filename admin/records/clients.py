@@ -14,6 +14,8 @@ Client = TypeVar("Client")
 OTHER_NAMES = {"request.required.acks": "acks", "delivery.timeout.ms": "message.timeout.ms"}
 QUIET = {"log_level": 2}  # librdkafka would print its own lines about lost connections (level 3)
 WITHOUT_GROUP = {"group.id": "quorumlog-cli", "enable.auto.commit": False, "enable.auto.offset.store": False}
+BATCH_BYTES, BATCH_OVERHEAD = 1_000_000, 1_000
+CAUTIOUS_BATCH_BYTES = 16_384  # the default of the Java client
 UNREACHABLE = {
     *(KafkaError._TRANSPORT, KafkaError._ALL_BROKERS_DOWN, KafkaError._RESOLVE),
     *(KafkaError._TIMED_OUT, KafkaError._MSG_TIMED_OUT, KafkaError._TIMED_OUT_QUEUE, KafkaError._WAIT_COORD),
@@ -31,6 +33,11 @@ def producer(servers: Servers, settings: Mapping[str, Any], needed: Mapping[str,
     return _made(Producer, servers, settings, needed or {})
 
 
+def batch_size(size_max: int | None) -> int:
+    """For a topic's max.message.bytes, if it is known. It limits whole batches, and librdkafka does not split a refused one."""
+    return CAUTIOUS_BATCH_BYTES if size_max is None else min(BATCH_BYTES, max(1, size_max - BATCH_OVERHEAD))
+
+
 def consumer(servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any] | None = None) -> Consumer:
     """The same. Unless the settings say otherwise, it joins no group and commits nothing."""
     return _made(Consumer, servers, {**WITHOUT_GROUP, **settings}, needed or {})
@@ -42,8 +49,11 @@ def _made(
     tuning = dict(servers.tuning)
     if fixed := [name for name in tuning if OTHER_NAMES.get(name, name) in needed]:
         raise InvalidInput(f"the property {fixed[0]} cannot be changed: the result depends on its value")
+    combined = {**settings_for(servers, "quorumlog-cli"), **QUIET, **settings, **needed, **tuning}
+    if combined.get("group.id") == "":  # confluent-kafka would abort the process
+        raise InvalidInput("the name of a group must not be empty")
     try:
-        return kind({**settings_for(servers, "quorumlog-cli"), **QUIET, **settings, **needed, **tuning})
+        return kind(combined)
     except KafkaException as error:
         raise InvalidInput(f"librdkafka refuses a property: {error.args[0].str()}") from error
     except (TypeError, ValueError, AttributeError) as error:  # some properties of confluent-kafka are functions

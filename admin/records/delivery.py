@@ -54,6 +54,7 @@ class Delivery:
         self.acknowledged = 0
         self.failed = 0
         self.first_error: KafkaError | None = None
+        self.first_failed: Message | None = None
         self._thread = threading.Thread(target=self._take_answers, name="deliveries", daemon=True)
         self._thread.start()
 
@@ -142,5 +143,5 @@ class Delivery:
             return
         self.failed += 1
         if self.first_error is None:
-            self.first_error = error
+            self.first_error, self.first_failed = error, message
             self._notify(f"a record was not stored: {error.str()} ({error.name()})")

@@ -72,7 +72,9 @@ def send(
     is_placed = sending.partition is not None or placement.study_export(admin, first)
     if not is_placed and any(one.key for one in first):
         placement.study_topic(admin, for_tombstones=any(one.value is None for one in first))
-    producer = clients.producer(admin.servers, _settings(admin, sending, placement), {"delivery.report.only.error": False})
+    size_max = _size_max(admin, sending.topic) if topic is not None else None
+    settings = _settings(admin, sending, placement) | {"batch.size": clients.batch_size(size_max)}
+    producer = clients.producer(admin.servers, settings, {"delivery.report.only.error": False})
     delivery = Delivery(
         producer, sending.topic, notify=notify, explain=lambda: _hindrance(admin, sending.topic), on_stored=on_stored
     )
@@ -80,7 +82,7 @@ def send(
     bad = send_all(_paced(items, sending.rate), place, delivery, notify)
     problems = [f"{bad}; the {delivery.sent} records before it were sent"] if bad else []
     if delivery.failed:
-        problems.append(f"{delivery.failed} records were not acknowledged: {_reason(admin, sending.topic, delivery.first_error)}")
+        problems.append(f"{delivery.failed} records were not acknowledged: {_reason(admin, sending.topic, delivery)}")
     return Outcome(delivery.acknowledged, delivery.failed, problems)
 
 
@@ -166,6 +168,13 @@ def _settings(admin: Admin, sending: Sending, placement: Placement) -> dict[str,
     }
 
 
+def _size_max(admin: Admin, topic: str) -> int | None:
+    try:
+        return int(admin.configs.of_topic(topic)["max.message.bytes"])
+    except (AdminError, KeyError):  # the user may write without seeing the settings
+        return None
+
+
 def _hindrance(admin: Admin, topic: str) -> str | None:
     """Why the topic cannot take records, as far as the quorum and its replicas show it."""
     if reason := clients.complaint(admin.servers):
@@ -182,9 +191,13 @@ def _hindrance(admin: Admin, topic: str) -> str | None:
     return None if found is not None else f"there is no topic {topic!r}"
 
 
-def _reason(admin: Admin, topic: str, error: KafkaError | None) -> str:
-    if error is None:
+def _reason(admin: Admin, topic: str, delivery: Delivery) -> str:
+    if (error := delivery.first_error) is None:
         return "no answer in time"
+    if error.code() == KafkaError.MSG_SIZE_TOO_LARGE and delivery.first_failed is not None:
+        limit = f"max.message.bytes={size_max}" if (size_max := _size_max(admin, topic)) else "its max.message.bytes"
+        size = len(delivery.first_failed.value() or b"")
+        return f"{clients.failure(error, admin.servers)}; a value has {size} bytes, and topic {topic!r} allows {limit}"
     try:
         if error.code() == KafkaError.INVALID_RECORD and "compact" in admin.configs.of_topic(topic)["cleanup.policy"]:
             return f"topic {topic!r} is compacted, so each record needs a key; see --key and --key-separator"

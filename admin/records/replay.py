@@ -55,7 +55,7 @@ class Replay:
         """Raises AdminError."""
         self._admin, self._topic = admin, topic
         self._error: KafkaError | None = None
-        settings = {"message.max.bytes": 10**9, "compression.type": "lz4"}
+        settings = {"message.max.bytes": 10**9, "batch.size": clients.batch_size(None), "compression.type": "lz4"}
         admin.topics.describe(topic)
         self._producer = clients.producer(admin.servers, settings, {"transactional.id": f"quorumlog-dlq-replay.{topic}"})
         with clients.translated(admin.servers):

@@ -1,6 +1,7 @@
 """What a producer sends: lines, rows or files, and how their content becomes a record."""
 
 import json
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -80,14 +81,13 @@ def key_from_field(field: str) -> Split:
 
 
 def key_before(separator: str) -> Split:
-    """The key is what stands before the first separator, the value what stands behind it."""
-    mark = separator.encode(errors="surrogateescape")
+    r"""The key is what stands before the first separator, the value what stands behind it. \t also stands for a tab."""
+    mark = re.compile(re.escape(separator.encode(errors="surrogateescape")) + (b"|\t" if separator == r"\t" else b""))
 
     def split(line: bytes) -> tuple[bytes | None, bytes]:
-        key, found, value = line.partition(mark)
-        if not found:
+        if not (found := mark.search(line)):
             raise LineError(f"has no separator {separator!r}")
-        return key, value
+        return line[: found.start()], line[found.end() :]
 
     return split
 

@@ -23,7 +23,6 @@ STALL_S = 120.0  # longer than the election of a leader, and than a broker needs
 POLL_S = 0.1
 QUEUE_RECORDS, QUEUE_KBYTES = 200_000, 128 << 10
 TOO_LARGE = "Message size too large"  # within the text of the error that ends a gapless producer
-BATCH_BYTES, BATCH_OVERHEAD = 1_000_000, 1_000
 NEEDED = {
     "acks": "all",
     "enable.idempotence": True,
@@ -47,10 +46,9 @@ class TopicWriting:
         """`size_max` is the topic's max.message.bytes, which limits whole batches."""
         self._servers, self._topic = servers, topic
         self._error: KafkaError | None = None
-        batch_size = min(BATCH_BYTES, max(1, size_max - BATCH_OVERHEAD))
         # The error that ends the producer is raised here; librdkafka would also log it.
         quiet = logging.Logger("producer", logging.CRITICAL + 1)
-        own = {"batch.size": batch_size, "error_cb": self._on_error, "logger": quiet}
+        own = {"batch.size": clients.batch_size(size_max), "error_cb": self._on_error, "logger": quiet}
         self._producer = clients.producer(servers, SETTINGS | own, NEEDED)
 
     def __enter__(self) -> Self:

@@ -158,3 +158,29 @@ def test_a_full_disk_is_one_line(cluster, words):
     assert b"Traceback" not in done.stderr
     with Admin(cluster.bootstrap_servers) as admin:
         assert not any(admin.groups.offsets("full").values())
+
+
+def test_a_tab_as_the_key_separator_can_be_written_with_a_backslash(ask, cluster):
+    topic = cluster.create_topic(partitions=1)
+    ask("produce", topic, "--key-separator", r"\t", text='a\t{"text": "x\\ty"}\nb\\tz\n')
+    assert [(one.key, one.value) for one in cluster.records(topic)] == [(b"a", rb'{"text": "x\ty"}'), (b"b", b"z")]
+
+
+def test_a_record_that_is_too_large_names_the_limit(ask, cluster):
+    topic = cluster.create_topic(partitions=1, configs={"max.message.bytes": 2000})
+    result = ask("produce", topic, text="x" * 3000, status=1)
+    assert "3000 bytes" in result.output and "max.message.bytes=2000" in result.output
+
+
+def test_records_below_the_limit_of_a_topic_are_stored_however_many_they_are(ask, cluster):
+    topic = cluster.create_topic(partitions=1, configs={"max.message.bytes": 2000})
+    ask("produce", topic, text=("x" * 500 + "\n") * 50)
+    assert len(cluster.records(topic)) == 50
+
+
+@pytest.mark.parametrize("words", [("--group", ""), ("-X", "group.id=")])
+def test_an_empty_group_is_refused(cluster, words):
+    """librdkafka would abort the process."""
+    command = [Path(sys.executable).with_name("quorumlog"), "consume", filled(cluster), "-e", "-b", cluster.bootstrap_servers]
+    done = subprocess.run([*command, *words], capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, done.stderr) == (1, "Error: the name of a group must not be empty\n")
