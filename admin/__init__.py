@@ -10,6 +10,7 @@ from quorumlog.wire.ids import TopicPartition
 
 from .client import Admin
 from .errors import AdminError, InvalidInput, NotFound, PartialFailure, Refused, Unavailable, Unsupported, partly
+from .observer import Observer
 from .settings.servers import Security, Servers
 
 __all__ = [
@@ -18,6 +19,7 @@ __all__ = [
     "ErrorCode",
     "InvalidInput",
     "NotFound",
+    "Observer",
     "PartialFailure",
     "Refused",
     "Security",

@@ -1,6 +1,6 @@
 """`Admin`: one client for everything but producing and consuming. It works with any cluster that speaks Kafka's protocol."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Self
 
@@ -37,7 +37,7 @@ class Admin:
     ```
 
     Args:
-        servers: Addresses, separated by commas; or client properties, as in a file for `--command-config`.
+        servers: Addresses, in a list or separated by commas; or client properties, as in a file for `--command-config`.
         timeout_s: How long each call retries errors that may pass. A cluster that has never responded is not waited for.
         needs_quorum: If false, a cluster without a quorum is used, too. Its metadata may be old.
         client_id: The name of the client in logs and quotas.
@@ -45,7 +45,7 @@ class Admin:
 
     def __init__(
         self,
-        servers: str | Mapping[str, str] | Servers,
+        servers: str | Sequence[str] | Mapping[str, object] | Servers,
         *,
         timeout_s: float = TIMEOUT_S,
         needs_quorum: bool = True,

@@ -15,6 +15,7 @@ from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
 from .errors import AdminError, InvalidInput, PartialFailure, Refused, checked, error_in
+from .settings.properties import as_text
 from .suggest import refuse_unknown
 from .topics import METADATA_LAG_S
 from .transport import Node, Transport
@@ -100,7 +101,7 @@ class Setting:
 
 
 Settings = dict[str, Setting]  # by name, in order
-Changes = Mapping[str, str | None] | Sequence[Change]  # in a mapping, None resets a setting to its default
+Changes = Mapping[str, str | float | None] | Sequence[Change]  # in a mapping, None resets a setting to its default
 
 
 class Configs:
@@ -224,7 +225,10 @@ def _node_of(resource: Resource) -> Node | AdminError:
 def _changes(changes: Changes) -> Sequence[Change]:
     if not isinstance(changes, Mapping):
         return changes
-    return [Change(name, Operation.DELETE if value is None else Operation.SET, value) for name, value in changes.items()]
+    return [
+        Change(name, Operation.DELETE) if value is None else Change(name, Operation.SET, as_text(value))
+        for name, value in changes.items()
+    ]
 
 
 def _entry(change: Change) -> dict[str, object]:

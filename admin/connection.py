@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import os
 import re
 import socket
 import time
@@ -66,6 +67,7 @@ class Connection:
         self.conversation = Conversation(client_id)
         self.responses = 0
         self._security = security
+        self._process = os.getpid()
         self._socket: socket.socket | None = None
         with self._explained():
             self._socket = socket.create_connection(place, timeout_s)
@@ -78,7 +80,9 @@ class Connection:
 
     @property
     def is_usable(self) -> bool:
-        return self._socket is not None and time.monotonic() < min(self._ends_at, self._used_at + IDLE_MAX_S)
+        """False after a fork, too: two processes would take each other's responses."""
+        is_fresh = time.monotonic() < min(self._ends_at, self._used_at + IDLE_MAX_S)
+        return self._socket is not None and is_fresh and self._process == os.getpid()
 
     def send(self, request: Request, timeout_s: float) -> Struct:
         """The response, with whatever error codes it has. Raises NodeUnavailable, Unsupported and InvalidInput."""
@@ -159,6 +163,8 @@ def _explanation(address: str, error: BaseException) -> Exception | None:
             return NodeUnavailable(address, Finding.SILENT, "no answer in time")
         case OSError():
             return NodeUnavailable(address, Finding.SILENT, _reason(error))
+        case UnicodeEncodeError(encoding="utf-8"):
+            return InvalidInput("the request cannot be sent: a name or a value is not UTF-8")
         case UnicodeError():
             return NodeUnavailable(address, Finding.SILENT, "not a name of a host")
     return None

@@ -22,9 +22,10 @@ def persist(attempt: Callable[[], Result], timeout_s: float) -> Result:
                 raise
         import tenacity  # most commands need no retry, and this import is a fifth of their time
 
+        left_s = deadline - time.monotonic()
         retrying = tenacity.Retrying(
             retry=tenacity.retry_if_exception(lambda error: isinstance(error, AdminError) and error.is_retriable),
-            stop=tenacity.stop_after_delay(deadline - time.monotonic()),
+            stop=lambda state: max(state.seconds_since_start or 0, state.idle_for) >= left_s,  # a test may freeze the clock
             wait=tenacity.wait_random_exponential(multiplier=0.05, max=1),
             reraise=True,
         )

@@ -11,6 +11,7 @@ from quorumlog.wire.ids import TopicPartition
 from .errors import AdminError, NotFound, PartialFailure, Refused, Unavailable, checked, error_in, partly
 from .metadata import Topic, by_place, leaders, read_metadata, with_fields
 from .patience import persist
+from .settings.properties import as_text
 from .suggest import refuse_unknown, unknown
 from .transport import Node, Transport
 
@@ -63,7 +64,7 @@ class Topics:
         *,
         partitions: int | None = None,
         replication_factor: int | None = None,
-        configs: Mapping[str, str] | None = None,
+        configs: Mapping[str, str | float] | None = None,
         exist_ok: bool = False,
     ) -> Topic:
         """Create a topic, and wait until each partition has a leader. The cluster has defaults for the numbers.
@@ -73,9 +74,9 @@ class Topics:
         if not exist_ok or self.find(name) is None:
             topic = {
                 "name": name,
-                "num_partitions": partitions or CLUSTER_DEFAULT,
-                "replication_factor": replication_factor or CLUSTER_DEFAULT,
-                "configs": [{"name": key, "value": value} for key, value in (configs or {}).items()],
+                "num_partitions": CLUSTER_DEFAULT if partitions is None else partitions,
+                "replication_factor": CLUSTER_DEFAULT if replication_factor is None else replication_factor,
+                "configs": [{"name": key, "value": as_text(value)} for key, value in (configs or {}).items()],
             }
             body = {"topics": [topic], "timeout_ms": TIMEOUT_MS}
             attempt = partial(self._transport.send, ApiKey.CREATE_TOPICS, body)

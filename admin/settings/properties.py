@@ -21,6 +21,13 @@ class PropertyError(InvalidInput):
     """A property that cannot be used. The message contains no secret."""
 
 
+def as_text(value: object) -> str:
+    """A value of Python as Kafka spells it in properties and settings."""
+    if isinstance(value, list | tuple):
+        return ",".join(map(as_text, value))
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
 def parse_properties(text: str) -> dict[str, str]:
     """The properties by name, without blanks around their values. Of two with the same name the last one counts."""
     found = {}

@@ -7,14 +7,14 @@ settings      the same for confluent-kafka
 
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from quorumlog.admin.settings.oauth import TokenSource
-from quorumlog.admin.settings.properties import LOGIN, PropertyError, parse_login, without_password
+from quorumlog.admin.settings.properties import LOGIN, PropertyError, as_text, parse_login, without_password
 from quorumlog.host.text import meant_path
 
 if TYPE_CHECKING:
@@ -62,6 +62,11 @@ LOGIN_NAMES = {
     "clientSecret": "sasl.oauthbearer.client.secret",
     "scope": "sasl.oauthbearer.scope",
     "audience": "sasl.oauthbearer.audience",
+    "oauth.token.endpoint.uri": "sasl.oauthbearer.token.endpoint.url",  # this and the next ones are Strimzi's
+    "oauth.client.id": "sasl.oauthbearer.client.id",
+    "oauth.client.secret": "sasl.oauthbearer.client.secret",
+    "oauth.scope": "sasl.oauthbearer.scope",
+    "oauth.audience": "sasl.oauthbearer.audience",
 }
 SECRETS = frozenset({"sasl.password", "ssl.key.password", "sasl.oauthbearer.client.secret", REGISTRY_LOGIN})
 
@@ -165,7 +170,7 @@ def canonical(given: Mapping[str, str]) -> dict[str, str]:
         raise PropertyError(f"unknown properties: {', '.join(unknown)}; allowed are {', '.join(sorted(NAMES))}")
     for name in STORE_TYPES:
         if given.get(name, "PEM").upper() != "PEM":
-            raise PropertyError(f"{name} is {given[name]}; allowed is PEM")
+            raise PropertyError(f"{name} is {given[name]}; allowed is PEM; docs/security.md says how to convert a store")
     found = {OTHER_NAMES.get(name, name): value for name, value in given.items() if name not in (*STORE_TYPES, *WITHOUT_EFFECT)}
     login = parse_login(found.pop(LOGIN)) if LOGIN in found else {}
     return found | {name: login[option] for option, name in LOGIN_NAMES.items() if option in login}
@@ -196,11 +201,12 @@ def read_security(properties: Mapping[str, str]) -> Security:
     return security
 
 
-def servers_of(given: "str | Mapping[str, str] | Servers") -> Servers:
+def servers_of(given: "str | Sequence[str] | Mapping[str, object] | Servers") -> Servers:
     """From addresses, or from client properties. Raises PropertyError."""
     if isinstance(given, Servers):
         return given
-    properties = relevant({ADDRESSES: given} if isinstance(given, str) else {name: str(one) for name, one in given.items()})
+    named = given if isinstance(given, Mapping) else {ADDRESSES: given}
+    properties = relevant({name: as_text(one) for name, one in named.items() if one is not None})
     if not properties.get(ADDRESSES):
         raise PropertyError(f"{ADDRESSES} is missing")
     registry, login = properties.get(REGISTRY, ""), properties.get(REGISTRY_LOGIN, "")

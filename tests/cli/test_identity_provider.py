@@ -111,3 +111,9 @@ def test_every_client_of_the_commands_has_a_token(run: Run, provider: Provider, 
         for words in (("topics", "create", "a"), ("produce", "a"), ("consume", "a", "--max", "1"), ("cluster", "status")):
             result = run(*words, *at, text="x\n")
             assert result.exit_code == 0, result.output
+
+
+def test_the_login_options_of_strimzi_are_understood() -> None:
+    login = 'M required oauth.client.id="a" oauth.client.secret="b" oauth.token.endpoint.uri="https://id.example" oauth.scope=s;'
+    found = read_security(canonical({"sasl.mechanism": "OAUTHBEARER", "sasl.jaas.config": login}))
+    assert (found.user, found.password, found.token_url, found.token_scope) == ("a", "b", "https://id.example", "s")
