@@ -17,7 +17,8 @@ TITLE_LINES_MAX = 20  # above a header that is recognized by a column
 class Table:
     """The rows of one file with their line numbers. Empty rows are left out. Raises InvalidInput.
 
-    With `key`, the header is the first line that has this column, in any letter case. `key_column` is its name in the file.
+    With `key`, the header is the first line that has this column, in any letter case, and more columns than the titles above
+    it. `key_column` is its name in the file.
     """
 
     def __init__(
@@ -45,6 +46,7 @@ class Table:
 
     def _read_header(self, key: str | None) -> None:
         first: list[str] = []
+        widest: Counter[str | None] = Counter()  # the most columns of the lines above, by separator
         for line in self._lines:
             self._header_line += 1
             if not first and (declared := DECLARED.fullmatch(line)):
@@ -52,7 +54,9 @@ class Table:
             elif line.strip(SEPARATORS + ' "'):
                 self._take_header(line)
                 first = first or self.columns
-                self.key_column = None if key is None else _column(self.columns, key)
+                is_row = len(self.columns) <= widest[self._separator]  # a value may be the same word as the key
+                widest[self._separator] = max(widest[self._separator], len(self.columns))
+                self.key_column = None if key is None or is_row else _column(self.columns, key)
                 if key is None or self.key_column is not None or self._header_line > TITLE_LINES_MAX:
                     break
         if key is not None and self.key_column is None:
@@ -66,11 +70,13 @@ class Table:
         self._separator = self._given or max(SEPARATORS, key=unquoted.count)
         self._has_blanks = self._separator != " " and 0 < unquoted.count(f"{self._separator} ") == unquoted.count(self._separator)
         lines = chain([line], islice(self._lines, TITLE_LINES_MAX))  # a name in quotation marks can have a line break
-        reader = csv.reader((f"{one}\n" for one in lines), delimiter=self._separator, skipinitialspace=self._has_blanks)
+        is_open = bool(line.count('"') % 2)  # a quotation mark that is never closed would make the rows a part of a name
+        ended = (f"{one}\n" for one in lines)
+        reader = csv.reader(ended, delimiter=self._separator, skipinitialspace=self._has_blanks, strict=is_open)
         try:
             self.columns = _names(next(reader))
         except csv.Error as error:
-            raise self._error(self._header_line, str(error)) from error
+            raise self._error(self._header_line, f"this is not CSV; check its quotation marks ({error})") from error
         self._header_line += reader.line_num - 1
 
     def _rows(self) -> Iterator[list[str]]:

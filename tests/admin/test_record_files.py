@@ -101,3 +101,17 @@ def test_numbers_keep_their_digits():
 def test_json_that_cannot_be_sent_is_an_error_of_its_line(line):
     with pytest.raises(InvalidInput):
         read_record(line)
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [
+        (b"city,country\nOslo,NO\nJakarta,ID\nLima,PE\n", "has no column id, only city, country"),
+        (b'id,"name\n1,a\n2,b\n', "line 1: this is not CSV"),
+        (b'id,"name\n' + b"1,a\n" * 30, "line 1: this is not CSV"),
+        (b'id,"name\n1,"a"\n2,b\n', "line 1: this is not CSV"),
+    ],
+)
+def test_rows_are_never_taken_for_a_part_of_the_header(content, cause):
+    with pytest.raises(InvalidInput, match=cause):
+        rows(content, key="id")
