@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
 from quorumlog.wire.codec import Struct
-from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
 from .configs import Resource
-from .errors import InvalidInput, checked, error_in
+from .errors import InvalidInput, Refused, checked, error_in
 from .metadata import by_place, by_topic
 from .observer import SILENT, Observer
 from .plain import typed
@@ -90,18 +90,22 @@ class Logs:
     def directories(self, places: Iterable[TopicPartition] | None = None, nodes: Iterable[int] | None = None) -> list[Directory]:
         """Those of these nodes or of all, with the logs of these partitions or of all."""
         named = None if places is None else [{"topic": name, "partitions": ones} for name, ones in by_topic(places).items()]
-        found = self._transport.try_each(
-            self._admin.metadata(()).brokers if nodes is None else nodes,
-            lambda node: checked(self._transport.send(ApiKey.DESCRIBE_LOG_DIRS, {"topics": named}, node=node), "log directories"),
-        )
+
+        def attempt(node: int) -> Struct:
+            response = checked(self._transport.send(ApiKey.DESCRIBE_LOG_DIRS, {"topics": named}, node=node), "log directories")
+            if not response.results and (self._transport.version_of(ApiKey.DESCRIBE_LOG_DIRS, node=node) or 0) < 3:
+                raise Refused(ErrorCode.cluster_authorization_failed, subject="log directories")  # these versions have no code
+            return response
+
+        found = self._transport.try_each(self._admin.metadata(()).brokers if nodes is None else nodes, attempt)
         return [_directory(node, one) for node, response in found.items() for one in response.results]
 
     def sizes(self, places: Iterable[TopicPartition]) -> dict[TopicPartition, dict[int, int]]:
-        """The bytes of each partition, by node."""
+        """The bytes of each partition, by node. Of a log and its unfinished copy on another disk, the larger one counts."""
         found: dict[TopicPartition, dict[int, int]] = {place: {} for place in places}
         for directory in self.directories(found):
             for place in directory.logs.keys() & found.keys():
-                found[place][directory.node] = directory.logs[place].size
+                found[place][directory.node] = max(directory.logs[place].size, found[place].get(directory.node, 0))
         return found
 
     def compactions(self, topic: str) -> list[Compaction]:

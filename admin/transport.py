@@ -32,6 +32,10 @@ MARGIN_S = 2.0  # beyond the time that a request gives the node
 NODES_AT_ONCE_MAX = 16
 IDLE_CONNECTIONS_MAX = 4  # to each node
 GROUP, TRANSACTION = 0, 1  # kinds of coordinators
+OF_CONTROLLER = {  # a broker with ZooKeeper does not pass these on: it responds with NOT_CONTROLLER
+    *(ApiKey.CREATE_TOPICS, ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS, ApiKey.ELECT_LEADERS, ApiKey.UPDATE_FEATURES),
+    *(ApiKey.ALTER_PARTITION_REASSIGNMENTS, ApiKey.LIST_PARTITION_REASSIGNMENTS, ApiKey.ALTER_USER_SCRAM_CREDENTIALS),
+}
 
 
 class Transport:
@@ -97,6 +101,8 @@ class Transport:
     ) -> Struct:
         """One attempt, with whatever error codes its response has. The fields that the chosen version lacks are dropped."""
         timeout_s = timeout_s or max(REQUEST_TIMEOUT_S, body.get("timeout_ms", 0) / 1000 + MARGIN_S)
+        if node is None and api in OF_CONTROLLER and self.version_of(ApiKey.DESCRIBE_QUORUM) is None:
+            node = self._controller()
         with self._connection_to(node) as connection:
             return connection.send(Request(api, body, versions), timeout_s)
 
@@ -214,6 +220,12 @@ class Transport:
     def _examine(self, address: str) -> Contact:
         with self._connection(address) as connection:
             return examine(connection)
+
+    def _controller(self) -> Node:
+        """That of a cluster without a metadata quorum. None while it has none."""
+        response = self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100))
+        self.learn(response.brokers)
+        return next((one.node_id for one in response.brokers if one.node_id == response.controller_id), None)
 
     def _address_of(self, node: int) -> str:
         if (address := self._addresses.get(node)) is not None:
