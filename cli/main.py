@@ -88,6 +88,10 @@ class LazyGroup(click.Group):
             return super().invoke(ctx)
         except TimeIsUp as error:
             raise click.ClickException(str(error)) from None
+        except click.ClickException as error:
+            if type(error) is not click.ClickException:  # about the usage
+                raise
+            raise click.ClickException("\n".join(map(printable, error.message.split("\n")))) from error
         except Exception as error:
             from quorumlog.admin import AdminError  # not needed by --help
 

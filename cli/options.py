@@ -15,6 +15,7 @@ from quorumlog.admin.settings.choice import Source, choose
 from quorumlog.admin.settings.servers import NAMES, Servers, canonical
 from quorumlog.admin.suggest import unknown
 from quorumlog.admin.units import bytes_per_s
+from quorumlog.cli.output import printable
 from quorumlog.cli.stopping import limit_time
 
 Value = TypeVar("Value")
@@ -216,8 +217,8 @@ _yes = click.option("--yes", is_flag=True, help="Delete without a confirmation. 
 def may_remove(what: str, *, dry_run: bool, yes: bool) -> bool:
     """Whether to delete this: not if it is a trial, and on a terminal only after a confirmation. Raises Abort."""
     if dry_run:
-        click.echo(f"would delete {what}")
+        click.echo(f"would delete {printable(what)}")
         return False
     if not yes and sys.stdin.isatty():
-        click.confirm(f"Delete {what}?", abort=True, err=True)
+        click.confirm(f"Delete {printable(what)}?", abort=True, err=True)
     return True
