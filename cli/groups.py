@@ -6,7 +6,8 @@ from typing import Any
 import click
 
 from quorumlog.admin import Servers, TopicPartition
-from quorumlog.admin.diagnosis.groups import describe_group, group_rows
+from quorumlog.admin.diagnosis.groups import describe_group, summaries
+from quorumlog.admin.plain import plain
 from quorumlog.admin.records.positions import Goal, goal
 from quorumlog.admin.resets import plan_reset
 from quorumlog.admin.units import age
@@ -40,7 +41,7 @@ def list_groups(with_time: bool, bootstrap_servers: Servers, output: str) -> Non
     Groups with the oldest waiting records:
         quorumlog groups list --time
     """
-    rows = group_rows(admin_of(bootstrap_servers), with_time=with_time)
+    rows = plain(summaries(admin_of(bootstrap_servers), with_time=with_time))
     if output == "table":
         rows = [row | {"waiting": age(row.get("waiting_s"))} for row in rows]
     print_rows(rows, output, columns=("group", "type", "state", "members", "lag", *(("waiting",) if with_time else ())))
@@ -57,7 +58,7 @@ def describe(group: str, bootstrap_servers: Servers, output: str) -> None:
     \b
     quorumlog groups describe billing --watch 2
     """
-    description = describe_group(admin_of(bootstrap_servers), group).shown
+    description = plain(describe_group(admin_of(bootstrap_servers), group))
     if output != "table":
         print_data(output, description)
         return
@@ -175,7 +176,8 @@ def explain(group: str, bootstrap_servers: Servers, output: str) -> None:
     """
     from quorumlog.admin.diagnosis.groups_explained import explain_group
 
-    report = explain_group(admin_of(bootstrap_servers), group)
+    explanation = explain_group(admin_of(bootstrap_servers), group)
+    report = {"findings": explanation.findings} | plain(explanation.group)
     if output != "table":
         print_data(output, report)
         return

@@ -14,7 +14,7 @@ from quorumlog.admin.plain import plain
 from quorumlog.admin.settings.servers import Servers
 
 from .disks import read_usage
-from .groups import group_rows
+from .groups import summaries
 from .health import check_health
 from .state import read_state
 
@@ -38,7 +38,7 @@ def write_bundle(servers: Servers, target: BinaryIO) -> list[str]:
             "status": lambda: read_state(lenient).summary,
             "quorum": lambda: admin.quorum.response().as_dict(),
             "disks": lambda: read_usage(admin),
-            "groups": lambda: group_rows(admin),
+            "groups": lambda: summaries(admin),
             "broker_settings": lambda: _broker_settings(admin),
             "topic_settings": lambda: _topic_settings(admin),
         }

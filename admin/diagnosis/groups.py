@@ -1,14 +1,14 @@
-"""How many records groups have still to read, and since when. The rows are those that `quorumlog groups` prints as JSON."""
+"""How many records groups have still to read, and since when. `quorumlog groups` prints the fields of the results as JSON."""
 
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Generic, TypeVar
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import partly
-from quorumlog.admin.groups import Group
+from quorumlog.admin.groups import Member
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.topics import EARLIEST, LATEST
@@ -21,7 +21,6 @@ ONE_RECORD = {"queued.min.messages": 1, "fetch.message.max.bytes": 1000, "fetch.
 
 Value = TypeVar("Value")
 Offsets = Mapping[TopicPartition, int]
-Row = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,16 +32,70 @@ class Logs:
 
 
 @dataclass(frozen=True, slots=True)
-class Description:
-    """One group. `shown` has its members, its partitions and their lag."""
+class Summary:
+    """`members` is None if the user may not describe the group."""
 
-    shown: Row
-    logs: Logs
-    topics: Mapping[str, Topic]
+    group: str
+    type: str
+    state: str
+    members: int | None
+    lag: int
 
 
-def group_rows(admin: Admin, *, with_time: bool = False) -> list[Row]:
-    """Each group with its members and its lag. `with_time` adds the age of the oldest unread record, by reading it."""
+@dataclass(frozen=True, slots=True)
+class TimedSummary(Summary):
+    """`waiting_s` is the age of the oldest unread record; None if it is not known."""
+
+    waiting_s: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class Position:
+    """A group in one partition. Without a leader, `log_end` and `lag` are None."""
+
+    topic: str
+    partition: int
+    committed: int | None
+    log_end: int | None
+    lag: int | None
+    member: str | None
+
+    @property
+    def place(self) -> TopicPartition:
+        return TopicPartition(self.topic, self.partition)
+
+
+@dataclass(frozen=True, slots=True)
+class Owner:
+    """A member. Its partitions are written as TOPIC:NUMBER."""
+
+    member: str
+    instance: str | None
+    client: str
+    host: str
+    assigned: tuple[str, ...]
+
+
+SomeOwner = TypeVar("SomeOwner", bound=Owner)
+SomePosition = TypeVar("SomePosition", bound=Position)
+
+
+@dataclass(frozen=True, slots=True)
+class Description(Generic[SomeOwner, SomePosition]):
+    """One group, with all partitions of the topics that it reads."""
+
+    group: str
+    state: str
+    type: str
+    assignor: str
+    coordinator: int | None
+    lag: int
+    members: Sequence[SomeOwner]
+    partitions: Sequence[SomePosition]
+
+
+def summaries(admin: Admin, *, with_time: bool = False) -> list[Summary]:
+    """Each group with its members and its lag. With `with_time` each is a TimedSummary, for which records are read."""
     listed = admin.groups.all()
     described, commits = _permitted(lambda: admin.groups.find_each(listed)), _permitted(lambda: admin.groups.commits(listed))
     topics = admin.topics.all()
@@ -50,35 +103,34 @@ def group_rows(admin: Admin, *, with_time: bool = False) -> list[Row]:
     committed = {group: {place: one.offset for place, one in commits.get(group, {}).items()} for group in listed}
     places = {group: _places_read({*owners[group], *committed[group]}, topics) for group in listed}
     logs = read_logs(admin, {place for some in places.values() for place in some}, topics)
-    rows = []
+    results: list[Summary] = []
     for group, one in listed.items():
-        partitions = [_partition_row(place, committed[group], logs, owners[group]) for place in places[group]]
+        partitions = [_position(place, committed[group], logs, owners[group]) for place in places[group]]
         members = len(found.members) if (found := described.get(group)) else None
-        row: Row = {"group": group, "type": one.type, "state": one.state, "members": members, "lag": lag_of(partitions)}
+        common = group, one.type, one.state, members, lag_of(partitions)
         if with_time:
             seconds = waiting_s(partitions, first_unread(admin.servers, unread_offsets(partitions, logs)), time.time())
-            row["waiting_s"] = None if seconds is None else round(seconds, 1)
-        rows.append(row)
-    return rows
+            results.append(TimedSummary(*common, None if seconds is None else round(seconds, 1)))
+        else:
+            results.append(Summary(*common))
+    return results
 
 
-def describe_group(admin: Admin, group: str) -> Description:
+def describe_group(admin: Admin, group: str) -> Description[Owner, Position]:
     """Raises NotFound if there is no such group."""
+    return describe_with_logs(admin, group)[0]
+
+
+def describe_with_logs(admin: Admin, group: str) -> tuple[Description[Owner, Position], Logs, Mapping[str, Topic]]:
+    """The same, with the logs and the topics from which it was computed."""
     found, committed, topics = admin.groups.describe(group), admin.groups.offsets(group), admin.topics.all()
     owners = found.owners
     places = _places_read({*owners, *committed}, topics)
     logs = read_logs(admin, places, topics)
-    partitions = [_partition_row(place, committed, logs, owners) for place in places]
-    shown = {
-        "group": group,
-        "state": found.state,
-        "type": found.type,
-        "assignor": found.assignor,
-        "coordinator": found.coordinator,
-    }
-    return Description(
-        shown | {"lag": lag_of(partitions), "members": _member_rows(found), "partitions": partitions}, logs, topics
-    )
+    partitions = tuple(_position(place, committed, logs, owners) for place in places)
+    members = tuple(map(_owner, found.members))
+    about = group, found.state, found.type, found.assignor, found.coordinator
+    return Description(*about, lag_of(partitions), members, partitions), logs, topics
 
 
 def read_logs(admin: Admin, places: Iterable[TopicPartition], topics: Mapping[str, Topic] | None = None) -> Logs:
@@ -118,27 +170,23 @@ def first_unread(servers: Servers, unread: Offsets) -> dict[TopicPartition, int]
     return found
 
 
-def unread_offsets(rows: Iterable[Row], logs: Logs) -> Offsets:
+def unread_offsets(rows: Iterable[Position], logs: Logs) -> Offsets:
     """The first unread offset of each partition that has one."""
-    places = {place_in(row): row["committed"] for row in rows if row["lag"]}
+    places = {row.place: row.committed for row in rows if row.lag}
     return {place: logs.starts[place] if committed is None else committed for place, committed in places.items()}
 
 
-def waiting_s(rows: Iterable[Row], written_ms: Mapping[TopicPartition, int], now_s: float) -> float | None:
+def waiting_s(rows: Iterable[Position], written_ms: Mapping[TopicPartition, int], now_s: float) -> float | None:
     """The time for which the oldest unread record has been waiting: 0 without one, None if it is not known."""
-    lagging = [place_in(row) for row in rows if row["lag"]]
+    lagging = [row.place for row in rows if row.lag]
     known = [written_ms[place] for place in lagging if place in written_ms]
     if lagging and not known:
         return None
     return max((max(0.0, now_s - one / 1000) for one in known), default=0.0)
 
 
-def lag_of(rows: Iterable[Row]) -> int:
-    return sum(row["lag"] or 0 for row in rows)
-
-
-def place_in(row: Row) -> TopicPartition:
-    return TopicPartition(row["topic"], row["partition"])
+def lag_of(rows: Iterable[Position]) -> int:
+    return sum(row.lag or 0 for row in rows)
 
 
 def _permitted(request: Callable[[], Mapping[str, Value]]) -> dict[str, Value]:
@@ -155,17 +203,13 @@ def _places_read(known: Collection[TopicPartition], topics: Mapping[str, Topic])
     return sorted({*known, *(place for name in read for place in topics[name].places())})
 
 
-def _partition_row(place: TopicPartition, committed: Offsets, logs: Logs, owners: Mapping[TopicPartition, str]) -> Row:
+def _position(place: TopicPartition, committed: Offsets, logs: Logs, owners: Mapping[TopicPartition, str]) -> Position:
     """Where nothing is committed, everything is still to be read."""
     offset, end = committed.get(place), logs.ends.get(place)
     done = offset if offset is not None else logs.starts.get(place)
     lag = max(0, end - done) if done is not None and end is not None else None
-    return place._asdict() | {"committed": offset, "log_end": end, "lag": lag, "member": owners.get(place)}
+    return Position(*place, offset, end, lag, owners.get(place))
 
 
-def _member_rows(group: Group) -> list[Row]:
-    return [
-        {"member": one.id, "instance": one.instance, "client": one.client, "host": one.host}
-        | {"assigned": [f"{topic}:{number}" for topic, number in one.assigned]}
-        for one in group.members
-    ]
+def _owner(one: Member) -> Owner:
+    return Owner(one.id, one.instance, one.client, one.host, tuple(f"{topic}:{number}" for topic, number in one.assigned))

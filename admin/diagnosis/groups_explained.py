@@ -7,7 +7,8 @@ No response has the time of a commit, but the records of `__consumer_offsets` do
 import contextlib
 import struct
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import astuple, dataclass
 from typing import Any
 
 from quorumlog.admin.client import Admin
@@ -18,8 +19,8 @@ from quorumlog.admin.records.reading import Reader
 from quorumlog.admin.topics import LATEST
 from quorumlog.wire.ids import TopicPartition
 
-from .groups import Description, Offsets, Row, describe_group, first_unread, known_offsets, lag_of, place_in, unread_offsets
-from .groups_findings import findings
+from .groups import Description, Owner, Position, describe_with_logs, first_unread, known_offsets, lag_of, unread_offsets
+from .groups_findings import TimedGroup, TimedOwner, TimedPosition, findings
 
 TOPIC = "__consumer_offsets"
 SEARCHED = 20_000  # last records of the group's partition
@@ -28,50 +29,40 @@ OFFSET_KEYS = (0, 1)
 SHORT, INT = struct.Struct(">h"), struct.Struct(">i")
 
 
-def explain_group(admin: Admin, group: str) -> Row:
-    """What `quorumlog groups explain` prints as JSON. Raises AdminError."""
-    description = describe_group(admin, group)
-    stable = known_offsets(admin, description.logs.ends, LATEST, committed=True)
-    commits = _last_commits(admin, group, description.topics)
-    written = first_unread(admin.servers, unread_offsets(description.shown["partitions"], description.logs))
-    return _complete(description, stable, commits, written, time.time())
+@dataclass(frozen=True, slots=True)
+class Explanation:
+    """The most important finding comes first."""
+
+    findings: Sequence[str]
+    group: TimedGroup
 
 
-def _complete(
-    description: Description,
-    stable: Offsets,
-    commits: Offsets,
-    written: Offsets,
-    now_s: float,
-) -> Row:
-    """The description with times in seconds before now, the lag of each member, and the findings."""
+def explain_group(admin: Admin, group: str) -> Explanation:
+    """Raises AdminError."""
+    found, logs, topics = describe_with_logs(admin, group)
+    stable = known_offsets(admin, logs.ends, LATEST, committed=True)
+    commits = _last_commits(admin, group, topics)
+    written = first_unread(admin.servers, unread_offsets(found.partitions, logs))
+    now_s = time.time()
 
     def since(time_ms: int | None) -> float | None:
         return None if time_ms is None else round(max(0.0, now_s - time_ms / 1000), 1)
 
-    partitions = []
-    for row in description.shown["partitions"]:
-        place = place_in(row)
-        times = {"waiting_s": since(written.get(place)) if row["lag"] else 0.0, "last_commit_s": since(commits.get(place))}
-        ends = {"log_start": description.logs.starts.get(place), "stable_end": stable.get(place)}
-        partitions.append(row | ends | times | {"has_leader": row["log_end"] is not None})
-    members = [
-        member | _sums([row for row in partitions if row["member"] == member["member"]])
-        for member in description.shown["members"]
-    ]
-    report = description.shown | {"members": members, "partitions": partitions}
-    return {"findings": findings(report)} | report
+    def timed(one: Position) -> TimedPosition:
+        ends = logs.starts.get(one.place), stable.get(one.place)
+        times = since(written.get(one.place)) if one.lag else 0.0, since(commits.get(one.place))
+        return TimedPosition(*(*astuple(one), *ends, *times, one.log_end is not None))
+
+    partitions = tuple(map(timed, found.partitions))
+    members = tuple(_with_sums(member, [one for one in partitions if one.member == member.member]) for member in found.members)
+    report = Description(group, found.state, found.type, found.assignor, found.coordinator, found.lag, members, partitions)
+    return Explanation(findings(report), report)
 
 
-def _sums(partitions: list[Row]) -> Row:
-    """Of one member."""
-    waiting = [row["waiting_s"] for row in partitions if row["waiting_s"] is not None]
-    commits = [row["last_commit_s"] for row in partitions if row["last_commit_s"] is not None]
-    return {
-        "lag": lag_of(partitions),
-        "waiting_s": max(waiting, default=None),
-        "last_commit_s": min(commits, default=None),
-    }
+def _with_sums(member: Owner, partitions: Sequence[TimedPosition]) -> TimedOwner:
+    waiting = max((one.waiting_s for one in partitions if one.waiting_s is not None), default=None)
+    commit = min((one.last_commit_s for one in partitions if one.last_commit_s is not None), default=None)
+    return TimedOwner(*(*astuple(member), lag_of(partitions), waiting, commit))
 
 
 def _last_commits(admin: Admin, group: str, topics: Mapping[str, Topic]) -> dict[TopicPartition, int]:

@@ -9,7 +9,7 @@ from quorumlog.admin.errors import partly
 from quorumlog.admin.topics import LATEST
 from quorumlog.wire.ids import TopicPartition
 
-from .groups import group_rows
+from .groups import summaries
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ def take_snapshot(admin: Admin) -> Snapshot:
     leaders = {place: leader for topic in admin.topics.all().values() for place, leader in topic.leaders().items()}
     found, _ = partly(lambda: admin.topics.offsets(leaders, LATEST))
     time_s, ends = time.monotonic(), {place: end for place, end in found.items() if end is not None}
-    return Snapshot(time_s, ends, leaders, {row["group"]: row["lag"] for row in group_rows(admin)})
+    return Snapshot(time_s, ends, leaders, {one.group: one.lag for one in summaries(admin)})
 
 
 def rates(before: Snapshot, after: Snapshot) -> Rates:

@@ -7,7 +7,7 @@ import pytest
 from confluent_kafka import Consumer
 
 from quorumlog.admin import Admin, AdminError, NotFound, PartialFailure
-from quorumlog.admin.diagnosis.groups import group_rows
+from quorumlog.admin.diagnosis.groups import Summary, summaries
 from quorumlog.admin.groups import Commit, assigned_in
 from quorumlog.testing import Cluster
 
@@ -24,7 +24,7 @@ def test_offsets_are_committed_listed_and_deleted(admin):
     assert admin.groups.offsets("billing") == {} and admin.groups.find("billing") is None
     admin.groups.commit("billing", {first: 0, second: Commit(7, "note")})
     assert admin.groups.commits(["billing"]) == {"billing": {first: Commit(0), second: Commit(7, "note")}}
-    assert {"group": "billing", "type": "classic", "state": "empty", "members": 0, "lag": 0} in group_rows(admin)
+    assert Summary("billing", "classic", "empty", members=0, lag=0) in summaries(admin)
     admin.groups.delete_offsets("billing", [first])
     assert admin.groups.offsets("billing") == {second: 7}
     with pytest.raises(NotFound, match="did you mean 'billing'"):

@@ -5,31 +5,27 @@ from typing import Any
 
 import pytest
 
-from quorumlog.admin.diagnosis.groups import waiting_s
+from quorumlog.admin.diagnosis.groups import Description, lag_of, waiting_s
 from quorumlog.admin.diagnosis.groups_explained import committed_place, java_hash
-from quorumlog.admin.diagnosis.groups_findings import findings
+from quorumlog.admin.diagnosis.groups_findings import TimedGroup, TimedOwner, TimedPosition, findings
 from quorumlog.admin.units import age
 
 
-def row(number: int, member: str | None = "m", **changes: Any) -> dict[str, Any]:
+def row(number: int, member: str | None = "m", **changes: Any) -> TimedPosition:
     """A partition that is read to its end."""
     common = {"topic": "t", "partition": number, "committed": 100, "log_start": 0, "log_end": 100, "stable_end": 100, "lag": 0}
     times = {"waiting_s": 0.0, "last_commit_s": 1.0, "member": member, "has_leader": True}
-    return common | times | changes
+    fields: dict[str, Any] = common | times | changes
+    return TimedPosition(**fields)
 
 
-def group(*partitions: dict[str, Any], members: tuple[str, ...] = ("m",), state: str = "stable") -> dict[str, Any]:
-    owned = {name: [one for one in partitions if one["member"] == name] for name in members}
+def group(*partitions: TimedPosition, members: tuple[str, ...] = ("m",), state: str = "stable") -> TimedGroup:
+    owned = {name: [one for one in partitions if one.member == name] for name in members}
     shown = [
-        {
-            "member": name,
-            "host": "/h",
-            "assigned": [one["partition"] for one in ones],
-            "lag": sum(one["lag"] for one in ones),
-        }
+        TimedOwner(name, None, "c", "/h", tuple(f"t:{one.partition}" for one in ones), lag_of(ones), None, None)
         for name, ones in owned.items()
     ]
-    return {"state": state, "members": shown, "partitions": list(partitions), "lag": sum(one["lag"] for one in partitions)}
+    return Description("g", state, "classic", "range", 1, lag_of(partitions), shown, partitions)
 
 
 @pytest.mark.parametrize(
@@ -49,7 +45,7 @@ def group(*partitions: dict[str, Any], members: tuple[str, ...] = ("m",), state:
         (group(row(0), state="preparing_rebalancing"), "changing its assignment (preparing rebalancing)"),
     ],
 )
-def test_each_reason_has_a_sentence(described: dict[str, Any], expected: str) -> None:
+def test_each_reason_has_a_sentence(described: TimedGroup, expected: str) -> None:
     """And a group without a problem has one, too."""
     (found,) = [sentence for sentence in findings(described) if expected in sentence]
     assert found
