@@ -98,10 +98,11 @@ class Topics:
 
     def add_partitions(self, name: str, count: int) -> Topic:
         """Increase the number of partitions to `count`, and wait until each has a leader."""
-        self.describe(name)
+        is_more = count > len(self.describe(name).partitions)
         body = {"topics": [{"name": name, "count": count, "assignments": None}], "timeout_ms": TIMEOUT_MS}
         attempt = partial(self._transport.send, ApiKey.CREATE_PARTITIONS, body)
-        self._transport.change(lambda: checked(attempt().results[0], f"topic {name!r}"), ErrorCode.invalid_partitions)
+        done = ErrorCode.invalid_partitions if is_more else ErrorCode.none  # otherwise no attempt can have succeeded
+        self._transport.change(lambda: checked(attempt().results[0], f"topic {name!r}"), done)
         return self.wait_for_leaders(name, count)
 
     def delete_records(self, before: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:

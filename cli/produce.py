@@ -92,6 +92,8 @@ def produce(
     Text can be UTF-8 or UTF-16, and compressed with gzip. Blank lines are left out. With --input raw, each record is exactly the
     bytes between two line feeds.
     """
+    if file is not None and options["value_files"]:
+        raise click.UsageError("--file and --value-file exclude each other")
     read = _reader(**options)
     if payloads := payloads_of(options["has_schema"], options["url"], bootstrap_servers):
         from quorumlog.admin.records.schemas import encoding

@@ -1,0 +1,26 @@
+"""What all commands do with the text of an error, and options of which one would have no effect."""
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from quorumlog.cli.main import LazyGroup, quorumlog
+from quorumlog.cli.options import may_remove
+
+
+def refuse():
+    raise click.ClickException("other schemas refer to it:\n  \x1b]0;title\x07")
+
+
+@pytest.mark.parametrize("callback", [refuse, lambda: may_remove("\x1b]0;title\x07", dry_run=True, yes=False)])
+def test_names_in_messages_do_not_reach_the_terminal_raw(callback):
+    result = CliRunner().invoke(LazyGroup(commands=[click.Command("one", callback=callback)]), ["one"], color=True)
+    assert result.output.endswith(" \\x1b]0;title\\x07\n") and "\\n" not in result.output
+
+
+def test_produce_does_not_ignore_one_of_two_inputs(tmp_path, monkeypatch):
+    monkeypatch.setattr("quorumlog.cli.produce.admin_of", lambda _: pytest.fail("a connection"))
+    (file := tmp_path / "lines").write_text("a\n")
+    arguments = ["produce", "orders", "--file", str(file), "--value-file", str(file)]
+    result = CliRunner().invoke(quorumlog, arguments)
+    assert result.exit_code == 2 and "--file and --value-file exclude each other" in result.output
