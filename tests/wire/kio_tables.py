@@ -54,7 +54,7 @@ def codes_text() -> str:
     apis = sorted(api_key_map.items())
     return CODES_MODULE.format(
         keys="".join(f"    {name.upper()} = {key}\n" for key, name in apis),
-        versions="".join(f"    ApiKey.{name.upper()}: {_versions(name)},\n" for _, name in apis),
+        versions="".join(f"    ApiKey.{name.upper()}: {_versions(name)},\n" for _, name in apis).replace("(0, ", "("),
         errors="".join(f"    {code.name} = {code.value}, {code.retriable}\n" for code in ErrorCode),
     )
 
