@@ -112,6 +112,7 @@ def open_spans(
     """From a position on, with all future records. From the start or the end, partitions without a leader are waited for."""
     if start in (EARLIEST, LATEST):
         return dict.fromkeys(places, Span(START if start == EARLIEST else END, ENDLESS))
+    committed &= not isinstance(start, Exactly)  # an offset within an open transaction is waited for
     return {place: Span(span.start, ENDLESS) for place, span in spans(admin, places, start, committed=committed).items()}
 
 
