@@ -195,7 +195,7 @@ def _login(security: Security) -> Login | None:
     from quorumlog.wire.client.sasl import BearerLogin, PlainLogin, ScramLogin
 
     if security.mechanism == OAUTHBEARER:
-        return BearerLogin(token_source(security).token().text)
+        return BearerLogin(token_source(security).token().text, security.extensions)
     if security.mechanism == "PLAIN":
         return PlainLogin(security.user, security.password)
     return ScramLogin(security.mechanism, security.user, security.password, secrets.token_hex(24), security.is_token)

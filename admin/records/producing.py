@@ -195,9 +195,9 @@ def _reason(admin: Admin, topic: str, delivery: Delivery) -> str:
     if (error := delivery.first_error) is None:
         return "no answer in time"
     if error.code() == KafkaError.MSG_SIZE_TOO_LARGE and delivery.first_failed is not None:
-        limit = f"max.message.bytes={size_max}" if (size_max := _size_max(admin, topic)) else "its max.message.bytes"
+        limit = f"max.message.bytes={size_max}" if (size_max := _size_max(admin, topic)) else "a lower max.message.bytes"
         size = len(delivery.first_failed.value() or b"")
-        return f"{clients.failure(error, admin.servers)}; a value has {size} bytes, and topic {topic!r} allows {limit}"
+        return f"{clients.failure(error, admin.servers)}; a value has {size} bytes, and topic {topic!r} has {limit}"
     try:
         if error.code() == KafkaError.INVALID_RECORD and "compact" in admin.configs.of_topic(topic)["cleanup.policy"]:
             return f"topic {topic!r} is compacted, so each record needs a key; see --key and --key-separator"

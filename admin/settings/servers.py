@@ -25,6 +25,8 @@ OAUTHBEARER = "OAUTHBEARER"
 MECHANISMS = ("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN", OAUTHBEARER)
 ADDRESSES, HOST_CHECK, IS_TOKEN = "bootstrap.servers", "ssl.endpoint.identification.algorithm", "sasl.scram.tokenauth"
 REGISTRY, REGISTRY_LOGIN = "schema.registry.url", "basic.auth.user.info"
+EXTENSIONS, EXTENSION_OPTION = "sasl.oauthbearer.extensions", "extension_"  # of librdkafka; in the login of Java
+EXTENSION = re.compile(r"(?!auth=)([A-Za-z]+)=([ -~]+)")
 OTHER_NAMES = {  # of the same property
     "metadata.broker.list": ADDRESSES,
     "schema.registry.basic.auth.user.info": REGISTRY_LOGIN,
@@ -42,7 +44,7 @@ NAMES = (
     *("ssl.ca.location", "ssl.certificate.location", "ssl.key.location", "ssl.key.password"),
     *("sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.client.id", "sasl.oauthbearer.client.secret"),
     *("sasl.oauthbearer.scope", HOST_CHECK, IS_TOKEN, "ssl.ca.pem", *OTHER_NAMES, *STORE_TYPES, *WITHOUT_EFFECT),
-    *("sasl.oauthbearer.audience", REGISTRY, REGISTRY_LOGIN),
+    *("sasl.oauthbearer.audience", EXTENSIONS, REGISTRY, REGISTRY_LOGIN),
 )
 UNSUPPORTED = {  # to ignore them would change who the client is, or whom it trusts
     **dict.fromkeys(("ssl.keystore.key", "ssl.key.pem"), "put the key into a file, and name it in ssl.key.location"),
@@ -96,6 +98,7 @@ class Security:
     token_scope: str = ""
     token_audience: str = ""
     ca_text: str = field(default="", repr=False)  # authorities in PEM, beside those of ca_file
+    extensions: tuple[tuple[str, str], ...] = ()  # names and values that are sent with a token
 
     @property
     def uses_tls(self) -> bool:
@@ -173,6 +176,8 @@ def canonical(given: Mapping[str, str]) -> dict[str, str]:
             raise PropertyError(f"{name} is {given[name]}; allowed is PEM; docs/security.md says how to convert a store")
     found = {OTHER_NAMES.get(name, name): value for name, value in given.items() if name not in (*STORE_TYPES, *WITHOUT_EFFECT)}
     login = parse_login(found.pop(LOGIN)) if LOGIN in found else {}
+    if pairs := [f"{name.removeprefix(EXTENSION_OPTION)}={login[name]}" for name in login if name.startswith(EXTENSION_OPTION)]:
+        found[EXTENSIONS] = ",".join(pairs)
     return found | {name: login[option] for option, name in LOGIN_NAMES.items() if option in login}
 
 
@@ -196,6 +201,7 @@ def read_security(properties: Mapping[str, str]) -> Security:
         token_url=properties.get("sasl.oauthbearer.token.endpoint.url", ""),
         token_scope=properties.get("sasl.oauthbearer.scope", ""),
         token_audience=properties.get("sasl.oauthbearer.audience", ""),
+        extensions=_extensions(properties.get(EXTENSIONS, "")) if mechanism == OAUTHBEARER else (),
     )
     _check(security)
     return security
@@ -218,6 +224,13 @@ def _one_of(properties: Mapping[str, str], name: str, allowed: Iterable[str], de
     if value not in allowed:
         raise PropertyError(f"{name} is {value}; allowed are {', '.join(allowed)}")
     return value
+
+
+def _extensions(text: str) -> tuple[tuple[str, str], ...]:
+    found = [EXTENSION.fullmatch(pair.strip()) for pair in text.split(",") if pair.strip()]
+    if not all(found):
+        raise PropertyError(f"{EXTENSIONS} is not NAME=VALUE,... in ASCII, with names that have only letters and are not auth")
+    return tuple((one[1], one[2]) for one in found if one)
 
 
 def _verifies_host(algorithm: str) -> bool:
@@ -308,7 +321,8 @@ def librdkafka_settings(security: Security) -> dict[str, Any]:
             "ssl.endpoint.identification.algorithm": "https" if security.verifies_host else "none",
         }
     if security.uses_sasl and security.mechanism == OAUTHBEARER:
-        settings |= {"sasl.mechanism": OAUTHBEARER, "oauth_cb": lambda _config: tuple(token_source(security).token())}
+        more = ("", dict(security.extensions)) if security.extensions else ()  # the first is a principal, which is not sent
+        settings |= {"sasl.mechanism": OAUTHBEARER, "oauth_cb": lambda _config: (*token_source(security).token(), *more)}
     elif security.uses_sasl:
         settings |= {
             "sasl.mechanism": security.mechanism,

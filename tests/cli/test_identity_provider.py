@@ -12,9 +12,10 @@ import pytest
 from joserfc import jwt
 from joserfc.jwk import KeySet, RSAKey
 
+from quorumlog.admin.connection import _login
 from quorumlog.admin.settings.oauth import TokenError, TokenSource
 from quorumlog.admin.settings.properties import PropertyError
-from quorumlog.admin.settings.servers import canonical, read_security
+from quorumlog.admin.settings.servers import canonical, librdkafka_settings, read_security
 from tests.cli.conftest import Run
 from tests.cluster.listeners import cluster_with
 
@@ -103,7 +104,7 @@ def test_every_client_of_the_commands_has_a_token(run: Run, provider: Provider, 
     file = tmp_path / "client.properties"
     file.write_text(
         f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url={provider.url}\n"
-        'sasl.jaas.config=OAuthBearerLoginModule required clientId="a" clientSecret="b";'
+        'sasl.jaas.config=OAuthBearerLoginModule required clientId="a" clientSecret="b" extension_pool="p";'
     )
     own = {"sasl_mechanisms": "OAUTHBEARER", "oauth_keys": tmp_path / "keys.json", "oauth_audience": "logs"}
     with cluster_with({"SASL": "SASL_PLAINTEXT"}, nodes=1, super_users="User:alice", **own) as cluster:
@@ -117,3 +118,21 @@ def test_the_login_options_of_strimzi_are_understood() -> None:
     login = 'M required oauth.client.id="a" oauth.client.secret="b" oauth.token.endpoint.uri="https://id.example" oauth.scope=s;'
     found = read_security(canonical({"sasl.mechanism": "OAUTHBEARER", "sasl.jaas.config": login}))
     assert (found.user, found.password, found.token_url, found.token_scope) == ("a", "b", "https://id.example", "s")
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        {"sasl.jaas.config": "M required extension_logicalCluster='lkc-1' extension_identityPoolId='pool-2';"},
+        {"sasl.oauthbearer.extensions": "logicalCluster=lkc-1, identityPoolId=pool-2"},
+    ],
+)
+def test_extensions_are_sent_with_the_token(provider: Provider, given: dict[str, str]) -> None:
+    """Confluent Cloud needs them. The format is that of KIP-342."""
+    own = {"mechanism": "OAUTHBEARER", "oauthbearer.client.id": "a", "oauthbearer.client.secret": "b"}
+    properties = {f"sasl.{name}": value for name, value in own.items()} | {"sasl.oauthbearer.token.endpoint.url": provider.url}
+    security = read_security(canonical(properties | given))
+    assert _login(security).first() == b"n,,\x01auth=Bearer token 1\x01logicalCluster=lkc-1\x01identityPoolId=pool-2\x01\x01"
+    assert librdkafka_settings(security)["oauth_cb"]("")[3] == {"logicalCluster": "lkc-1", "identityPoolId": "pool-2"}
+    with pytest.raises(PropertyError, match="NAME=VALUE"):
+        read_security(canonical(properties | {"sasl.oauthbearer.extensions": "auth=x"}))

@@ -33,10 +33,12 @@ class PlainLogin:
 @dataclass(slots=True)
 class BearerLogin:
     token: str = field(repr=False)
+    extensions: tuple[tuple[str, str], ...] = ()  # KIP-342
     mechanism = "OAUTHBEARER"
 
     def first(self) -> bytes:
-        return f"n,,\x01auth=Bearer {self.token}\x01\x01".encode()
+        pairs = "".join(f"{name}={value}\x01" for name, value in self.extensions)
+        return f"n,,\x01auth=Bearer {self.token}\x01{pairs}\x01".encode()
 
     def step(self, challenge: bytes) -> bytes | None:
         if challenge:  # a refusal, in JSON
