@@ -29,13 +29,19 @@ def as_text(value: object) -> str:
 
 
 def parse_properties(text: str) -> dict[str, str]:
-    """The properties by name, without blanks around their values. Of two with the same name the last one counts."""
+    """The properties by name, without unescaped blanks around their values. Of two with the same name the last one counts."""
     found = {}
     for line in _logical_lines(text):
         match = ENTRY.fullmatch(line)
         assert match is not None  # each part may be empty
-        found[_unescaped(match[1])] = _unescaped(match[2]).strip(BLANKS)
+        found[_unescaped(match[1])] = _unescaped(_trimmed(match[2]))
     return found
+
+
+def _trimmed(value: str) -> str:
+    """An escaped blank at the end stays: a password may have one."""
+    rest = value.rstrip(BLANKS)
+    return value[: len(rest) + (len(rest) - len(rest.rstrip("\\"))) % 2]
 
 
 def _logical_lines(text: str) -> Iterator[str]:

@@ -5,6 +5,7 @@ import pytest
 from quorumlog.admin import InvalidInput, Security
 from quorumlog.admin.settings.choice import Source, choose, read_file
 from quorumlog.admin.settings.profiles import Profiles
+from quorumlog.admin.settings.properties import parse_properties
 from quorumlog.admin.settings.servers import without_secrets
 from quorumlog.checker.history import read_history
 from quorumlog.connect.cdc.config import read_config
@@ -135,3 +136,10 @@ def test_shown_properties_have_no_secret():
     urls = "https://a:hunter2@b,http://c,https://a:hun,ter2/@d"
     shown = without_secrets({"schema.registry.url": urls, "sasl.jaas.config": "hunter2", "other": "hunter2"})
     assert list(shown.values()) == ["https://(hidden)@b,http://c,https://(hidden)@d", "(hidden)", "(hidden)"]
+
+
+@pytest.mark.parametrize(
+    ("written", "password"), [("a \t", "a"), ("a\\  ", "a "), ("\\ a", " a"), ("a\\u0020", "a "), ("a\\\\ ", "a\\")]
+)
+def test_only_escaped_blanks_belong_to_a_password(written, password):
+    assert parse_properties(f"sasl.password = {written}\n") == {"sasl.password": password}
