@@ -1,6 +1,7 @@
 """Keys stay in their partitions, and the options that users of other tools expect. The cluster is in memory."""
 
 import json
+import random
 import subprocess
 import sys
 from pathlib import Path
@@ -184,3 +185,14 @@ def test_an_empty_group_is_refused(cluster, words):
     command = [Path(sys.executable).with_name("quorumlog"), "consume", filled(cluster), "-e", "-b", cluster.bootstrap_servers]
     done = subprocess.run([*command, *words], capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stderr) == (1, "Error: the name of a group must not be empty\n")
+
+
+def test_dead_letters_are_replayed_into_a_topic_with_a_low_limit(ask, cluster):
+    source, letters = cluster.create_topic(partitions=1, configs={"max.message.bytes": 20_000}), cluster.create_topic()
+    values = [random.Random(number).randbytes(1000) for number in range(200)]
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+    for value in values:
+        producer.produce(letters, value, partition=0, headers={"__connect.errors.topic": source})
+    assert producer.flush(60) == 0
+    ask("dlq", "replay", letters, "--to-source")
+    assert [one.value for one in cluster.records(source)] == values
