@@ -189,11 +189,12 @@ class Logs:
                 self._admin.topics.describe(topic)  # it may have been deleted
                 advance(step := max(0, rest - sum(map(left, states := read()))))
                 rest -= step
-        if missing := self._without_state(topic, states):
+        if missing := self.without_state(topic, states):
             observer.notify(f"the replicas on node {', '.join(map(str, missing))} do not respond; they do the work later")
         return states
 
-    def _without_state(self, topic: str, states: Sequence[State]) -> list[int]:
+    def without_state(self, topic: str, states: Sequence[State]) -> list[int]:
+        """The nodes that have replicas of the topic, and are missing in the result of a wait."""
         nodes = {node for one in self._admin.topics.describe(topic).partitions for node in one.replicas}
         return sorted(nodes - {one.node for one in states})
 

@@ -4,7 +4,7 @@ import json
 
 import click
 
-from quorumlog.admin import Servers
+from quorumlog.admin import AdminError, Servers
 from quorumlog.admin.diagnosis.hot.report import SAMPLE, examine
 from quorumlog.admin.plain import plain
 from quorumlog.admin.records.positions import Goal, goal
@@ -63,7 +63,7 @@ def verify(topic: str, wait: bool, bootstrap_servers: Servers, output: str) -> N
     quorumlog partitions verify orders --wait
 
     If a replica is damaged, it fetches the records again from another one. With --wait, the exit status is 1 if there was
-    damage, or if nothing is read for five minutes. With --timeout it waits for that time instead.
+    damage, if a replica cannot be reached, or if nothing is read for five minutes. With --timeout it waits for that time instead.
     """
     logs = admin_of(bootstrap_servers).logs
     request = logs.verify(topic)
@@ -73,5 +73,7 @@ def verify(topic: str, wait: bool, bootstrap_servers: Servers, output: str) -> N
     found = logs.wait_for_verification(topic, request, TERMINAL, patience(STALLED_S)) if wait else []
     rows = [plain(one) | {"result": one.result} for one in found]
     print_rows(rows, output, columns=("partition", "node", "size", "damaged_segments", "result"))
+    if wait and logs.without_state(topic, found):
+        raise AdminError(f"not all replicas of {topic} are checked yet")
     if any(one.damaged_segments for one in found):
         click.get_current_context().exit(1)

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 import click
 
-from quorumlog.admin import Admin, ErrorCode, PartialFailure, Servers, partly
+from quorumlog.admin import Admin, AdminError, ErrorCode, PartialFailure, Servers, partly
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.topics import LATEST
 from quorumlog.admin.wording import utc_text
@@ -94,7 +94,8 @@ def record_count(admin: Admin, topic: Topic, numbers: Iterable[int] = (), before
 def compact(name: str, wait: bool, bootstrap_servers: Servers, output: str) -> None:
     """Compact all records that topic NAME has now, on each replica.
 
-    --wait ends with status 1 if no compaction ends for an hour. With --timeout it waits for that time instead.
+    --wait ends with status 1 if a replica cannot be reached, or if no compaction ends for an hour. With --timeout it waits for
+    that time instead.
 
     \b
     quorumlog topics compact prices --wait
@@ -106,8 +107,11 @@ def compact(name: str, wait: bool, bootstrap_servers: Servers, output: str) -> N
     if not wait and output == "table":
         say(f"{name}: each replica compacts its log; `quorumlog topics describe {name}` shows the progress")
         return
+    found = logs.wait_for_compaction(name, request, TERMINAL, patience(COMPACTION_S)) if wait else []
     rows = [
         {"partition": one.partition, "node": one.node, "dirty": one.dirty_ratio, "compacted": utc_text(one.last_run_ms)}
-        for one in (logs.wait_for_compaction(name, request, TERMINAL, patience(COMPACTION_S)) if wait else ())
+        for one in found
     ]
     print_rows(rows, output, columns=("partition", "node", "dirty", "compacted"))
+    if wait and logs.without_state(name, found):
+        raise AdminError(f"not all replicas of {name} are compacted yet")

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 import click
 
-from quorumlog.admin import AdminError, Servers
+from quorumlog.admin import AdminError, ErrorCode, Servers
 from quorumlog.admin.waiting import STALLED_S
 from quorumlog.cli.options import Target, admin_of, bootstrap_option, node_ids, rate, topic_partitions
 from quorumlog.cli.output import output_option, print_rows, say, watch_option
@@ -88,6 +88,8 @@ def moves(lift_throttles: bool, bootstrap_servers: Servers, output: str) -> None
 def elect(target: Target | None, unclean: bool, bootstrap_servers: Servers, output: str) -> None:
     """Make the preferred replicas of a topic, or of all topics, the leaders.
 
+    The exit status is 1 if an election is needed and fails.
+
     \b
     quorumlog topics elect orders
     quorumlog topics elect orders:3 --unclean
@@ -96,6 +98,8 @@ def elect(target: Target | None, unclean: bool, bootstrap_servers: Servers, outp
     results = admin.moves.elect(admin.topics.describe(target[0]).places(target[1]) if target else None, unclean=unclean)
     rows = [{"partition": str(place), "result": error.message if error else "elected"} for place, error in results.items()]
     print_rows(rows, output, columns=("partition", "result"))
+    if failed := [place for place, error in results.items() if error and error.code is not ErrorCode.election_not_needed]:
+        raise AdminError(f"{len(failed)} of {len(results)} elections have failed, such as that of {failed[0]}")
 
 
 def _ids(nodes: Iterable[int]) -> str:
