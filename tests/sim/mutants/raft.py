@@ -269,7 +269,7 @@ RAFT: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.controller.voter_addresses:VoterAddresses._fetch_voters",
-                "54a1a4840046",
+                "6351839fd74f",
                 ("self._node_id in found and ", ""),
             ),
         ),
