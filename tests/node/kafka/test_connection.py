@@ -488,7 +488,7 @@ def test_any_request_may_be_large() -> None:
 
 @pytest.mark.parametrize("known_before", [True, False])
 def test_a_wide_request_is_alone_and_its_frame_is_counted(known_before: bool) -> None:
-    """What its client has sent behind it waits, as in Kafka: a commit must not overtake an older one.
+    """What its client has sent behind it waits, even a Produce: a batch must not overtake an older one.
 
     `known_before`: from the size of the request. Otherwise its handler finds out while it works.
     """
@@ -509,7 +509,7 @@ def test_a_wide_request_is_alone_and_its_frame_is_counted(known_before: bool) ->
 
         scene = Scene(dispatch)
         connection, transport = scene.connect()
-        connection.data_received(request(body=b"wide" + bytes(1000)) + request(body=b"next"))
+        connection.data_received(request(PRODUCE, b"wide" + bytes(1000)) + request(PRODUCE, b"next"))
         await turns()
         assert started == [b"wide"]
         assert scene.clients.requests.bytes > 1000

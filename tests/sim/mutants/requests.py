@@ -118,7 +118,7 @@ REQUESTS: tuple[Mutant, ...] = (
     Mutant(
         name="overtakes-a-wide-request",
         breaks="What a client sends behind a request that takes long is not started before that is answered.",
-        needs="A commit of thousands of offsets, and a small one right behind it: the older one would be stored last.",
+        needs="A Produce to thousands of partitions, and a small one right behind it: the older one would be stored last.",
         edits=(
             edit(
                 f"{CONNECTION}._start",

@@ -342,7 +342,8 @@ STORAGE: tuple[Mutant, ...] = (
                 ("self._send_back_once(header)", "_check_sequence(header, NO_SEQUENCE, is_pipelined=False)"),
             ),
         ),
-        seeds=40,
+        seeds=len(UNIT_TESTS),
+        judge="unit",  # in the simulator, a late request for the deleted topic can cause the same refusal
     ),
     Mutant(
         name="lets-the-first-batch-be-overtaken",
@@ -353,6 +354,7 @@ STORAGE: tuple[Mutant, ...] = (
                 "quorumlog.partitions.producers.states:ProducerStates.check",
                 "429d5f34e64e",
                 ("header.base_sequence != 0", "header.base_sequence == 0"),
+                ("if checks_sequence and is_pipelined:", "if False:"),
             ),
         ),
         seeds=40,

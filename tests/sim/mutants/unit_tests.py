@@ -49,4 +49,5 @@ UNIT_TESTS = (
     "sim/test_restart.py::test_a_broker_stays_fenced_while_its_logs_wait_to_be_opened",
     "coordinators/test_consumer_migration.py::test_the_rebalance_of_a_downgrade_survives_a_fail_over",
     "partitions/producers/test_earlier_producers.py::test_a_new_replica_recognises_retries[0-before the fetch-between batches]",
+    "partitions/producers/test_states.py::test_a_producer_that_outlived_its_topic_goes_on",
 )
