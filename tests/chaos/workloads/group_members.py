@@ -48,10 +48,11 @@ class Life:
 
     def turn(self) -> None:
         """Read for a moment, and commit when it is due."""
-        message = self._consumer.poll(POLL_S)
-        messages = [] if message is None else [message, *self._consumer.consume(RECORDS_MAX, 0.0)]
-        for one in messages:
-            self._take(one)
+        # One by one: `consume` can revoke a partition and then return its records, whose commit would set the next owner back.
+        for number in range(RECORDS_MAX):
+            if (message := self._consumer.poll(0.0 if number else POLL_S)) is None:
+                break
+            self._take(message)
         now = time.monotonic()
         self.is_broken |= any(now > since + SILENT_S for since in self._silent_since.values())
         if self._pending is not None:
