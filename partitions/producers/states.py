@@ -109,6 +109,7 @@ class ProducerStates:
         if header.producer_epoch == state.epoch:
             for batch in state.batches:
                 if batch.first_sequence == header.base_sequence and batch.last_sequence == header.last_sequence:
+                    self._check_same_transaction(header, batch)
                     return batch
         if header.producer_id in self.transactions:
             _check_open_transaction(header.producer_id, header.producer_epoch, state, header.is_transactional)
@@ -250,6 +251,19 @@ class ProducerStates:
         state.last_seen_ms = wall_ms
         self._producers[header.producer_id] = state
         return state
+
+    def _check_same_transaction(self, header: BatchHeader, repeated: ProducerBatch) -> None:
+        """No client waits for a batch whose transaction has ended, so its sequence may now carry other records.
+
+        librdkafka can use the sequence of a batch again after it gave it up and aborted. Acknowledged as a repeat, the new
+        records would be missing from a transaction that commits.
+        """
+        opened = self.transactions.first_offset(header.producer_id)
+        if header.is_transactional and (opened is None or repeated.first_offset < opened):
+            raise ClusterError(
+                ErrorCode.out_of_order_sequence_number,
+                f"producer {header.producer_id} sent sequence {header.base_sequence}, which it used in an ended transaction",
+            )
 
     def _send_back_once(self, header: BatchHeader) -> None:
         """Raises NOT_LEADER_OR_FOLLOWER unless this batch is the one that the producer last had to send again.

@@ -445,3 +445,17 @@ def test_the_index_forgets_what_nobody_can_read() -> None:
     index = AbortedIndex(host.store, Keys(TOPIC_ID, 0))
     assert next(one.last_offset for one in index.between(0, 1 << 40)) >= 40
     assert index.newest == 59
+
+
+# --- a sequence that is used again
+
+
+@pytest.mark.parametrize("has_begun_another", [False, True])
+def test_new_records_under_the_sequence_of_an_aborted_batch_are_refused(has_begun_another: bool) -> None:
+    """librdkafka can go back to the sequence of a batch that it gave up. As a repeat, the new one would be lost in a commit."""
+    partition = Host().leader()
+    write(partition, [b"a"], producer_id=1)
+    end(partition, producer_id=1, commit=False)
+    if has_begun_another:
+        write(partition, [b"b"], producer_id=1, sequence=1)
+    assert refused(write, partition, [b"new"], producer_id=1) == ErrorCode.out_of_order_sequence_number

@@ -338,7 +338,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "429d5f34e64e",
+                "cbbb8def4329",
                 ("self._send_back_once(header)", "_check_sequence(header, NO_SEQUENCE, is_pipelined=False)"),
             ),
         ),
@@ -352,7 +352,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "429d5f34e64e",
+                "cbbb8def4329",
                 ("header.base_sequence != 0", "header.base_sequence == 0"),
                 ("if checks_sequence and is_pipelined:", "if False:"),
             ),
@@ -366,7 +366,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "429d5f34e64e",
+                "cbbb8def4329",
                 (
                     "if batch.first_sequence == header.base_sequence and batch.last_sequence == header.last_sequence:\n"
                     "                return batch\n",
