@@ -369,6 +369,7 @@ STORAGE: tuple[Mutant, ...] = (
                 "cbbb8def4329",
                 (
                     "if batch.first_sequence == header.base_sequence and batch.last_sequence == header.last_sequence:\n"
+                    "                self._check_same_transaction(header, batch)\n"
                     "                return batch\n",
                     "if header.base_sequence <= batch.last_sequence:\n                return None\n",
                 ),
