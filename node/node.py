@@ -55,6 +55,7 @@ from .controller.voter_addresses import VoterAddresses, kept_addresses
 from .controller.voter_streams import QuorumLink
 from .coordination.audit_topic import AuditTopic
 from .coordination.coordinator import Parts
+from .coordination.forwarding import Forwarder
 from .coordination.groups import GroupCoordinator
 from .coordination.markers import MarkerSender, MarkerWriter
 from .coordination.schema_checks import SchemaChecks
@@ -157,9 +158,10 @@ class Node:
         if config.replica_delay_max_ms:
             self.replicas.effects.subscribe(self._make_slow_nodes())
         self._first_uses = FirstUses(self.controller_client, self._tasks)
-        self.audit_topic = AuditTopic(
-            config, host.clock, self.peers, self.cluster, self.replicas, self._first_uses, self.space, on_fatal=on_fatal
+        self.forwarder = Forwarder(
+            config.node_id, host.clock, self.peers, self.cluster, self.replicas, self.space, on_fatal=on_fatal
         )
+        self.audit_topic = AuditTopic(config, host.clock, self.cluster, self._first_uses, self.forwarder)
         self.audit = open_audit(config, host.clock, host.make_worker, self.audit_topic)
         self.throttling = Throttling(host.clock)
         self.cluster.subscribe(self.throttling.on_image)

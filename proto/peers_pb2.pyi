@@ -213,15 +213,27 @@ class MarkerOrders(_message.Message):
     orders: _containers.RepeatedCompositeFieldContainer[MarkerOrders.Order]
     def __init__(self, orders: _Optional[_Iterable[_Union[MarkerOrders.Order, _Mapping]]] = ...) -> None: ...
 
-class AuditBatch(_message.Message):
-    __slots__ = ("topic", "partition", "batch")
+class ForwardedBatch(_message.Message):
+    __slots__ = ("topic", "partition", "batch", "topic_id")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
     batch: bytes
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., batch: _Optional[bytes] = ...) -> None: ...
+    topic_id: bytes
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., batch: _Optional[bytes] = ..., topic_id: _Optional[bytes] = ...) -> None: ...
+
+class AppendOutcome(_message.Message):
+    __slots__ = ("error_code", "message", "base_offset")
+    ERROR_CODE_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    BASE_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    error_code: int
+    message: str
+    base_offset: int
+    def __init__(self, error_code: _Optional[int] = ..., message: _Optional[str] = ..., base_offset: _Optional[int] = ...) -> None: ...
 
 class RegistryRequest(_message.Message):
     __slots__ = ("method", "path", "query", "takes_all", "body")

@@ -162,7 +162,7 @@ def _read_orders(data: bytes) -> Message:
 def _read_audit(data: bytes) -> Message:
     partition, length = AUDIT.unpack_from(data)
     start = AUDIT.size + length
-    return pb.AuditBatch(topic=data[AUDIT.size : start].decode(), partition=partition, batch=data[start:])
+    return pb.ForwardedBatch(topic=data[AUDIT.size : start].decode(), partition=partition, batch=data[start:])
 
 
 def _with_head(head: list[Any], body: bytes) -> bytes:
@@ -205,7 +205,14 @@ VOTERS = Format(
     lambda data: _voters(json.loads(data)),
 )
 AUDIT_BATCH = Format(
-    pb.AuditBatch, lambda one: AUDIT.pack(one.partition, len(one.topic.encode())) + one.topic.encode() + one.batch, _read_audit
+    pb.ForwardedBatch,
+    lambda one: AUDIT.pack(one.partition, len(one.topic.encode())) + one.topic.encode() + one.batch,
+    _read_audit,
+)
+AUDIT_OUTCOME = Format(
+    pb.AppendOutcome,
+    lambda one: struct.pack(">h", one.error_code),
+    lambda data: pb.AppendOutcome(error_code=struct.unpack(">h", data)[0], base_offset=-1),
 )
 REGISTRY_REQUEST = Format(
     pb.RegistryRequest, lambda one: _with_head([one.method, one.path, one.query, one.takes_all], one.body), _read_registry_request
@@ -225,6 +232,6 @@ OLDER = {
     "ExchangeAddresses": Older("voter addresses", OWN_ADDRESS, VOTERS),
     "VerifyTransaction": Older("transactions", Format(pb.TransactionQuestion, _write_question, _read_question), CODES),
     "WriteMarkers": Older("markers", Format(pb.MarkerOrders, _write_orders, _read_orders), CODES),
-    "AppendAudit": Older("audit", AUDIT_BATCH, CODES),
+    "AppendBatch": Older("audit", AUDIT_BATCH, AUDIT_OUTCOME),
     "ServeRegistry": Older("schemas", REGISTRY_REQUEST, Format(pb.RegistryAnswer, _write_registry_answer, _read_registry_answer)),
 }

@@ -8,7 +8,7 @@ from typing import Any, cast
 import pytest
 
 from quorumlog.host.ports import PeerGone
-from quorumlog.node.coordination import audit_topic
+from quorumlog.node.coordination import audit_topic, forwarding
 from quorumlog.node.coordination.audit_topic import AuditTopic
 from quorumlog.security.client import Client
 from quorumlog.security.principal import Principal
@@ -88,10 +88,10 @@ class Link:
         """Node 2 leads nothing."""
 
     async def call(self, node_id: int, method: str, request: bytes, timeout_s: float) -> bytes:
-        assert (node_id, method) == (1, audit_topic.METHOD)
+        assert (node_id, method) == (1, forwarding.METHOD)
         if self.is_cut:
             raise PeerGone("node 1 does not answer")
-        return await self._stage.node.audit_topic._on_call(2, request)
+        return await self._stage.node.forwarder._on_call(2, request)
 
 
 def test_a_flood_is_bounded_while_the_leader_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -103,8 +103,9 @@ def test_a_flood_is_bounded_while_the_leader_does_not_answer(monkeypatch: pytest
         stage = Stage(**SETTINGS)
         await stage.start()
         node, link = stage.node, Link(stage)
-        config, parts = replace(node.config, node_id=2), (node.cluster, node.replicas, node.services.first_uses, node.space)
-        sender = AuditTopic(config, LoopClock(), cast(Any, link), *parts, on_fatal=stage.fatal.append)
+        parts = LoopClock(), cast(Any, link), node.cluster, node.replicas, node.space
+        forwarder = forwarding.Forwarder(2, *parts, on_fatal=stage.fatal.append)
+        sender = AuditTopic(replace(node.config, node_id=2), LoopClock(), node.cluster, node.services.first_uses, forwarder)
         sending = asyncio.create_task(sender.run())
         lines = [b'{"number": %04d}\n' % number for number in range(1_000, 3_000)]
         for line in lines:
