@@ -1,0 +1,95 @@
+"""The URL of an object store: a directory, or `s3://`, `gs://` or `az://` with a bucket, a prefix and options.
+
+    s3://logs/production?endpoint=http://127.0.0.1:8333&region=eu-west-1
+
+A URL appears in settings and messages, so it cannot contain credentials. They come from the environment, or from the caller.
+"""
+
+import os
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from urllib.parse import parse_qsl, unquote, urlsplit
+
+from quorumlog.host.objects import TIMEOUT_S, ObjectStore, ObjectStoreError, check_folder
+
+OPTIONS: Mapping[str, tuple[str, ...]] = {
+    "s3": (
+        "endpoint",
+        "region",
+        "virtual_hosted_style_request",
+        "unsigned_payload",
+        "skip_signature",
+        "request_payer",
+        "server_side_encryption",
+        "sse_kms_key_id",
+    ),
+    "gs": ("base_url", "service_account", "skip_signature"),
+    "az": ("account_name", "endpoint", "use_emulator", "skip_signature"),
+}
+_SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*):/")
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectUrl:
+    scheme: str  # empty for a directory
+    bucket: str
+    path: str  # the prefix without `/` at its ends, or the directory
+    options: Mapping[str, str] = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        return f"{self.scheme}://{self.bucket}/{self.path}".rstrip("/") if self.scheme else self.path
+
+    def overlaps(self, other: "ObjectUrl") -> bool:
+        """Whether one prefix may contain the other. Endpoints are ignored, because a server can have many names."""
+        short, long = sorted((str(self).rstrip("/") + "/", str(other).rstrip("/") + "/"), key=len)
+        return long.startswith(short)
+
+
+def is_url(text: str) -> bool:
+    return _SCHEME.match(text) is not None
+
+
+def parse_object_url(text: str) -> ObjectUrl:
+    """Raises ObjectStoreError. Its text does not repeat the URL, which may contain a password by mistake."""
+    if not text.strip():
+        raise ObjectStoreError("the URL of the object store is empty")
+    if not is_url(text):
+        return ObjectUrl("", "", os.path.realpath(os.path.expanduser(text)))
+    try:
+        parts = urlsplit(text.strip())
+        options = dict(parse_qsl(parts.query, keep_blank_values=True))
+        has_user = "@" in parts.netloc + parts.path or any("@" in urlsplit(value).netloc for value in options.values())
+    except ValueError:
+        raise ObjectStoreError("the URL of the object store is not valid") from None
+    if parts.scheme == "file":
+        if parts.netloc not in ("", "localhost") or options:
+            raise ObjectStoreError("write a directory as /path or file:///path")
+        return ObjectUrl("", "", os.path.realpath(unquote(parts.path)))
+    if parts.scheme not in OPTIONS:
+        raise ObjectStoreError(f"an object store is s3://, gs://, az:// or a directory, not {parts.scheme}://")
+    if has_user:
+        raise ObjectStoreError("the URL of an object store cannot contain credentials: set them in the environment")
+    if not re.fullmatch(r"[A-Za-z0-9._-]+", parts.netloc) or parts.fragment:
+        raise ObjectStoreError(f"write the object store as {parts.scheme}://BUCKET/PREFIX; the option endpoint names a server")
+    if set(options) - set(OPTIONS[parts.scheme]):
+        raise ObjectStoreError(
+            f"the options of {parts.scheme}:// are {', '.join(OPTIONS[parts.scheme])}; set credentials in the environment"
+        )
+    try:
+        prefix = check_folder(parts.path.strip("/")).removesuffix("/")
+    except ObjectStoreError:
+        raise ObjectStoreError("a prefix consists of letters, digits and _.=+-, with / between its names") from None
+    return ObjectUrl(parts.scheme, parts.netloc, prefix, options)
+
+
+def open_object_store(url: str, credentials: Mapping[str, str] | None = None, *, timeout_s: float = TIMEOUT_S) -> ObjectStore:
+    """Sends no request. `credentials` have obstore's names, such as `access_key_id`, and take precedence over the environment."""
+    parsed = parse_object_url(url)
+    if not parsed.scheme:
+        from quorumlog.host.object_directory import DirectoryObjects
+
+        return DirectoryObjects(parsed.path, timeout_s=timeout_s)
+    from quorumlog.host.object_bucket import BucketObjects
+
+    return BucketObjects(parsed, credentials or {}, timeout_s=timeout_s)

@@ -1,0 +1,86 @@
+"""The port `ObjectStore`: a bucket, or a directory that stands for one. `object_urls.open_object_store` opens one.
+
+Keys are relative to the store's URL, with `/` between names. Each call ends within the store's timeout.
+"""
+
+import re
+from collections.abc import Sequence
+from typing import NamedTuple, Protocol
+
+from quorumlog.host.ports import Buffer
+
+TIMEOUT_S = 60.0
+
+_NAME = re.compile(r"[A-Za-z0-9_.=+-]{1,255}")
+
+
+class ObjectStoreError(Exception):
+    """A call failed. A put or a delete may still take effect, even later. The text contains no credentials."""
+
+
+class NoSuchObject(ObjectStoreError):
+    """The store has no object with this key."""
+
+
+class ObjectExists(ObjectStoreError):
+    """A create-only put found an object. It may be that of an earlier attempt of the same call: compare the content."""
+
+
+class ObjectInfo(NamedTuple):
+    key: str
+    size: int
+    modified_ms: int  # by the store's clock
+
+
+class ObjectStore(Protocol):
+    """Its opener owns and closes it. Every call may raise `ObjectStoreError`."""
+
+    url: str  # without options, for messages and comparisons
+
+    async def put(self, key: str, data: Buffer, *, create_only: bool = False) -> None:
+        """Store the object whole and durably, or not at all. Some servers ignore `create_only`, and overwrite."""
+        ...
+
+    async def get(self, key: str) -> bytes:
+        """Raises NoSuchObject."""
+        ...
+
+    async def get_range(self, key: str, offset: int, size: int) -> bytes:
+        """Exactly `size` bytes, at least one. Raises NoSuchObject, or ObjectStoreError if the object ends before."""
+        ...
+
+    async def size(self, key: str) -> int:
+        """Raises NoSuchObject."""
+        ...
+
+    async def delete(self, key: str) -> None:
+        """A missing object is no error."""
+        ...
+
+    async def list(self, folder: str = "") -> Sequence[ObjectInfo]:
+        """All objects below `folder/`, at any depth, sorted by key. The listing may be out of date."""
+        ...
+
+    async def folders(self, folder: str = "") -> Sequence[str]:
+        """The names of the folders directly in `folder/`, sorted. A folder whose objects were deleted may still be named."""
+        ...
+
+    def close(self) -> None: ...
+
+
+def check_key(key: str) -> str:
+    """The key, if all stores keep it as it is. Keys are also read from manifests, so a bad one is the store's error."""
+    if not all(_NAME.fullmatch(name) and name not in (".", "..") for name in key.split("/")):
+        raise ObjectStoreError(f"{key!r} is not a valid key of an object")
+    return key
+
+
+def check_folder(folder: str) -> str:
+    """The start of all keys in the folder: empty, or with `/` at its end."""
+    return check_key(folder.removesuffix("/")) + "/" if folder else ""
+
+
+def check_range(url: str, key: str, offset: int, size: int, data: bytes) -> bytes:
+    if len(data) != size:
+        raise ObjectStoreError(f"cannot read {url}/{key}: it ends before byte {offset + size}")
+    return data

@@ -1,0 +1,196 @@
+"""One contract for all object stores; then what is special about each."""
+
+import asyncio
+import os
+import subprocess
+import sys
+import uuid
+from contextlib import closing
+
+import pytest
+
+from quorumlog.host.object_urls import open_object_store, parse_object_url
+from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectStoreError
+from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
+from tests.seaweed import KEYS, READ_ONLY_KEYS, seaweed_server
+
+run = asyncio.run
+
+
+@pytest.fixture(scope="module")
+def seaweed():
+    with seaweed_server() as server:
+        yield server
+
+
+@pytest.fixture(params=["memory", "directory", pytest.param("s3", marks=pytest.mark.slow)])
+def store(request, tmp_path):
+    if request.param == "s3":
+        opened = request.getfixturevalue("seaweed").open(f"contract/{uuid.uuid4().hex}")
+    else:
+        opened = MemoryObjects() if request.param == "memory" else open_object_store(str(tmp_path / "new" / "bucket"))
+    with closing(opened):
+        yield opened
+
+
+def test_an_object_is_read_whole_and_in_ranges(store):
+    data = os.urandom(300_000)
+    run(store.put("a/b=1/c.log", memoryview(data)))
+    run(store.put("empty", b""))
+    assert (run(store.get("a/b=1/c.log")), run(store.size("a/b=1/c.log"))) == (data, len(data))
+    assert (run(store.get("empty")), run(store.size("empty"))) == (b"", 0)
+    assert run(store.get_range("a/b=1/c.log", 299_000, 1000)) == data[-1000:]
+    for offset in (299_001, 400_000):
+        with pytest.raises(ObjectStoreError) as raised:
+            run(store.get_range("a/b=1/c.log", offset, 1000))
+        assert not isinstance(raised.value, NoSuchObject)
+
+
+def test_a_put_replaces_unless_it_only_creates(store):
+    run(store.put("key", b"first", create_only=True))
+    with pytest.raises(ObjectExists):
+        run(store.put("key", b"second", create_only=True))
+    assert run(store.get("key")) == b"first"
+    run(store.put("key", bytearray(b"third")))
+    assert run(store.get("key")) == b"third"
+
+
+def test_a_deleted_object_is_missing_and_can_be_deleted_again(store):
+    run(store.put("a/key", b"x"))
+    run(store.delete("a/key"))
+    run(store.delete("a/key"))
+    for call in (store.get("a/key"), store.size("a/key"), store.get_range("a/key", 0, 1)):
+        with pytest.raises(NoSuchObject, match="a/key"):
+            run(call)
+    assert run(store.list()) == []
+
+
+def test_a_listing_has_the_objects_of_one_folder_in_order(store):
+    assert (run(store.list()), run(store.folders())) == ([], [])
+    for key in ("a/2", "a/10/x", "a-b/1", "ab/1", "a/1", "top"):
+        run(store.put(key, key.encode()))
+    assert [(one.key, one.size) for one in run(store.list("a"))] == [("a/1", 3), ("a/10/x", 6), ("a/2", 3)]
+    assert run(store.list("a/")) == run(store.list("a"))
+    assert len(run(store.list())) == 6
+    assert (run(store.folders()), run(store.folders("a")), run(store.list("none"))) == (["a", "a-b", "ab"], ["10"], [])
+
+
+@pytest.mark.parametrize("key", ["", "/a", "a//b", "../a", "a/./b", "a~", "a b", "ü"])
+def test_a_key_cannot_leave_the_prefix_or_be_rewritten(store, key):
+    with pytest.raises(ObjectStoreError, match="not a valid key"):
+        run(store.put(key, b"x"))
+
+
+def test_a_directory_syncs_the_file_and_every_new_directory(tmp_path, monkeypatch):
+    synced = []
+    monkeypatch.setattr(os, "fsync", lambda fd: synced.append(os.fstat(fd).st_ino))
+    with closing(open_object_store(f"file://{tmp_path}/bucket")) as store:
+        run(store.put("a/key", b"x"))
+    assert synced == [(tmp_path / name).stat().st_ino for name in ("bucket/a/key", "bucket/a", "bucket", ".")]
+
+
+def test_a_directory_does_not_load_obstore(tmp_path):
+    program = "import sys; from quorumlog.host.object_urls import *; open_object_store('.'); sys.exit('obstore' in sys.modules)"
+    assert subprocess.run([sys.executable, "-c", program], cwd=tmp_path, timeout=60, check=False).returncode == 0
+
+
+@pytest.mark.parametrize(
+    ("url", "cause"),
+    [
+        ("", "empty"),
+        ("ftp://a/b", "not ftp://"),
+        ("s3:/a/b", "s3://BUCKET/PREFIX"),
+        ("s3://127.0.0.1:9000/b", "option endpoint"),
+        ("s3://id:hunter2@a/b", "cannot contain credentials"),
+        ("s3://id:hunter2/x@a/b", "cannot contain credentials"),
+        ("s3://a/b?secret_access_key=hunter2", "credentials in the environment"),
+        ("s3://a/b?endpoint=http://id:hunter2@127.0.0.1", "cannot contain credentials"),
+        ("s3://a/b?endpoint=127.0.0.1:1", "http://HOST:PORT"),
+        ("s3://a/b?endpoint=http://127.0.0.1:1", "AWS_ACCESS_KEY_ID"),
+        ("s3://a/b/../c", "a prefix consists"),
+        ("file://bucket/a", "file:///path"),
+    ],
+)
+def test_a_wrong_url_is_refused_without_repeating_a_password(url, cause, monkeypatch):
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    with pytest.raises(ObjectStoreError, match=cause) as raised:
+        open_object_store(url)
+    assert "hunter2" not in str(raised.value)
+
+
+def test_prefixes_overlap_if_one_contains_the_other():
+    old = parse_object_url("s3://a/b?region=x")
+    urls = ["s3://a/b/", "S3://a", "s3://a/b/c", "s3://a/bc", "gs://a/b", "/a/b"]
+    assert [old.overlaps(parse_object_url(url)) for url in urls] == [True, True, True, False, False, False]
+
+
+@pytest.mark.parametrize(
+    ("url", "credentials"),
+    [
+        ("gs://a/b?base_url=http://127.0.0.1:1", {"bearer_token": "hunter2"}),
+        ("az://a/b?endpoint=http://127.0.0.1:1&account_name=c", {"sas_key": "sv=1&sig=hunter2"}),
+    ],
+)
+def test_the_other_clouds_can_be_opened(url, credentials):
+    assert open_object_store(url, credentials).url == url.partition("?")[0]
+
+
+@pytest.mark.slow
+def test_s3_names_a_refusal_and_hides_the_keys(seaweed):
+    run(seaweed.open("refusals").put("key", b"x"))
+    reader = seaweed.open("refusals", READ_ONLY_KEYS)
+    assert run(reader.get("key")) == b"x"
+    with pytest.raises(ObjectStoreError, match=r"cannot write s3://logs/refusals/key: AccessDenied"):
+        run(reader.put("key", b"y"))
+    with pytest.raises(ObjectStoreError, match="SignatureDoesNotMatch") as raised:
+        run(seaweed.open("refusals", {**KEYS, "secret_access_key": "hunter2"}).get("key"))
+    assert "hunter2" not in str(raised.value) and KEYS["access_key_id"] not in str(raised.value)
+
+
+@pytest.mark.slow
+def test_s3_fails_while_its_server_is_dead_and_then_has_the_object(seaweed):
+    store, data = seaweed.open("restart"), os.urandom(1 << 20)
+    run(store.put("key", data))
+    seaweed.kill()
+    try:
+        with pytest.raises(ObjectStoreError, match="Connection refused"):
+            run(store.get("key"))
+    finally:
+        seaweed.start()
+    assert run(store.get("key")) == data
+
+
+@pytest.mark.parametrize(
+    ("faults", "at_once", "later"),
+    [
+        (ObjectFaults(failing=1), False, False),
+        (ObjectFaults(hanging=1), False, False),
+        (ObjectFaults(read_only=True), False, False),
+        (ObjectFaults(lost_responses=1), True, True),
+        (ObjectFaults(late_writes=1, late_s=0.001), False, True),
+    ],
+)
+def test_a_failed_put_in_memory_may_take_effect(faults, at_once, later):
+    async def scenario():
+        store = MemoryObjects(timeout_s=0.001)
+        store.faults = faults
+        with pytest.raises(ObjectStoreError):
+            await store.put("key", b"x")
+        assert ("key" in store.objects) == at_once
+        await asyncio.sleep(0.002)
+        assert ("key" in store.objects) == later
+
+    run(scenario())
+
+
+def test_a_stale_listing_shows_the_past():
+    now = [0.0]
+    store = MemoryObjects(now=lambda: now[0])
+    run(store.put("old", b"x"))
+    store.faults = ObjectFaults(stale_listings_s=5)
+    run(store.delete("old"))
+    run(store.put("new", b"x"))
+    assert [one.key for one in run(store.list())] == ["old"]
+    now[0] = 6
+    assert [one.key for one in run(store.list())] == ["new"]

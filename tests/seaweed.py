@@ -1,0 +1,94 @@
+"""A real S3 server for a test: SeaweedFS on the loopback address, with one bucket and two users."""
+
+import asyncio
+import json
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+
+from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.objects import ObjectStore, ObjectStoreError
+from tests.machine import leave_out
+
+TIMEOUT_S = 120.0
+BUCKET = "logs"
+KEYS = {"access_key_id": "writer-key-id", "secret_access_key": "writer-secret-key"}
+READ_ONLY_KEYS = {"access_key_id": "reader-key-id", "secret_access_key": "reader-secret-key"}
+
+
+def environment(keys: dict[str, str] = KEYS) -> dict[str, str]:
+    """The variables that give a process these keys."""
+    return {f"AWS_{name.upper()}": value for name, value in keys.items()}
+
+
+class Seaweed:
+    """`kill` and `start` keep its ports and its objects."""
+
+    def __init__(self, program: str, directory: Path) -> None:
+        self._directory = directory
+        names = [f"{part}.port{kind}" for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")]
+        with ExitStack() as stack:
+            ports = {name: stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for name in names}
+        self.endpoint = f"http://127.0.0.1:{ports['s3.port']}"
+        users = [_user("writer", KEYS, "Admin", "Read", "List", "Write"), _user("reader", READ_ONLY_KEYS, "Read", "List")]
+        (directory / "users.json").write_text(json.dumps({"identities": users}))
+        self._command = [
+            *(program, "server", "-s3", "-filer", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={directory}"),
+            *("-s3.config=users.json", "-s3.port.iceberg=0", "-master.telemetry=false", "-master.peers=none"),
+            *("-master.volumeSizeLimitMB=1024", "-volume.max=64", "-volume.minFreeSpace=0", "-volume.preStopSeconds=0"),
+            *(f"-filer.localSocket={directory}/filer.sock", f"-s3.localSocket={directory}/s3.sock"),
+            *(f"-{name}={port}" for name, port in ports.items()),
+        ]
+        self.start()
+
+    def url(self, prefix: str) -> str:
+        return f"s3://{BUCKET}/{prefix}?endpoint={self.endpoint}&region=us-east-1"
+
+    def open(self, prefix: str, keys: dict[str, str] = KEYS, **options: float) -> ObjectStore:
+        return open_object_store(self.url(prefix), keys, **options)
+
+    def start(self) -> None:
+        with open(self._directory / "log", "ab") as log:
+            variables = {"PATH": os.environ["PATH"], "HOME": str(self._directory)}
+            self._process = subprocess.Popen(self._command, stdout=log, stderr=log, cwd=self._directory, env=variables)
+        deadline = time.monotonic() + TIMEOUT_S
+        while not self._is_ready():
+            if self._process.poll() is not None or time.monotonic() > deadline:
+                self.kill()
+                raise AssertionError((self._directory / "log").read_text()[-4000:])
+            time.sleep(0.2)
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.wait(TIMEOUT_S)
+
+    close = kill
+
+    def _is_ready(self) -> bool:
+        """The first put creates the bucket. Small objects stay in the filer; this one needs the volume server, too."""
+        try:
+            asyncio.run(self.open("ready", timeout_s=10).put("probe", bytes(64 << 10)))
+        except ObjectStoreError:
+            return False
+        return True
+
+
+def _user(name: str, keys: dict[str, str], *actions: str) -> dict[str, object]:
+    credentials = [{"accessKey": keys["access_key_id"], "secretKey": keys["secret_access_key"]}]
+    return {"name": name, "credentials": credentials, "actions": actions}
+
+
+@contextmanager
+def seaweed_server() -> Iterator[Seaweed]:
+    """Leaves the test out if the machine has no `weed`; under CI=true this is a failure."""
+    program = shutil.which("weed")
+    if program is None:
+        leave_out("tiered storage on S3 needs `weed` in the PATH (conda-forge's package seaweedfs)")
+    with tempfile.TemporaryDirectory(prefix="quorumlog-s3-") as name, closing(Seaweed(program, Path(name))) as server:
+        yield server
