@@ -1,0 +1,82 @@
+"""The keys of a cluster's objects, relative to its prefix.
+
+    owners/BUCKET-ID                                           the cluster that uses this prefix (JSON)
+    topics/TOPIC-ID/PARTITION/segments/OFFSET-EPOCH-SEQUENCE   record batches (segment_object.py)
+    topics/TOPIC-ID/PARTITION/pages/EPOCH-SEQUENCE             the older entries of a manifest (manifest.py)
+    topics/TOPIC-ID/PARTITION/manifests/EPOCH-SEQUENCE         the list of the partition's segments (manifest.py)
+
+EPOCH-SEQUENCE is the *stamp* of the object: the leader epoch of its writer, and a number that rises with each object that the
+writer begins. No key is written twice, so a late write cannot replace anything. The manifest with the greatest stamp is always
+complete: its objects were verified before it was written, and none is deleted before a greater manifest exists.
+"""
+
+import re
+from collections.abc import Iterable
+from typing import NamedTuple
+from uuid import UUID
+
+from quorumlog.wire.ids import LeaderEpoch, Offset
+
+OWNERS, TOPICS = "owners/", "topics/"
+SEGMENTS, PAGES, MANIFESTS = "segments/", "pages/", "manifests/"
+_KEY = re.compile(
+    r"topics/([0-9a-f]{32})/([0-9]{1,10})/((?:segments/[0-9]{20}-|pages/|manifests/)([0-9]{10})-([0-9]{12}))",
+)
+
+
+class Stamp(NamedTuple):
+    leader_epoch: LeaderEpoch
+    sequence: int
+
+    def __str__(self) -> str:
+        return f"{self.leader_epoch:010d}-{self.sequence:012d}"
+
+
+class ObjectKey(NamedTuple):
+    """The parts of the key of a partition's object."""
+
+    topic_id: UUID
+    partition: int
+    name: str  # within the partition's directory
+    stamp: Stamp
+
+
+def owner_key(bucket_id: UUID) -> str:
+    return OWNERS + bucket_id.hex
+
+
+def topic_directory(topic_id: UUID) -> str:
+    return f"{TOPICS}{topic_id.hex}/"
+
+
+def partition_directory(topic_id: UUID, partition: int) -> str:
+    """The names below are relative to it. No object depends on it, so a partition can be copied to another directory."""
+    return f"{topic_directory(topic_id)}{partition}/"
+
+
+def segment_name(base_offset: Offset, stamp: Stamp) -> str:
+    return f"{SEGMENTS}{base_offset:020d}-{stamp}"
+
+
+def page_name(stamp: Stamp) -> str:
+    return f"{PAGES}{stamp}"
+
+
+def manifest_name(stamp: Stamp) -> str:
+    return f"{MANIFESTS}{stamp}"
+
+
+def parse_key(key: str) -> ObjectKey | None:
+    """None if it is not the key of a partition's object."""
+    if (match := _KEY.fullmatch(key)) is None:
+        return None
+    return ObjectKey(UUID(hex=match[1]), int(match[2]), match[3], Stamp(int(match[4]), int(match[5])))
+
+
+def newest_manifests(keys: Iterable[str]) -> dict[tuple[UUID, int], Stamp]:
+    """By topic id and partition: the manifest that describes the log if only the bucket is left."""
+    newest: dict[tuple[UUID, int], Stamp] = {}
+    for key in filter(None, map(parse_key, keys)):
+        if key.name.startswith(MANIFESTS):
+            newest[key.topic_id, key.partition] = max(key.stamp, newest.get((key.topic_id, key.partition), key.stamp))
+    return newest

@@ -1,0 +1,192 @@
+"""The manifest of a partition: the objects that make up its remote log, in order, without gap or overlap. No I/O.
+
+Each change is written as a new manifest. Older entries are moved to *pages*, which are written once, so that an upload does not
+cost more for a longer log. All numbers are big-endian, and both kinds of object end with a seal (sealed.py).
+
+    manifest  stamp (leader epoch int32, sequence int64), start offset int64, end offset int64, written ms int64,
+              bytes of the topic's name uint16, counts of epochs, pages and entries uint32 each; the name;
+              for each leader epoch: epoch int32, first offset int64
+              for each page: stamp, end offset of its last entry int64
+              the entries after the last page
+    page      entries
+    entry     base offset int64, end offset int64, stamp, bytes of batches uint32, bytes of the object uint32,
+              CRC-32C in the object's seal uint32, max timestamp int64 (ms, -1: none), uploaded ms int64
+"""
+
+import struct
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from operator import attrgetter, itemgetter
+from typing import NamedTuple
+
+from quorumlog.host.ports import Buffer
+from quorumlog.wire.ids import LeaderEpoch, Offset
+
+from .layout import Stamp, manifest_name, page_name, segment_name
+from .sealed import CorruptObject, opened, sealed
+
+MANIFEST_MAGIC, PAGE_MAGIC = b"QLM1", b"QLP1"
+PAGE_ENTRIES = 512
+NO_STAMP = Stamp(-1, -1)
+_HEAD = struct.Struct(">iqqqqHIII")
+EPOCH = struct.Struct(">iq")
+_PAGE = struct.Struct(">iqq")
+_ENTRY = struct.Struct(">qqiqIIIqq")
+_END = attrgetter("end_offset")
+
+EpochStart = tuple[LeaderEpoch, Offset]
+
+
+class RemoteSegment(NamedTuple):
+    """One object with the batches from `base_offset` to below `end_offset`."""
+
+    base_offset: Offset
+    end_offset: Offset
+    leader_epoch: LeaderEpoch  # of its stamp
+    sequence: int
+    size: int  # bytes of batches
+    object_size: int
+    crc: int
+    max_timestamp: int
+    uploaded_ms: int
+
+    @property
+    def name(self) -> str:
+        return segment_name(self.base_offset, Stamp(self.leader_epoch, self.sequence))
+
+    @property
+    def newest_ms(self) -> int:
+        """The time from which its age counts."""
+        return self.max_timestamp if self.max_timestamp >= 0 else self.uploaded_ms
+
+
+class Page(NamedTuple):
+    stamp: Stamp
+    end_offset: Offset
+
+    @property
+    def name(self) -> str:
+        return page_name(self.stamp)
+
+
+@dataclass(frozen=True, slots=True)
+class Manifest:
+    """The log has the records from `start_offset` to below `end_offset`. Its first segment may begin earlier."""
+
+    topic: str
+    stamp: Stamp = NO_STAMP
+    start_offset: Offset = 0
+    end_offset: Offset = 0
+    written_ms: int = 0
+    epochs: tuple[EpochStart, ...] = ()
+    pages: tuple[Page, ...] = ()
+    segments: tuple[RemoteSegment, ...] = ()  # also those of the pages
+
+    @property
+    def size(self) -> int:
+        """Bytes of batches."""
+        return sum(map(attrgetter("size"), self.segments))
+
+    @property
+    def last_epoch(self) -> LeaderEpoch:
+        return self.epochs[-1][0] if self.epochs else -1
+
+    def names(self) -> Iterator[str]:
+        """All its objects. Its own name is the last, because a copy must write it last."""
+        yield from (segment.name for segment in self.segments)
+        yield from (page.name for page in self.pages)
+        yield manifest_name(self.stamp)
+
+    def position_of(self, offset: Offset) -> int:
+        """The position of the first segment that ends above `offset`."""
+        return bisect_right(self.segments, offset, key=_END)
+
+    def epoch_at(self, offset: Offset) -> LeaderEpoch:
+        """The leader epoch of a record; -1 if the manifest does not have it."""
+        at = bisect_right(self.epochs, offset, key=itemgetter(1)) - 1
+        return self.epochs[at][0] if at >= 0 and offset < self.end_offset else -1
+
+    # --- changes
+
+    def starting_at(self, offset: Offset) -> "Manifest":
+        """Without what ends at or below `offset`."""
+        if offset <= self.start_offset:
+            return self
+        first_epoch = max(0, bisect_right(self.epochs, offset, key=itemgetter(1)) - 1)
+        return replace(
+            self,
+            start_offset=offset,
+            end_offset=max(offset, self.end_offset),
+            epochs=self.epochs[first_epoch:],
+            pages=self.pages[bisect_right(self.pages, offset, key=_END) :],
+            segments=self.segments[self.position_of(offset) :],
+        )
+
+    def with_segment(self, segment: RemoteSegment, epochs: Iterable[EpochStart]) -> "Manifest":
+        assert self.end_offset == segment.base_offset < segment.end_offset, (self.end_offset, segment)
+        later = (one for one in epochs if one[0] > self.last_epoch)
+        return replace(self, end_offset=segment.end_offset, epochs=(*self.epochs, *later), segments=(*self.segments, segment))
+
+    @property
+    def unpaged(self) -> tuple[RemoteSegment, ...]:
+        return self.segments[self.position_of(self.pages[-1].end_offset) :] if self.pages else self.segments
+
+    def with_page(self, stamp: Stamp) -> tuple["Manifest", bytes]:
+        """Move the entries after the last page to a new one. Returns its object, too."""
+        page = sealed([_ENTRY.pack(*segment) for segment in self.unpaged], PAGE_MAGIC)
+        return replace(self, pages=(*self.pages, Page(stamp, self.end_offset))), page
+
+    # --- the format
+
+    def encode(self) -> bytes:
+        name, unpaged = self.topic.encode(), self.unpaged
+        counts = len(name), len(self.epochs), len(self.pages), len(unpaged)
+        parts = [_HEAD.pack(*self.stamp, self.start_offset, self.end_offset, self.written_ms, *counts), name]
+        parts += (EPOCH.pack(*epoch) for epoch in self.epochs)
+        parts += (_PAGE.pack(*page.stamp, page.end_offset) for page in self.pages)
+        parts += (_ENTRY.pack(*segment) for segment in unpaged)
+        return sealed(parts, MANIFEST_MAGIC)
+
+
+def decode_head(data: Buffer) -> Manifest:
+    """A manifest without the segments of its pages: read these, and call `completed`. Raises CorruptObject."""
+    view = opened(data, MANIFEST_MAGIC)
+    try:
+        epoch, sequence, start, end, written_ms, name_size, *counts = _HEAD.unpack_from(view)
+        at = _HEAD.size + name_size
+        topic = str(view[_HEAD.size : at], "utf-8")
+        epochs, pages, entries = tables(view[at:], (EPOCH, _PAGE, _ENTRY), counts)
+    except (struct.error, UnicodeDecodeError) as error:
+        raise CorruptObject(str(error)) from error
+    paged = tuple(Page(Stamp(page[0], page[1]), page[2]) for page in pages)
+    segments = tuple(map(RemoteSegment._make, entries))
+    return Manifest(topic, Stamp(epoch, sequence), start, end, written_ms, tuple((e, o) for e, o in epochs), paged, segments)
+
+
+def completed(head: Manifest, pages: Sequence[Buffer]) -> Manifest:
+    """The whole manifest, from the objects of `head.pages` in their order. Raises CorruptObject."""
+    try:
+        paged = [RemoteSegment._make(entry) for page in pages for entry in _ENTRY.iter_unpack(opened(page, PAGE_MAGIC))]
+    except struct.error as error:
+        raise CorruptObject(str(error)) from error
+    segments = tuple(segment for segment in (*paged, *head.segments) if segment.end_offset > head.start_offset)
+    expected = min(head.start_offset, segments[0].base_offset) if segments else head.start_offset
+    for segment in segments:
+        if segment.base_offset != expected:
+            raise CorruptObject(f"a segment begins at offset {segment.base_offset}, expected {expected}")
+        expected = segment.end_offset
+    if expected != head.end_offset:
+        raise CorruptObject(f"the segments end at offset {expected}, expected {head.end_offset}")
+    return replace(head, segments=segments)
+
+
+def tables(view: memoryview, layouts: Sequence[struct.Struct], counts: Sequence[int]) -> list[list[tuple[int, ...]]]:
+    """Tables of numbers that follow each other, and fill `view`. Raises struct.error."""
+    found, at = [], 0
+    for layout, count in zip(layouts, counts, strict=True):
+        found.append(list(layout.iter_unpack(view[at : at + count * layout.size])))
+        at += count * layout.size
+    if at != len(view):
+        raise struct.error(f"tables of {at} bytes in {len(view)} bytes")
+    return found

@@ -1,0 +1,106 @@
+"""The object that contains a range of a partition's log, and all that is needed to read it. No I/O.
+
+batches    byte for byte as in the log, so the object begins like a segment file
+producers  a snapshot of their last batches before the object's end (producers/states.py)
+index      for some batches, and always the first: base offset int64, position uint32, max timestamp before it int64
+epochs     for each leader epoch of the batches: epoch int32, first offset in the object int64
+aborted    for each aborted transaction that overlaps the object, wherever it begins and ends: producer id, first offset,
+           offset of its marker, last stable offset after it, int64 each
+trailer    bytes of batches and of producers, counts of the three tables, uint32 each; whether offsets are missing uint8
+seal       see sealed.py
+"""
+
+import struct
+from bisect import bisect_right
+from collections.abc import Sequence
+from dataclasses import dataclass
+from operator import attrgetter
+
+from quorumlog.host.ports import Buffer
+from quorumlog.wire.batches import NO_TIMESTAMP, iterate_headers
+from quorumlog.wire.ids import Offset
+
+from ..log.index import IndexEntry
+from ..producers.aborted import AbortedTransaction
+from .layout import Stamp
+from .manifest import EPOCH, EpochStart, RemoteSegment, tables
+from .sealed import CorruptObject, crc_of, opened, sealed
+
+MAGIC = b"QLS1"
+INDEX_INTERVAL_BYTES = 32 << 10
+_INDEX = struct.Struct(">qIq")
+_ABORTED = struct.Struct(">qqqq")
+_TRAILER = struct.Struct(">IIIIIB")
+
+
+@dataclass(frozen=True, slots=True)
+class Contents:
+    """What a reader needs to know about the batches of an object."""
+
+    index: tuple[IndexEntry, ...]
+    epochs: tuple[EpochStart, ...]
+    aborted: tuple[AbortedTransaction, ...]  # in the order in which they ended
+    has_gaps: bool  # the topic was compacted before it was tiered
+
+    def floor(self, offset: Offset) -> IndexEntry:
+        return self.index[max(0, bisect_right(self.index, offset, key=attrgetter("offset")) - 1)]
+
+    def aborted_between(self, start: Offset, end: Offset) -> tuple[AbortedTransaction, ...]:
+        return tuple(one for one in self.aborted if one.last_offset >= start and one.first_offset < end)
+
+
+@dataclass(frozen=True, slots=True)
+class Packed:
+    data: bytes
+    segment: RemoteSegment
+    epochs: tuple[EpochStart, ...]
+
+
+def pack(
+    base_offset: Offset,
+    buffers: Sequence[Buffer],
+    aborted: Sequence[AbortedTransaction],
+    producers: bytes,
+    *,
+    stamp: Stamp,
+    wall_ms: int,
+) -> Packed:
+    """An object of whole batches that were read from `base_offset` on. It may run in any thread."""
+    index: list[IndexEntry] = []
+    epochs: list[EpochStart] = []
+    size, end_offset, newest, has_gaps, epoch, indexed_to = 0, base_offset, NO_TIMESTAMP, False, -1, 0
+    for buffer in buffers:
+        for position, header in iterate_headers(buffer):
+            if size + position >= indexed_to:
+                index.append(IndexEntry(header.base_offset, size + position, newest))
+                indexed_to = size + position + INDEX_INTERVAL_BYTES
+            if header.leader_epoch != epoch:
+                epoch = header.leader_epoch
+                epochs.append((epoch, header.base_offset))
+            has_gaps |= header.base_offset > end_offset
+            end_offset, newest = header.next_offset, max(newest, header.newest_timestamp)
+        size += len(buffer)
+    rows = [_INDEX.pack(*one) for one in index] + [EPOCH.pack(*one) for one in epochs] + [_ABORTED.pack(*one) for one in aborted]
+    trailer = _TRAILER.pack(size, len(producers), len(index), len(epochs), len(aborted), has_gaps)
+    data = sealed([*buffers, producers, b"".join(rows), trailer], MAGIC)
+    return Packed(
+        data, RemoteSegment(base_offset, end_offset, *stamp, size, len(data), crc_of(data), newest, wall_ms), (*epochs,)
+    )
+
+
+def unpack(data: Buffer, segment: RemoteSegment) -> Contents:
+    """Check that this is the object of a manifest's entry. Its batches are the first `segment.size` bytes. Raises CorruptObject."""
+    view = opened(data, MAGIC)
+    if crc_of(data) != segment.crc:
+        raise CorruptObject(f"its CRC-32C is {crc_of(data):#010x}, the manifest says {segment.crc:#010x}")
+    try:
+        size, producers_size, *counts, has_gaps = _TRAILER.unpack(view[-_TRAILER.size :])
+        index, epochs, aborted = tables(view[size + producers_size : -_TRAILER.size], (_INDEX, EPOCH, _ABORTED), counts)
+    except struct.error as error:
+        raise CorruptObject(str(error)) from error
+    return Contents(
+        tuple(map(IndexEntry._make, index)),
+        tuple((epoch, offset) for epoch, offset in epochs),
+        tuple(map(AbortedTransaction._make, aborted)),
+        bool(has_gaps),
+    )
