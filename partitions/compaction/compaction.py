@@ -149,8 +149,11 @@ class Compaction:
 
     @property
     def _limit(self) -> int:
-        """Records above it may be uncommitted, not durable here, or of an open transaction."""
-        return min(self._log.last_stable_offset(self._replica.high_watermark), self._replica.flushed_offset)
+        """Records above it may be uncommitted, not durable here, of an open transaction, or delayed."""
+        committed = min(self._replica.high_watermark, self._replica.flushed_offset)
+        return min(
+            self._log.last_stable_offset(self._replica.high_watermark), self._log.derived.history.entries.kept_from(committed)
+        )
 
     @property
     def _is_possible(self) -> bool:

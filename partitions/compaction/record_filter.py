@@ -10,6 +10,9 @@ A batch without remaining records is removed, except in these cases, in which it
   - It is the last batch of a segment, so that the next segment follows without a gap.
 A transaction marker then stays whole, because a replay of the log must be able to read it.
 
+An entry of delayed records is removed like such a batch: a pass ends before the first that is still needed. FLOOR entries stay,
+because they tell a replica that has missed removed entries to forget the earlier ones.
+
 A batch whose records cannot be read is kept and counted. It must not stop the compaction of the whole log.
 """
 
@@ -21,6 +24,7 @@ from quorumlog.wire.records.compression import decompress
 from quorumlog.wire.records.record import Slice, record_slices, timestamp_delta, with_timestamp_delta
 from quorumlog.wire.records.rewriting import emptied, newest_timestamp, rebuilt
 
+from ..schedules.entries import floor_in, is_entry
 from .job import CleaningJob
 from .offset_map import OffsetMap
 from .transactions import CleanedTransactions
@@ -43,6 +47,10 @@ class RecordFilter:
 
     def left_of(self, header: BatchHeader, batch: Buffer, *, is_last: bool) -> Buffer | None:
         """The batch as it is to be from now on, None if it goes. `is_last`: before the end of its new segment."""
+        if is_entry(header):
+            if floor_in(batch) is not None:
+                return batch
+            return emptied(header._replace(attributes=0)) if is_last or self._is_needed(header) else None
         try:
             data = bytes(self._payload(header, batch))
             slices = list(record_slices(data, header))

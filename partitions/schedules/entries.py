@@ -1,0 +1,119 @@
+"""The entries in which a log stores its delayed records, and what became of them.
+
+An entry is a control batch without a producer, with one record. Its key is version int16 (0) and the kind, int16. Its value:
+
+    PARKED      producer id int64 (-1: no transaction), compression uint8, then the compressed items
+    MOVED       as PARKED: records that wait already, written again so that their old segments can be deleted
+    DELIVERED   origins, int64 each
+    CANCELLED   origins, int64 each
+    SETTLED     for each PARKED entry whose transaction has ended: its offset int64, whether it was committed uint8
+    FLOOR       offset int64: no entry below it has a record that waits
+
+    item        origin int64, due ms int64 (-1: a cancellation), id size uint16, body size uint32, the id, the body
+
+The *origin* of a record is the offset with which its producer was answered. PARKED and DELIVERED are *paired*: the leader appends
+a batch of records directly after them. They count only if the next offset has the same leader epoch, because a fail-over can
+separate the two.
+"""
+
+import struct
+from collections.abc import Iterable, Sequence
+from enum import IntEnum
+from typing import NamedTuple
+
+from quorumlog.wire.batches import CONTROL, HEADER_SIZE, BatchError, BatchHeader, Buffer, check_crc, read_header
+from quorumlog.wire.ids import Offset
+from quorumlog.wire.records.compression import Compression, compress, decompress
+from quorumlog.wire.records.record import Record, build_batch, keys_and_values
+
+VERSION = 0
+CANCELLATION = -1  # in the place of a due time
+NO_TRANSACTION = -1
+FLOOR_BYTES_MAX = HEADER_SIZE + 24
+ITEMS_BYTES_MAX = 1 << 31  # the leader has limited them
+_KEY, _HEAD, _ITEM = struct.Struct(">hh"), struct.Struct(">qB"), struct.Struct(">qqHI")
+_OFFSET, _OUTCOME = struct.Struct(">q"), struct.Struct(">q?")
+
+
+class Kind(IntEnum):
+    """Far from Kafka's types of control records, which count from 0."""
+
+    PARKED = 0x5100
+    MOVED = 0x5101
+    DELIVERED = 0x5102
+    CANCELLED = 0x5103
+    SETTLED = 0x5104
+    FLOOR = 0x5105
+
+
+PAIRED = frozenset({Kind.PARKED, Kind.DELIVERED})
+
+
+class Item(NamedTuple):
+    """A delayed record, or the cancellation of those with an id."""
+
+    origin: Offset
+    due_ms: int
+    id: bytes  # empty: the record has none
+    body: bytes  # key, value and headers, as in a batch
+
+
+class Entry(NamedTuple):
+    kind: Kind
+    items: Sequence[Item] = ()
+    offsets: Sequence[Offset] = ()  # origins, or the floor
+    outcomes: Sequence[tuple[Offset, bool]] = ()
+    producer_id: int = NO_TRANSACTION
+
+
+def is_entry(header: BatchHeader) -> bool:
+    return header.producer_id < 0 and bool(header.attributes & CONTROL) and header.record_count > 0
+
+
+def build_entry(entry: Entry, wall_ms: int, compression: Compression = Compression.NONE) -> bytes:
+    if entry.kind in (Kind.PARKED, Kind.MOVED):
+        value = _HEAD.pack(entry.producer_id, compression) + compress(compression, _packed(entry.items))
+    else:
+        value = b"".join([*map(_OFFSET.pack, entry.offsets), *(_OUTCOME.pack(*one) for one in entry.outcomes)])
+    return build_batch([Record(timestamp=wall_ms, key=_KEY.pack(VERSION, entry.kind), value=value)], is_control=True)
+
+
+def read_entry(batch: Buffer) -> Entry:
+    """Raises BatchError."""
+    header = read_header(batch)
+    check_crc(memoryview(batch)[: header.size], header)
+    try:
+        ((key, value),) = keys_and_values(batch, header, decompressed_bytes_max=header.size)
+        kind, value = Kind(_KEY.unpack(key or b"")[1]), value or b""
+        if kind in (Kind.PARKED, Kind.MOVED):
+            producer_id, compression = _HEAD.unpack_from(value)
+            data = decompress(compression, memoryview(value)[_HEAD.size :], bytes_max=ITEMS_BYTES_MAX)
+            return Entry(kind, _unpacked(bytes(data)), producer_id=producer_id)
+        if kind is Kind.SETTLED:
+            return Entry(kind, outcomes=list(_OUTCOME.iter_unpack(value)))
+        return Entry(kind, offsets=[offset for (offset,) in _OFFSET.iter_unpack(value)])
+    except (struct.error, ValueError) as error:
+        raise BatchError(f"the entry of delayed records at offset {header.base_offset}: {error}") from error
+
+
+def floor_in(batch: Buffer) -> Offset | None:
+    """The offset in a FLOOR entry; None for any other entry."""
+    try:
+        entry = read_entry(batch) if len(batch) <= FLOOR_BYTES_MAX else None
+    except BatchError:
+        return None
+    return entry.offsets[0] if entry is not None and entry.kind is Kind.FLOOR else None
+
+
+def _packed(items: Iterable[Item]) -> bytes:
+    return b"".join([_ITEM.pack(origin, due_ms, len(name), len(body)) + name + body for origin, due_ms, name, body in items])
+
+
+def _unpacked(data: bytes) -> list[Item]:
+    items, position = [], 0
+    while position < len(data):
+        origin, due_ms, id_size, body_size = _ITEM.unpack_from(data, position)
+        body_at = position + _ITEM.size + id_size
+        position = body_at + body_size
+        items.append(Item(origin, due_ms, data[body_at - id_size : body_at], data[body_at:position]))
+    return items
