@@ -1,19 +1,33 @@
 """`quorumlog backup`: create, verify and restore."""
 
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import click
 
+from quorumlog.admin.backup.blocks import Place
 from quorumlog.admin.backup.catalogue import NO_SETTINGS, Catalogue, locked, make_folder, writing
+from quorumlog.admin.backup.objects import opened
 from quorumlog.admin.records.positions import Ago, At, goal
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.units import size_text
 from quorumlog.cli.options import admin_of, assignment, client_options, parsed
 from quorumlog.cli.output import output_option, print_data, print_rows, printable
 from quorumlog.cli.progress import TERMINAL, notify
+from quorumlog.host.object_urls import is_url
 
-directory = click.argument("directory", type=click.Path(path_type=Path, file_okay=False))
+
+class Directory(click.Path):
+    """A directory, or the URL of an object store."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        if isinstance(value, str) and is_url(value) and ctx is not None:
+            return ctx.with_resource(opened(value))
+        return super().convert(value, param, ctx)
+
+
+directory = click.argument("directory", type=Directory(path_type=Path, file_okay=False))
 topic_option = click.option(
     "--topic",
     "patterns",
@@ -28,8 +42,11 @@ dry_run = click.option("--dry-run", is_flag=True, help="Show what would be done.
 def backup() -> None:
     """Copy topics and group offsets to a directory, and restore them into a running cluster.
 
+    DIRECTORY can be the URL of an object store: s3://, gs:// or az://. Credentials come from the environment.
+
     \b
     quorumlog backup create /backups/prod
+    quorumlog backup create s3://backups/prod
     quorumlog backup verify /backups/prod
     quorumlog backup restore /backups/prod --prefix restored- --dry-run
     """
@@ -41,7 +58,7 @@ def backup() -> None:
 @dry_run
 @client_options
 @output_option
-def create(directory: Path, patterns: tuple[str, ...], dry_run: bool, bootstrap_servers: Servers, output: str) -> None:
+def create(directory: Place, patterns: tuple[str, ...], dry_run: bool, bootstrap_servers: Servers, output: str) -> None:
     """Add to DIRECTORY what it does not have yet: records, settings, group offsets, ACLs and quotas.
 
     The first run copies everything. Each further run, also after an interruption, continues where the last one stopped. Only
@@ -74,7 +91,7 @@ def create(directory: Path, patterns: tuple[str, ...], dry_run: bool, bootstrap_
 @backup.command()
 @directory
 @output_option
-def verify(directory: Path, output: str) -> None:
+def verify(directory: Place, output: str) -> None:
     """Read the whole back-up in DIRECTORY, and check everything in it by its checksums.
 
     Names each file that is missing or damaged. The exit status is 0 if there is none, and the back-up is complete.
@@ -124,7 +141,7 @@ def point_in_time(text: str) -> PointInTime:
 @dry_run
 @client_options
 @output_option
-def restore(directory: Path, no_groups: bool, dry_run: bool, bootstrap_servers: Servers, output: str, **choice: Any) -> None:
+def restore(directory: Place, no_groups: bool, dry_run: bool, bootstrap_servers: Servers, output: str, **choice: Any) -> None:
     """Create the topics of the back-up in DIRECTORY in a running cluster, and write their records.
 
     Records keep their partition, order, time, key and headers. Their offsets begin at 0 and have no gaps. Groups continue at the
@@ -145,7 +162,7 @@ def restore(directory: Path, no_groups: bool, dry_run: bool, bootstrap_servers: 
     from quorumlog.admin.backup.restore import Choice, Restoration
 
     choice |= {"renamed": dict(choice["renamed"]), "settings": dict(choice["settings"]), "groups": not no_groups}
-    with locked(directory):
+    with nullcontext() if dry_run and not isinstance(directory, Path) else locked(directory):
         restoration = Restoration(admin_of(bootstrap_servers), Catalogue(directory), Choice(**choice), TERMINAL)
         planned = restoration.plan()
         for line in [f"{one.topic.name}: {note}" for one in planned for note in one.topic.notes] + restoration.notes:

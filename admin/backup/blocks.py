@@ -19,11 +19,15 @@ from crc32c import crc32c
 from quorumlog.admin.errors import AdminError
 from quorumlog.admin.records.block import Block
 
+from .objects import ObjectPath
+
 MAGIC = b"QLRECS\x00\x01"
 FRAME = struct.Struct(">II")
 SUMMARY = struct.Struct(">Iqqq")
 HEAD_SIZE = FRAME.size + SUMMARY.size
 COMPRESSION_LEVEL = 1
+
+Place = Path | ObjectPath
 
 
 class DamagedFile(AdminError):
@@ -49,7 +53,7 @@ def encode(block: Block) -> bytes:
     return FRAME.pack(len(payload), crc32c(payload, crc32c(summary))) + summary + payload
 
 
-def summaries(path: Path, size: int) -> Iterator[Summary]:
+def summaries(path: Place, size: int) -> Iterator[Summary]:
     """The blocks in the first `size` bytes of a file, without reading their records. Raises DamagedFile."""
     with _opened(path, size) as file:
         position = len(MAGIC)
@@ -59,13 +63,13 @@ def summaries(path: Path, size: int) -> Iterator[Summary]:
             position += HEAD_SIZE + found.size
 
 
-def read_block(path: Path, partition: int, summary: Summary) -> Block:
+def read_block(path: Place, partition: int, summary: Summary) -> Block:
     """One block, checked. Raises DamagedFile."""
     with path.open("rb") as file:
         return _read(file, path, partition, summary.position, summary.position + HEAD_SIZE + summary.size)
 
 
-def blocks(path: Path, partition: int, size: int) -> Iterator[Block]:
+def blocks(path: Place, partition: int, size: int) -> Iterator[Block]:
     """All blocks in the first `size` bytes of a file, checked. Raises DamagedFile."""
     with _opened(path, size) as file:
         position = len(MAGIC)
@@ -74,14 +78,14 @@ def blocks(path: Path, partition: int, size: int) -> Iterator[Block]:
             position = file.tell()
 
 
-def _opened(path: Path, size: int) -> BinaryIO:
+def _opened(path: Place, size: int) -> BinaryIO:
     try:
         file = path.open("rb")
     except FileNotFoundError:
         raise DamagedFile(f"{path} is missing") from None
-    if file.seek(0, 2) < size:
+    if (found := file.seek(0, 2)) < size:
         file.close()
-        raise DamagedFile(f"{path} has {path.stat().st_size} bytes instead of {size}")
+        raise DamagedFile(f"{path} has {found} bytes instead of {size}")
     file.seek(0)
     if (magic := file.read(len(MAGIC))) != MAGIC:
         file.close()
@@ -89,7 +93,7 @@ def _opened(path: Path, size: int) -> BinaryIO:
     return file
 
 
-def _head(file: BinaryIO, path: Path, position: int, end: int) -> tuple[Summary, int]:
+def _head(file: BinaryIO, path: Place, position: int, end: int) -> tuple[Summary, int]:
     file.seek(position)
     head = file.read(HEAD_SIZE)
     if len(head) < HEAD_SIZE:
@@ -101,7 +105,7 @@ def _head(file: BinaryIO, path: Path, position: int, end: int) -> tuple[Summary,
     return Summary(count, first, last, newest_ms, position, size), checksum
 
 
-def _read(file: BinaryIO, path: Path, partition: int, position: int, end: int) -> Block:
+def _read(file: BinaryIO, path: Place, partition: int, position: int, end: int) -> Block:
     found, checksum = _head(file, path, position, end)
     file.seek(position + FRAME.size)
     content = file.read(SUMMARY.size + found.size)

@@ -22,7 +22,8 @@ from crc32c import crc32c
 
 from quorumlog.admin.errors import AdminError
 
-from .blocks import DamagedFile
+from .blocks import DamagedFile, Place
+from .objects import ObjectPath, leased
 
 FORMAT = 1
 BACKUP, SETTINGS, TOPIC, TOPICS = "backup.json", "settings.json", "topic.json", "topics"
@@ -109,12 +110,12 @@ class DiskError(AdminError):
 
 
 class Catalogue:
-    """The documents of one directory."""
+    """The documents of one directory, or of one prefix in an object store."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Place) -> None:
         self.root = root
 
-    def folder(self, topic: str) -> Path:
+    def folder(self, topic: str) -> Place:
         return self.root / TOPICS / topic
 
     def load(self) -> Backup:
@@ -146,6 +147,8 @@ class Catalogue:
 
     def protect(self) -> None:
         """Close the folders and files that version 0.2 has left readable by others. Raises DiskError."""
+        if isinstance(self.root, ObjectPath):
+            return
         for path in [*self.root.glob(TOPICS), *self.root.glob(f"{TOPICS}/**/*")]:
             with writing(path):
                 if path.stat().st_mode & 0o077 and path.stat().st_uid == os.geteuid():
@@ -166,7 +169,13 @@ class Catalogue:
     def remove_leftovers(self, topic: TopicCopy) -> None:
         """Bytes and files that no document mentions."""
         sizes = {file.name: file.size for partition in topic.partitions.values() for file in partition.files}
-        for path in self.folder(topic.name).glob("*.records"):
+        folder = self.folder(topic.name)
+        if isinstance(folder, ObjectPath):
+            for name in folder.names():
+                if name.endswith(".records") and name not in sizes:
+                    (folder / name).unlink()
+            return
+        for path in folder.glob("*.records"):
             if path.name not in sizes:
                 path.unlink()
             elif path.stat().st_size > sizes[path.name]:
@@ -181,7 +190,7 @@ def _checksum(content: Any) -> str:
     return f"{crc32c(json.dumps(content, sort_keys=True).encode()):08x}"
 
 
-def read_document(path: Path) -> dict[str, Any]:
+def read_document(path: Place) -> dict[str, Any]:
     """Raises DamagedFile."""
     try:
         document = json.loads(path.read_bytes())
@@ -196,15 +205,19 @@ def read_document(path: Path) -> dict[str, Any]:
     return content
 
 
-def write_document(path: Path, content: Mapping[str, Any]) -> None:
+def write_document(path: Place, content: Mapping[str, Any]) -> None:
     """Replaces the document in one step, so that a crash leaves the old one or the new one."""
     plain = json.loads(json.dumps(content))  # as it is read: the keys of mappings are texts
+    text = json.dumps({"crc32c": _checksum(plain), "content": plain}, indent=1)
+    if isinstance(path, ObjectPath):
+        path.write_bytes(text.encode())
+        return
     new = path.with_suffix(".new")
     with writing(new):
         make_folder(path.parent)
         new.unlink(missing_ok=True)  # of an interrupted run: it would keep its mode
         with open(new, "w", encoding="utf-8", opener=private) as file:
-            json.dump({"crc32c": _checksum(plain), "content": plain}, file, indent=1)
+            file.write(text)
         sync(new)
         new.replace(path)
         sync(path.parent)
@@ -215,9 +228,9 @@ def private(path: str, flags: int) -> int:
     return os.open(path, flags, FILE_MODE)
 
 
-def make_folder(path: Path) -> None:
+def make_folder(path: Place) -> None:
     """With its parents. Only the owner can open a new one."""
-    if not path.is_dir():
+    if isinstance(path, Path) and not path.is_dir():
         make_folder(path.parent)
         path.mkdir(FOLDER_MODE, exist_ok=True)
 
@@ -232,7 +245,7 @@ def sync(path: Path) -> None:
 
 
 @contextlib.contextmanager
-def writing(path: Path) -> Iterator[None]:
+def writing(path: Place) -> Iterator[None]:
     """An error of the disk becomes one line, with what to do."""
     try:
         yield
@@ -243,8 +256,12 @@ def writing(path: Path) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def locked(root: Path) -> Iterator[None]:
+def locked(root: Place) -> Iterator[None]:
     """Only one command at a time changes a directory. Raises AdminError."""
+    if isinstance(root, ObjectPath):
+        with leased(root):
+            yield
+        return
     if not root.exists():
         raise AdminError(f"there is no directory {root}")
     descriptor = os.open(root, os.O_RDONLY)

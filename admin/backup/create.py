@@ -18,6 +18,7 @@ from quorumlog.wire.ids import TopicPartition
 
 from .catalogue import Backup, Catalogue, DiskError, PartitionCopy, Settings, TopicCopy, chosen
 from .files import TopicWriter
+from .objects import StoreError
 from .retention import CLUSTER_NAMES
 from .rules import add_rules
 from .settings import read_settings
@@ -99,7 +100,7 @@ class Creation:
             before = work.topic.records
             try:
                 self._read_all(work)
-            except DiskError:
+            except (DiskError, StoreError):
                 raise
             except AdminError as error:
                 self.problems.append(f"{work.topic.name}: {error}")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from quorumlog.admin.records.block import Block
 
-from .blocks import MAGIC, DamagedFile, Summary, blocks, encode, read_block, summaries
+from .blocks import MAGIC, DamagedFile, Place, Summary, blocks, encode, read_block, summaries
 from .catalogue import (
     Catalogue,
     DataFile,
@@ -17,8 +17,10 @@ from .catalogue import (
     sync,
     writing,
 )
+from .objects import ObjectPath
 
 FILE_BYTES = 256 << 20
+HELD_BYTES = 32 << 20  # for an object store, in all partitions together: an object cannot grow, so it is written whole
 
 
 class TopicWriter:
@@ -28,6 +30,8 @@ class TopicWriter:
         self._catalogue, self.topic = catalogue, topic
         self._folder = catalogue.folder(topic.name)
         self._unsynced: set[Path] = set()
+        self._held: dict[ObjectPath, bytearray] = {}
+        self._held_bytes = 0
         self._current: dict[int, DataFile] = {}  # files of this run: finished ones never change, so that copies stay valid
         with writing(self._folder):
             make_folder(self._folder)
@@ -45,15 +49,21 @@ class TopicWriter:
         else:
             partition.files.pop()
         path = self._folder / file.name
-        with writing(path), open(path, "ab", opener=private) as target:
-            target.write(data)
+        if isinstance(path, ObjectPath):
+            self._held.setdefault(path, bytearray()).extend(data)
+            self._held_bytes += len(data)
+        else:
+            with writing(path), open(path, "ab", opener=private) as target:
+                target.write(data)
+            self._unsynced.add(path)
         newest_ms = max(file.newest_ms, *block.times_ms)
         file = DataFile(file.name, file.size + len(data), file.records + len(block), file.first, block.offsets[-1], newest_ms)
         partition.files.append(file)
         partition.next = block.offsets[-1] + 1
         self._current[block.partition] = file
-        self._unsynced.add(path)
         self.topic.largest = max(self.topic.largest, block.largest)
+        if self._held_bytes >= HELD_BYTES:
+            self._put_held()
 
     def save(self) -> None:
         """Everything that was appended is on the disk, and counts."""
@@ -61,10 +71,17 @@ class TopicWriter:
             with writing(path):
                 sync(path)
         self._unsynced.clear()
+        if self._held:
+            self._put_held()
         self._catalogue.save_topic(self.topic)
 
+    def _put_held(self) -> None:
+        for path, data in self._held.items():
+            path.write_bytes(bytes(data))
+        self._held, self._held_bytes, self._current = {}, 0, {}
 
-def records(folder: Path, number: int, partition: PartitionCopy, start: int, end: int) -> Iterator[Block]:
+
+def records(folder: Place, number: int, partition: PartitionCopy, start: int, end: int) -> Iterator[Block]:
     """The records of a partition from one index to another one, both counted from its first record. Raises DamagedFile."""
     index = 0
     for file in partition.files:
@@ -79,12 +96,12 @@ def records(folder: Path, number: int, partition: PartitionCopy, start: int, end
             index += len(block)
 
 
-def count_below(folder: Path, partition: PartitionCopy, offset: int) -> int:
+def count_below(folder: Place, partition: PartitionCopy, offset: int) -> int:
     """The number of records with a smaller offset: the offset in a restored partition at which its consumer continues."""
     return _count(folder, partition, lambda one: one.last >= offset, lambda block: bisect.bisect_left(block.offsets, offset))
 
 
-def count_before(folder: Path, partition: PartitionCopy, until_ms: int) -> int:
+def count_before(folder: Place, partition: PartitionCopy, until_ms: int) -> int:
     """The number of records before the first one that is not older than a time."""
 
     def first(block: Block) -> int:
@@ -94,7 +111,7 @@ def count_before(folder: Path, partition: PartitionCopy, until_ms: int) -> int:
 
 
 def _count(
-    folder: Path, partition: PartitionCopy, has_it: Callable[[DataFile | Summary], bool], index_in: Callable[[Block], int]
+    folder: Place, partition: PartitionCopy, has_it: Callable[[DataFile | Summary], bool], index_in: Callable[[Block], int]
 ) -> int:
     """The number of records before one that `has_it` finds in the first file and block with it, and `index_in` in that block."""
     count = 0
@@ -109,7 +126,7 @@ def _count(
     return count
 
 
-def problems(folder: Path, partition: PartitionCopy, number: int) -> Iterator[str]:
+def problems(folder: Place, partition: PartitionCopy, number: int) -> Iterator[str]:
     """What is wrong with the files of a partition. Reads all of them."""
     previous = -1
     for file in partition.files:

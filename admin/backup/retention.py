@@ -1,11 +1,11 @@
 """The settings of a restored topic under which the cluster does not delete the restored records."""
 
 from collections.abc import Mapping
-from pathlib import Path
 
 from quorumlog.admin.errors import AdminError
 
 from . import files
+from .blocks import Place
 from .catalogue import TopicCopy
 
 POLICY, AGE, BYTES = "cleanup.policy", "retention.ms", "retention.bytes"
@@ -24,7 +24,7 @@ RECORD_BYTES, HEADER_BYTES = 90, 10  # at most, beside the contents; a record ma
 
 
 def losses(
-    folder: Path, source: TopicCopy, counts: Mapping[int, int], values: Mapping[str, str], *, was_compacted: bool, now_ms: int
+    folder: Place, source: TopicCopy, counts: Mapping[int, int], values: Mapping[str, str], *, was_compacted: bool, now_ms: int
 ) -> dict[str, str]:
     """Setting -> how a topic with these values would lose restored records. Raises DamagedFile."""
     found = {}
@@ -41,7 +41,7 @@ def losses(
     return found
 
 
-def _exceeds(folder: Path, source: TopicCopy, number: int, count: int, limit: int) -> bool:
+def _exceeds(folder: Place, source: TopicCopy, number: int, count: int, limit: int) -> bool:
     """Without compression: how well the producer will compress the records is not known."""
     size = 0
     for block in files.records(folder, number, source.partitions[number], 0, count):
