@@ -6,10 +6,11 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
 
 from . import elections, records
+from .configs.group import groups_with_share_settings
 from .configs.maintenance import without_node
 from .configs.topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS
 from .draft import Draft
-from .features import FEATURE, HOSTS, SUPPORTED
+from .features import FEATURE, HOSTS, SHARE_GROUPS, SUPPORTED
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
 from .requests import (
@@ -174,6 +175,8 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
     hosts = [node_id for node_id, broker in sorted(draft.image.brokers.items()) if broker.host is not None]
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < HOSTS and hosts:
         return f"level {wanted} has no hosts, and replicas could share one; nodes {hosts} have a host. Choose an unsafe downgrade"
+    if wanted < SHARE_GROUPS and (groups := groups_with_share_settings(draft.image)):
+        return f"level {wanted} has no share groups: delete their settings from the groups {groups[:10]}"
     for node_id, broker in sorted(draft.image.brokers.items()):
         levels = sessions.levels.get(node_id)
         if levels is None or (wanted != held and broker.fenced):

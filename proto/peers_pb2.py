@@ -25,67 +25,68 @@ _sym_db = _symbol_database.Default()
 from quorumlog.proto import controller_pb2 as quorumlog_dot_proto_dot_controller__pb2
 from quorumlog.proto import raft_pb2 as quorumlog_dot_proto_dot_raft__pb2
 from quorumlog.proto import replication_pb2 as quorumlog_dot_proto_dot_replication__pb2
+from quorumlog.proto import shares_pb2 as quorumlog_dot_proto_dot_shares__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bquorumlog/proto/peers.proto\x12\tquorumlog\x1a quorumlog/proto/controller.proto\x1a\x1aquorumlog/proto/raft.proto\x1a!quorumlog/proto/replication.proto\"\x07\n\x05\x45mpty\"\xa7\x01\n\x10\x43ontrollerAnswer\x12\x36\n\x05reply\x18\x01 \x01(\x0b\x32%.quorumlog.controller.ControllerReplyH\x00\x12%\n\x07refusal\x18\x02 \x01(\x0b\x32\x12.quorumlog.RefusalH\x00\x12\x1a\n\x10other_controller\x18\x03 \x01(\x11H\x00\x12\r\n\x05index\x18\x04 \x01(\x03\x42\t\n\x07outcome\".\n\x07Refusal\x12\x12\n\nerror_code\x18\x01 \x01(\x11\x12\x0f\n\x07message\x18\x02 \x01(\t\"\x1e\n\rMetadataIndex\x12\r\n\x05index\x18\x01 \x01(\x04\"~\n\x0eMetadataUpdate\x12\r\n\x05index\x18\x01 \x01(\x03\x12\x12\n\x08snapshot\x18\x02 \x01(\x0cH\x00\x12\x11\n\x07records\x18\x03 \x01(\x0cH\x00\x12+\n\x06voters\x18\x04 \x01(\x0b\x32\x19.quorumlog.VoterAddressesH\x00\x42\t\n\x07\x63ontent\"C\n\x08Identity\x12\x0f\n\x07process\x18\x01 \x01(\t\x12&\n\nregistered\x18\x02 \x01(\x0b\x32\x12.quorumlog.Address\"%\n\x07\x41\x64\x64ress\x12\x0c\n\x04host\x18\x01 \x01(\t\x12\x0c\n\x04port\x18\x02 \x01(\r\"\x80\x01\n\x0eVoterAddresses\x12/\n\x06voters\x18\x01 \x03(\x0b\x32\x1f.quorumlog.VoterAddresses.Voter\x1a=\n\x05Voter\x12\x0f\n\x07node_id\x18\x01 \x01(\x05\x12#\n\x07\x61\x64\x64ress\x18\x02 \x01(\x0b\x32\x12.quorumlog.Address\"\xc6\x01\n\x0bQuorumState\x12\x0e\n\x06leader\x18\x01 \x01(\x05\x12\x0c\n\x04term\x18\x02 \x01(\x03\x12\x14\n\x0c\x63ommit_index\x18\x03 \x01(\x03\x12.\n\x07members\x18\x04 \x03(\x0b\x32\x1d.quorumlog.QuorumState.Member\x1aS\n\x06Member\x12\x0f\n\x07node_id\x18\x01 \x01(\x05\x12\x12\n\nlast_index\x18\x02 \x01(\x03\x12\x12\n\nstorage_id\x18\x03 \x01(\x0c\x12\x10\n\x08is_voter\x18\x04 \x01(\x08\"\xb8\x01\n\x0bVoterChange\x12)\n\x04kind\x18\x01 \x01(\x0e\x32\x1b.quorumlog.VoterChange.Kind\x12\x0f\n\x07node_id\x18\x02 \x01(\x05\x12\x12\n\ntimeout_ms\x18\x03 \x01(\r\x12\x12\n\nstorage_id\x18\x04 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x05 \x01(\t\"4\n\x04Kind\x12\x0b\n\x07NO_KIND\x10\x00\x12\x07\n\x03\x41\x44\x44\x10\x01\x12\n\n\x06REMOVE\x10\x02\x12\n\n\x06UPDATE\x10\x03\"\xd5\x01\n\x12VoterChangeOutcome\x12\x36\n\x07outcome\x18\x01 \x01(\x0e\x32%.quorumlog.VoterChangeOutcome.Outcome\x12\x0e\n\x06reason\x18\x02 \x01(\t\"w\n\x07Outcome\x12\x0e\n\nNOT_LEADER\x10\x00\x12\r\n\tCOMMITTED\x10\x01\x12\x08\n\x04\x42USY\x10\x02\x12\x0c\n\x08IS_VOTER\x10\x03\x12\x0c\n\x08NO_VOTER\x10\x04\x12\x0b\n\x07REFUSED\x10\x05\x12\r\n\tTIMED_OUT\x10\x06\x12\x0b\n\x07UNKNOWN\x10\x07\"\x1b\n\nErrorCodes\x12\r\n\x05\x63odes\x18\x01 \x03(\x11\"\xdc\x01\n\x13TransactionQuestion\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x13\n\x0bproducer_id\x18\x02 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x03 \x01(\x05\x12\x11\n\tis_adding\x18\x04 \x01(\x08\x12<\n\npartitions\x18\x05 \x03(\x0b\x32(.quorumlog.TransactionQuestion.Partition\x1a-\n\tPartition\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\"\xbd\x02\n\x0cMarkerOrders\x12-\n\x06orders\x18\x01 \x03(\x0b\x32\x1d.quorumlog.MarkerOrders.Order\x1a\x43\n\x06Target\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x1a\xb8\x01\n\x05Order\x12\x13\n\x0bproducer_id\x18\x01 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x02 \x01(\x05\x12\x11\n\tis_commit\x18\x03 \x01(\x08\x12\x11\n\tis_strict\x18\x04 \x01(\x08\x12\x19\n\x11\x63oordinator_epoch\x18\x05 \x01(\x05\x12\x10\n\x08\x64\x65\x63ision\x18\x06 \x01(\x03\x12/\n\x07targets\x18\x07 \x03(\x0b\x32\x1e.quorumlog.MarkerOrders.Target\"S\n\x0e\x46orwardedBatch\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\r\n\x05\x62\x61tch\x18\x03 \x01(\x0c\x12\x10\n\x08topic_id\x18\x04 \x01(\x0c\"I\n\rAppendOutcome\x12\x12\n\nerror_code\x18\x01 \x01(\x11\x12\x0f\n\x07message\x18\x02 \x01(\t\x12\x13\n\x0b\x62\x61se_offset\x18\x03 \x01(\x12\"_\n\x0fRegistryRequest\x12\x0e\n\x06method\x18\x01 \x01(\t\x12\x0c\n\x04path\x18\x02 \x01(\t\x12\r\n\x05query\x18\x03 \x01(\t\x12\x11\n\ttakes_all\x18\x04 \x01(\x08\x12\x0c\n\x04\x62ody\x18\x05 \x01(\x0c\"=\n\x0eRegistryAnswer\x12\x0e\n\x06status\x18\x01 \x01(\r\x12\r\n\x05\x61\x62out\x18\x02 \x03(\x0c\x12\x0c\n\x04\x62ody\x18\x03 \x01(\x0c\x32\xf3\x02\n\x04Peer\x12\x36\n\x04raft\x12\x18.quorumlog.raft.Envelope\x1a\x10.quorumlog.Empty(\x01\x30\x01\x12_\n\x0breplication\x12&.quorumlog.replication.FollowerMessage\x1a$.quorumlog.replication.LeaderMessage(\x01\x30\x01\x12W\n\x0bKeepSession\x12\'.quorumlog.controller.ControllerRequest\x1a\x1b.quorumlog.ControllerAnswer(\x01\x30\x01\x12\x42\n\x0fObserveMetadata\x12\x10.quorumlog.Empty\x1a\x19.quorumlog.MetadataUpdate(\x01\x30\x01\x12\x35\n\x08Identify\x12\x10.quorumlog.Empty\x1a\x13.quorumlog.Identity(\x01\x30\x01\x32\x82\x05\n\x04\x43\x61ll\x12Y\n\x11RequestController\x12\'.quorumlog.controller.ControllerRequest\x1a\x1b.quorumlog.ControllerAnswer\x12@\n\nAwaitImage\x12\x18.quorumlog.MetadataIndex\x1a\x18.quorumlog.MetadataIndex\x12:\n\x0e\x44\x65scribeQuorum\x12\x10.quorumlog.Empty\x1a\x16.quorumlog.QuorumState\x12\x45\n\x0c\x43hangeVoters\x12\x16.quorumlog.VoterChange\x1a\x1d.quorumlog.VoterChangeOutcome\x12\x42\n\x11\x45xchangeAddresses\x12\x12.quorumlog.Address\x1a\x19.quorumlog.VoterAddresses\x12J\n\x11VerifyTransaction\x12\x1e.quorumlog.TransactionQuestion\x1a\x15.quorumlog.ErrorCodes\x12>\n\x0cWriteMarkers\x12\x17.quorumlog.MarkerOrders\x1a\x15.quorumlog.ErrorCodes\x12\x42\n\x0b\x41ppendBatch\x12\x19.quorumlog.ForwardedBatch\x1a\x18.quorumlog.AppendOutcome\x12\x46\n\rServeRegistry\x12\x1a.quorumlog.RegistryRequest\x1a\x19.quorumlog.RegistryAnswerb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bquorumlog/proto/peers.proto\x12\tquorumlog\x1a quorumlog/proto/controller.proto\x1a\x1aquorumlog/proto/raft.proto\x1a!quorumlog/proto/replication.proto\x1a\x1cquorumlog/proto/shares.proto\"\x07\n\x05\x45mpty\"\xa7\x01\n\x10\x43ontrollerAnswer\x12\x36\n\x05reply\x18\x01 \x01(\x0b\x32%.quorumlog.controller.ControllerReplyH\x00\x12%\n\x07refusal\x18\x02 \x01(\x0b\x32\x12.quorumlog.RefusalH\x00\x12\x1a\n\x10other_controller\x18\x03 \x01(\x11H\x00\x12\r\n\x05index\x18\x04 \x01(\x03\x42\t\n\x07outcome\".\n\x07Refusal\x12\x12\n\nerror_code\x18\x01 \x01(\x11\x12\x0f\n\x07message\x18\x02 \x01(\t\"\x1e\n\rMetadataIndex\x12\r\n\x05index\x18\x01 \x01(\x04\"~\n\x0eMetadataUpdate\x12\r\n\x05index\x18\x01 \x01(\x03\x12\x12\n\x08snapshot\x18\x02 \x01(\x0cH\x00\x12\x11\n\x07records\x18\x03 \x01(\x0cH\x00\x12+\n\x06voters\x18\x04 \x01(\x0b\x32\x19.quorumlog.VoterAddressesH\x00\x42\t\n\x07\x63ontent\"C\n\x08Identity\x12\x0f\n\x07process\x18\x01 \x01(\t\x12&\n\nregistered\x18\x02 \x01(\x0b\x32\x12.quorumlog.Address\"%\n\x07\x41\x64\x64ress\x12\x0c\n\x04host\x18\x01 \x01(\t\x12\x0c\n\x04port\x18\x02 \x01(\r\"\x80\x01\n\x0eVoterAddresses\x12/\n\x06voters\x18\x01 \x03(\x0b\x32\x1f.quorumlog.VoterAddresses.Voter\x1a=\n\x05Voter\x12\x0f\n\x07node_id\x18\x01 \x01(\x05\x12#\n\x07\x61\x64\x64ress\x18\x02 \x01(\x0b\x32\x12.quorumlog.Address\"\xc6\x01\n\x0bQuorumState\x12\x0e\n\x06leader\x18\x01 \x01(\x05\x12\x0c\n\x04term\x18\x02 \x01(\x03\x12\x14\n\x0c\x63ommit_index\x18\x03 \x01(\x03\x12.\n\x07members\x18\x04 \x03(\x0b\x32\x1d.quorumlog.QuorumState.Member\x1aS\n\x06Member\x12\x0f\n\x07node_id\x18\x01 \x01(\x05\x12\x12\n\nlast_index\x18\x02 \x01(\x03\x12\x12\n\nstorage_id\x18\x03 \x01(\x0c\x12\x10\n\x08is_voter\x18\x04 \x01(\x08\"\xb8\x01\n\x0bVoterChange\x12)\n\x04kind\x18\x01 \x01(\x0e\x32\x1b.quorumlog.VoterChange.Kind\x12\x0f\n\x07node_id\x18\x02 \x01(\x05\x12\x12\n\ntimeout_ms\x18\x03 \x01(\r\x12\x12\n\nstorage_id\x18\x04 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x05 \x01(\t\"4\n\x04Kind\x12\x0b\n\x07NO_KIND\x10\x00\x12\x07\n\x03\x41\x44\x44\x10\x01\x12\n\n\x06REMOVE\x10\x02\x12\n\n\x06UPDATE\x10\x03\"\xd5\x01\n\x12VoterChangeOutcome\x12\x36\n\x07outcome\x18\x01 \x01(\x0e\x32%.quorumlog.VoterChangeOutcome.Outcome\x12\x0e\n\x06reason\x18\x02 \x01(\t\"w\n\x07Outcome\x12\x0e\n\nNOT_LEADER\x10\x00\x12\r\n\tCOMMITTED\x10\x01\x12\x08\n\x04\x42USY\x10\x02\x12\x0c\n\x08IS_VOTER\x10\x03\x12\x0c\n\x08NO_VOTER\x10\x04\x12\x0b\n\x07REFUSED\x10\x05\x12\r\n\tTIMED_OUT\x10\x06\x12\x0b\n\x07UNKNOWN\x10\x07\"\x1b\n\nErrorCodes\x12\r\n\x05\x63odes\x18\x01 \x03(\x11\"\xdc\x01\n\x13TransactionQuestion\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x13\n\x0bproducer_id\x18\x02 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x03 \x01(\x05\x12\x11\n\tis_adding\x18\x04 \x01(\x08\x12<\n\npartitions\x18\x05 \x03(\x0b\x32(.quorumlog.TransactionQuestion.Partition\x1a-\n\tPartition\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\"\xbd\x02\n\x0cMarkerOrders\x12-\n\x06orders\x18\x01 \x03(\x0b\x32\x1d.quorumlog.MarkerOrders.Order\x1a\x43\n\x06Target\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x1a\xb8\x01\n\x05Order\x12\x13\n\x0bproducer_id\x18\x01 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x02 \x01(\x05\x12\x11\n\tis_commit\x18\x03 \x01(\x08\x12\x11\n\tis_strict\x18\x04 \x01(\x08\x12\x19\n\x11\x63oordinator_epoch\x18\x05 \x01(\x05\x12\x10\n\x08\x64\x65\x63ision\x18\x06 \x01(\x03\x12/\n\x07targets\x18\x07 \x03(\x0b\x32\x1e.quorumlog.MarkerOrders.Target\"S\n\x0e\x46orwardedBatch\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\r\n\x05\x62\x61tch\x18\x03 \x01(\x0c\x12\x10\n\x08topic_id\x18\x04 \x01(\x0c\"I\n\rAppendOutcome\x12\x12\n\nerror_code\x18\x01 \x01(\x11\x12\x0f\n\x07message\x18\x02 \x01(\t\x12\x13\n\x0b\x62\x61se_offset\x18\x03 \x01(\x12\"_\n\x0fRegistryRequest\x12\x0e\n\x06method\x18\x01 \x01(\t\x12\x0c\n\x04path\x18\x02 \x01(\t\x12\r\n\x05query\x18\x03 \x01(\t\x12\x11\n\ttakes_all\x18\x04 \x01(\x08\x12\x0c\n\x04\x62ody\x18\x05 \x01(\x0c\"=\n\x0eRegistryAnswer\x12\x0e\n\x06status\x18\x01 \x01(\r\x12\r\n\x05\x61\x62out\x18\x02 \x03(\x0c\x12\x0c\n\x04\x62ody\x18\x03 \x01(\x0c\x32\xf3\x02\n\x04Peer\x12\x36\n\x04raft\x12\x18.quorumlog.raft.Envelope\x1a\x10.quorumlog.Empty(\x01\x30\x01\x12_\n\x0breplication\x12&.quorumlog.replication.FollowerMessage\x1a$.quorumlog.replication.LeaderMessage(\x01\x30\x01\x12W\n\x0bKeepSession\x12\'.quorumlog.controller.ControllerRequest\x1a\x1b.quorumlog.ControllerAnswer(\x01\x30\x01\x12\x42\n\x0fObserveMetadata\x12\x10.quorumlog.Empty\x1a\x19.quorumlog.MetadataUpdate(\x01\x30\x01\x12\x35\n\x08Identify\x12\x10.quorumlog.Empty\x1a\x13.quorumlog.Identity(\x01\x30\x01\x32\xa5\x06\n\x04\x43\x61ll\x12Y\n\x11RequestController\x12\'.quorumlog.controller.ControllerRequest\x1a\x1b.quorumlog.ControllerAnswer\x12@\n\nAwaitImage\x12\x18.quorumlog.MetadataIndex\x1a\x18.quorumlog.MetadataIndex\x12:\n\x0e\x44\x65scribeQuorum\x12\x10.quorumlog.Empty\x1a\x16.quorumlog.QuorumState\x12\x45\n\x0c\x43hangeVoters\x12\x16.quorumlog.VoterChange\x1a\x1d.quorumlog.VoterChangeOutcome\x12\x42\n\x11\x45xchangeAddresses\x12\x12.quorumlog.Address\x1a\x19.quorumlog.VoterAddresses\x12J\n\x11VerifyTransaction\x12\x1e.quorumlog.TransactionQuestion\x1a\x15.quorumlog.ErrorCodes\x12>\n\x0cWriteMarkers\x12\x17.quorumlog.MarkerOrders\x1a\x15.quorumlog.ErrorCodes\x12\x42\n\x0b\x41ppendBatch\x12\x19.quorumlog.ForwardedBatch\x1a\x18.quorumlog.AppendOutcome\x12V\n\rKeepPositions\x12\".quorumlog.shares.PositionRequests\x1a!.quorumlog.shares.PositionAnswers\x12I\n\rInspectShares\x12\x1c.quorumlog.shares.Inspection\x1a\x1a.quorumlog.shares.Findings\x12\x46\n\rServeRegistry\x12\x1a.quorumlog.RegistryRequest\x1a\x19.quorumlog.RegistryAnswerb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'quorumlog.proto.peers_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_EMPTY']._serialized_start=139
-  _globals['_EMPTY']._serialized_end=146
-  _globals['_CONTROLLERANSWER']._serialized_start=149
-  _globals['_CONTROLLERANSWER']._serialized_end=316
-  _globals['_REFUSAL']._serialized_start=318
-  _globals['_REFUSAL']._serialized_end=364
-  _globals['_METADATAINDEX']._serialized_start=366
-  _globals['_METADATAINDEX']._serialized_end=396
-  _globals['_METADATAUPDATE']._serialized_start=398
-  _globals['_METADATAUPDATE']._serialized_end=524
-  _globals['_IDENTITY']._serialized_start=526
-  _globals['_IDENTITY']._serialized_end=593
-  _globals['_ADDRESS']._serialized_start=595
-  _globals['_ADDRESS']._serialized_end=632
-  _globals['_VOTERADDRESSES']._serialized_start=635
-  _globals['_VOTERADDRESSES']._serialized_end=763
-  _globals['_VOTERADDRESSES_VOTER']._serialized_start=702
-  _globals['_VOTERADDRESSES_VOTER']._serialized_end=763
-  _globals['_QUORUMSTATE']._serialized_start=766
-  _globals['_QUORUMSTATE']._serialized_end=964
-  _globals['_QUORUMSTATE_MEMBER']._serialized_start=881
-  _globals['_QUORUMSTATE_MEMBER']._serialized_end=964
-  _globals['_VOTERCHANGE']._serialized_start=967
-  _globals['_VOTERCHANGE']._serialized_end=1151
-  _globals['_VOTERCHANGE_KIND']._serialized_start=1099
-  _globals['_VOTERCHANGE_KIND']._serialized_end=1151
-  _globals['_VOTERCHANGEOUTCOME']._serialized_start=1154
-  _globals['_VOTERCHANGEOUTCOME']._serialized_end=1367
-  _globals['_VOTERCHANGEOUTCOME_OUTCOME']._serialized_start=1248
-  _globals['_VOTERCHANGEOUTCOME_OUTCOME']._serialized_end=1367
-  _globals['_ERRORCODES']._serialized_start=1369
-  _globals['_ERRORCODES']._serialized_end=1396
-  _globals['_TRANSACTIONQUESTION']._serialized_start=1399
-  _globals['_TRANSACTIONQUESTION']._serialized_end=1619
-  _globals['_TRANSACTIONQUESTION_PARTITION']._serialized_start=1574
-  _globals['_TRANSACTIONQUESTION_PARTITION']._serialized_end=1619
-  _globals['_MARKERORDERS']._serialized_start=1622
-  _globals['_MARKERORDERS']._serialized_end=1939
-  _globals['_MARKERORDERS_TARGET']._serialized_start=1685
-  _globals['_MARKERORDERS_TARGET']._serialized_end=1752
-  _globals['_MARKERORDERS_ORDER']._serialized_start=1755
-  _globals['_MARKERORDERS_ORDER']._serialized_end=1939
-  _globals['_FORWARDEDBATCH']._serialized_start=1941
-  _globals['_FORWARDEDBATCH']._serialized_end=2024
-  _globals['_APPENDOUTCOME']._serialized_start=2026
-  _globals['_APPENDOUTCOME']._serialized_end=2099
-  _globals['_REGISTRYREQUEST']._serialized_start=2101
-  _globals['_REGISTRYREQUEST']._serialized_end=2196
-  _globals['_REGISTRYANSWER']._serialized_start=2198
-  _globals['_REGISTRYANSWER']._serialized_end=2259
-  _globals['_PEER']._serialized_start=2262
-  _globals['_PEER']._serialized_end=2633
-  _globals['_CALL']._serialized_start=2636
-  _globals['_CALL']._serialized_end=3278
+  _globals['_EMPTY']._serialized_start=169
+  _globals['_EMPTY']._serialized_end=176
+  _globals['_CONTROLLERANSWER']._serialized_start=179
+  _globals['_CONTROLLERANSWER']._serialized_end=346
+  _globals['_REFUSAL']._serialized_start=348
+  _globals['_REFUSAL']._serialized_end=394
+  _globals['_METADATAINDEX']._serialized_start=396
+  _globals['_METADATAINDEX']._serialized_end=426
+  _globals['_METADATAUPDATE']._serialized_start=428
+  _globals['_METADATAUPDATE']._serialized_end=554
+  _globals['_IDENTITY']._serialized_start=556
+  _globals['_IDENTITY']._serialized_end=623
+  _globals['_ADDRESS']._serialized_start=625
+  _globals['_ADDRESS']._serialized_end=662
+  _globals['_VOTERADDRESSES']._serialized_start=665
+  _globals['_VOTERADDRESSES']._serialized_end=793
+  _globals['_VOTERADDRESSES_VOTER']._serialized_start=732
+  _globals['_VOTERADDRESSES_VOTER']._serialized_end=793
+  _globals['_QUORUMSTATE']._serialized_start=796
+  _globals['_QUORUMSTATE']._serialized_end=994
+  _globals['_QUORUMSTATE_MEMBER']._serialized_start=911
+  _globals['_QUORUMSTATE_MEMBER']._serialized_end=994
+  _globals['_VOTERCHANGE']._serialized_start=997
+  _globals['_VOTERCHANGE']._serialized_end=1181
+  _globals['_VOTERCHANGE_KIND']._serialized_start=1129
+  _globals['_VOTERCHANGE_KIND']._serialized_end=1181
+  _globals['_VOTERCHANGEOUTCOME']._serialized_start=1184
+  _globals['_VOTERCHANGEOUTCOME']._serialized_end=1397
+  _globals['_VOTERCHANGEOUTCOME_OUTCOME']._serialized_start=1278
+  _globals['_VOTERCHANGEOUTCOME_OUTCOME']._serialized_end=1397
+  _globals['_ERRORCODES']._serialized_start=1399
+  _globals['_ERRORCODES']._serialized_end=1426
+  _globals['_TRANSACTIONQUESTION']._serialized_start=1429
+  _globals['_TRANSACTIONQUESTION']._serialized_end=1649
+  _globals['_TRANSACTIONQUESTION_PARTITION']._serialized_start=1604
+  _globals['_TRANSACTIONQUESTION_PARTITION']._serialized_end=1649
+  _globals['_MARKERORDERS']._serialized_start=1652
+  _globals['_MARKERORDERS']._serialized_end=1969
+  _globals['_MARKERORDERS_TARGET']._serialized_start=1715
+  _globals['_MARKERORDERS_TARGET']._serialized_end=1782
+  _globals['_MARKERORDERS_ORDER']._serialized_start=1785
+  _globals['_MARKERORDERS_ORDER']._serialized_end=1969
+  _globals['_FORWARDEDBATCH']._serialized_start=1971
+  _globals['_FORWARDEDBATCH']._serialized_end=2054
+  _globals['_APPENDOUTCOME']._serialized_start=2056
+  _globals['_APPENDOUTCOME']._serialized_end=2129
+  _globals['_REGISTRYREQUEST']._serialized_start=2131
+  _globals['_REGISTRYREQUEST']._serialized_end=2226
+  _globals['_REGISTRYANSWER']._serialized_start=2228
+  _globals['_REGISTRYANSWER']._serialized_end=2289
+  _globals['_PEER']._serialized_start=2292
+  _globals['_PEER']._serialized_end=2663
+  _globals['_CALL']._serialized_start=2666
+  _globals['_CALL']._serialized_end=3471
 # @@protoc_insertion_point(module_scope)

@@ -1,6 +1,7 @@
 from quorumlog.proto import controller_pb2 as _controller_pb2
 from quorumlog.proto import raft_pb2 as _raft_pb2
 from quorumlog.proto import replication_pb2 as _replication_pb2
+from quorumlog.proto import shares_pb2 as _shares_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor

@@ -18,10 +18,12 @@ from ..replicas.evacuation import on_changed_lists
 from ..requests import AlterConfigs, AlterConfigsReply, ConfigChange, ConfigOperation, ResourceChanges, ResourceResult
 from .broker import BROKER_SETTINGS, check_broker_config
 from .client_metrics import CLIENT_METRICS_SETTINGS, check_client_metrics
-from .group import GROUP_SETTINGS, check_group_config
+from .dead_letters import check_dead_letter_topics
+from .group import GROUP_SETTINGS, check_group_config, check_has_share_groups
 from .maintenance import NODE_LISTS
 from .protection import check_settings_are_safe
 from .setting import Setting, SettingType, layers, setting_named, split_list
+from .share import SHARE_GROUP_SETTINGS
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
 from .unknown import unknown_setting
 
@@ -79,6 +81,7 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
     _check_together(draft, resource)
     if resource.kind is ResourceKind.TOPIC:
         check_settings_are_safe(before, draft.image, resource.name, draft.config.broker_defaults)
+    _check_share_groups(draft, before, resource)
     _follow_up(draft, before, set(keys), resource.name if resource.kind is ResourceKind.TOPIC else None)
 
 
@@ -103,6 +106,13 @@ def _check_together(draft: Draft, resource: ResourceChanges) -> None:
             check_client_metrics(draft.image.client_metrics_configs.get(resource.name, {}))
         case _:
             assert_never(resource.kind)
+
+
+def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) -> None:
+    image, is_group = draft.image, resource.kind is ResourceKind.GROUP
+    if is_group and not SHARE_GROUP_SETTINGS.keys().isdisjoint(image.group_configs.get(resource.name, ())):
+        check_has_share_groups(image, ErrorCode.invalid_config)
+    check_dead_letter_topics(before, image, [resource.name] if is_group else image.group_configs, draft.config.broker_defaults)
 
 
 def _table_and_values(image: Image, resource: ResourceChanges) -> tuple[Mapping[str, Setting], Mapping[str, str]]:

@@ -1,11 +1,11 @@
-"""The settings of consumer groups and of their coordinators: as the code that obeys them reads them, and as tables of names.
+"""The settings of groups and of their coordinators: as the code that obeys them reads them, and as tables of names.
 
-A broker's are read when its node starts (as in Kafka). Two of them a group may have of its own, altered while it lives, within
-bounds that are the broker's: the GROUP resource of KIP-848.
+A broker's are read when its node starts (as in Kafka). A group may have its own, altered while it lives, within bounds that are
+the broker's: the GROUP resource of KIP-848. `share.py` has those of share groups.
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields
 from functools import lru_cache
 from typing import Any
 
@@ -14,6 +14,7 @@ from immutables import Map
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
+from ..features import FEATURE, SHARE_GROUPS
 from ..image import Image
 from .setting import (
     INT_MAX,
@@ -28,6 +29,7 @@ from .setting import (
     selected,
     table_of,
 )
+from .share import SHARE_BROKER_SETTINGS, SHARE_GROUP_SETTINGS, ShareConfig
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +50,8 @@ class GroupConfig:
     offsets_retention_minutes: int = 10_080
     offsets_retention_check_interval_ms: int = 600_000
     offsets_commit_timeout_ms: int = 5_000
+    group_share_max_size: int = 200
+    share: ShareConfig = field(default_factory=ShareConfig)
 
 
 SESSION_TIMEOUT = "consumer.session.timeout.ms"
@@ -161,6 +165,7 @@ COORDINATOR_SETTINGS = table_of(
             "segment.bytes of __consumer_offsets. It applies when the topic is created.",
             least=1 << 20,
         ),
+        *SHARE_BROKER_SETTINGS.values(),
     ]
 )
 
@@ -185,6 +190,7 @@ GROUP_SETTINGS = table_of(
             least=1,
             most=INT_MAX,
         ),
+        *SHARE_GROUP_SETTINGS.values(),
     ]
 )
 
@@ -203,30 +209,28 @@ def effective_group_config(image: Image, group_id: str, broker_defaults: Mapping
 @lru_cache(maxsize=1024)
 def _group_config(static: frozenset[tuple[str, str]], given: Map[str, str] | None) -> GroupConfig:
     broker_defaults = dict(static)
-    if given is None:
-        return _coordinator_config(broker_defaults)
-    within = {
-        name: _within_bounds(name, int(GROUP_SETTINGS[name].parse(value)), broker_defaults) for name, value in given.items()
+    own = {
+        name: _within_bounds(name, _group_value(name, given or {}, broker_defaults), broker_defaults) for name in GROUP_SETTINGS
     }
-    changed: dict[str, Any] = {f"group_{name.replace('.', '_')}": value for name, value in within.items()}
-    return replace(_group_config(static, None), **changed)
-
-
-def _coordinator_config(broker_defaults: Mapping[str, str]) -> GroupConfig:
-    values: dict[str, Any] = {}
-    for field in fields(GroupConfig):
-        setting = COORDINATOR_SETTINGS[field.name.replace("_", ".")]
-        value = coordinator_value(setting.name, broker_defaults)
-        values[field.name] = tuple(str(value).split(",")) if setting.type is SettingType.LIST else value
+    share: dict[str, Any] = {one.name: own[one.name.replace("_", ".")] for one in fields(ShareConfig)}
+    values: dict[str, Any] = {"share": ShareConfig(**share)}
+    for one in fields(GroupConfig):
+        if (setting := COORDINATOR_SETTINGS.get(one.name.replace("_", "."))) is not None:
+            value = own.get(setting.name.removeprefix("group."), coordinator_value(setting.name, broker_defaults))
+            values[one.name] = tuple(str(value).split(",")) if setting.type is SettingType.LIST else value
     return GroupConfig(**values)
+
+
+def _group_value(name: str, given: Mapping[str, str], broker_defaults: Mapping[str, str]) -> Value:
+    setting = GROUP_SETTINGS[name]
+    return setting.value_of(given.get(name, broker_defaults.get(setting.broker_name, setting.default)))
 
 
 def check_coordinator_config(broker_defaults: Mapping[str, str]) -> None:
     """What a node may be started with. Raises INVALID_CONFIG."""
     for name, setting in COORDINATOR_SETTINGS.items():
         setting.parse(broker_defaults.get(name, setting.default))
-    own = {name: str(coordinator_value(setting.broker_name, broker_defaults)) for name, setting in GROUP_SETTINGS.items()}
-    check_group_config(own, broker_defaults)
+    check_group_config({name: str(_group_value(name, {}, broker_defaults)) for name in GROUP_SETTINGS}, broker_defaults)
 
 
 def _bounds(name: str, broker_defaults: Mapping[str, str]) -> tuple[int, int]:
@@ -236,28 +240,38 @@ def _bounds(name: str, broker_defaults: Mapping[str, str]) -> tuple[int, int]:
     return int(least), int(most)
 
 
-def _within_bounds(name: str, value: int, broker_defaults: Mapping[str, str]) -> int:
+def _within_bounds(name: str, value: Value, broker_defaults: Mapping[str, str]) -> Value:
     """A value that was allowed once: a node with other bounds, started since, takes the nearest that it allows."""
+    if not GROUP_SETTINGS[name].broker_name:
+        return value
     least, most = _bounds(name, broker_defaults)
-    return max(least, min(most, value))
+    return max(least, min(most, int(value)))
 
 
 def check_group_config(given: Mapping[str, str], broker_defaults: Mapping[str, str]) -> None:
     """What holds between a group's settings, and between them and the broker's. Raises INVALID_CONFIG."""
     for name, text in sorted(given.items()):
-        least, most = _bounds(name, broker_defaults)
-        if not least <= int(text) <= most:
-            raise ClusterError(ErrorCode.invalid_config, f"{name} is {text}; the brokers allow {least} to {most}")
-    values = {
-        name: int(given.get(name, coordinator_value(setting.broker_name, broker_defaults)))
-        for name, setting in GROUP_SETTINGS.items()
-    }
-    if values[SESSION_TIMEOUT] <= values[HEARTBEAT_INTERVAL]:
-        raise ClusterError(
-            ErrorCode.invalid_config,
-            f"{SESSION_TIMEOUT} is {values[SESSION_TIMEOUT]}; it must be more than {HEARTBEAT_INTERVAL}, "
-            f"which is {values[HEARTBEAT_INTERVAL]}",
-        )
+        if GROUP_SETTINGS[name].broker_name:
+            least, most = _bounds(name, broker_defaults)
+            if not least <= int(text) <= most:
+                raise ClusterError(ErrorCode.invalid_config, f"{name} is {text}; the brokers allow {least} to {most}")
+    for kind in ("consumer", "share"):
+        session, heartbeat = f"{kind}.session.timeout.ms", f"{kind}.heartbeat.interval.ms"
+        session_ms, heartbeat_ms = (int(_group_value(name, given, broker_defaults)) for name in (session, heartbeat))
+        if session_ms <= heartbeat_ms:
+            message = f"{session} is {session_ms}; it must be more than {heartbeat}, which is {heartbeat_ms}"
+            raise ClusterError(ErrorCode.invalid_config, message)
+
+
+def groups_with_share_settings(image: Image) -> list[str]:
+    """A node below the level of share groups could not read their settings."""
+    return sorted(name for name, given in image.group_configs.items() if not SHARE_GROUP_SETTINGS.keys().isdisjoint(given))
+
+
+def check_has_share_groups(image: Image, code: ErrorCode) -> None:
+    """Raises `code` if the level of the cluster is too low."""
+    if image.level < SHARE_GROUPS:
+        raise ClusterError(code, f"share groups need level {SHARE_GROUPS} of {FEATURE}, and the cluster has {image.level}")
 
 
 def describe_group_config(
@@ -272,4 +286,5 @@ def _layers(setting: Setting, given: Mapping[str, str], broker_defaults: Mapping
     """Kafka has a group's own value and the default, which is what the broker has."""
     if setting.name in given:
         yield Synonym(setting.name, given[setting.name], SettingSource.GROUP)
-    yield Synonym(setting.broker_name, str(coordinator_value(setting.broker_name, broker_defaults)), SettingSource.DEFAULT)
+    default = broker_defaults.get(setting.broker_name, setting.default)
+    yield Synonym(setting.broker_name or setting.name, default, SettingSource.DEFAULT)

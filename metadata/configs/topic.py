@@ -51,6 +51,7 @@ class TopicConfig:
     min_cleanable_dirty_ratio: float = 0.5
     min_compaction_lag_ms: int = 0
     max_compaction_lag_ms: int = LONG_MAX
+    errors_deadletterqueue_group_enable: bool = False
     quorumlog_allow_unsafe_changes: bool = False
     quorumlog_compaction_request: int = 0
     quorumlog_dedup_ids_max: int = 1_000_000
@@ -336,6 +337,13 @@ TOPIC_SETTINGS = table_of(
             "not deduplicated.",
             "",
             most=7 * 24 * 3600 * 1000,
+        ),
+        Setting(
+            "errors.deadletterqueue.group.enable",
+            SettingType.BOOLEAN,
+            "false",
+            "Whether share groups can write their dead letters to this topic.",
+            "",
         ),
         Setting(
             "quorumlog.record.validation",

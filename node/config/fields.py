@@ -32,5 +32,5 @@ def of_coordinators(name: str) -> Any:
     """A field as the table of coordinators' settings has it."""
     known = COORDINATOR_SETTINGS[name]
     is_number = known.type in (SettingType.INT, SettingType.SHORT, SettingType.LONG)
-    default = int(known.default) if is_number else known.default
+    default = known.value_of(known.default)
     return setting(known.documentation, default, least=known.least if is_number else None, kafka=name)

@@ -7,17 +7,17 @@ from types import MappingProxyType
 
 from quorumlog.metadata.configs.broker import BROKER_SETTINGS
 
-from .access import AccessSettings
 from .address import Address, parse_address, parse_voters
 from .described import security_values
 from .fields import of_coordinators, setting
+from .sharing import ShareSettings
 
 LEADER_SELECTOR = "org.apache.kafka.common.replica.LeaderSelector"
 RACK_AWARE_SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NodeConfig(AccessSettings):
+class NodeConfig(ShareSettings):
     node_id: int = setting("Id of this node. It is unique in the cluster.", least=0)
     cluster_id: str = setting("Name of the cluster. Nodes of other clusters are refused.")
     data_dir: str = setting("Data directory. It must be formatted before the first start.")

@@ -37,7 +37,7 @@ def group_set(*pairs: tuple[str, str | None], operation: ConfigOperation = SET) 
 
 def test_table_and_dataclass_say_the_same() -> None:
     """Each field is a setting of coordinators, with the same default."""
-    assert {field.name.replace("_", ".") for field in fields(GroupConfig)} <= set(COORDINATOR_SETTINGS)
+    assert {field.name.replace("_", ".") for field in fields(GroupConfig)} - {"share"} <= set(COORDINATOR_SETTINGS)
     assert effective_group_config(Image("test"), "any", {}, 1) == GroupConfig()
 
 
@@ -81,7 +81,7 @@ def test_a_group_has_its_settings_altered(controller_of: ControllerOf) -> None:
         (SESSION, "60001", "45000 to 60000"),
         (HEARTBEAT, "4999", "5000 to 15000"),
         (HEARTBEAT, "soon", "whole number"),
-        ("share.session.timeout.ms", "50000", f"known are {HEARTBEAT}, {SESSION}"),
+        ("streams.session.timeout.ms", "50000", f"known are {HEARTBEAT}, {SESSION}"),
     ],
 )
 def test_refusals_name_what_is_allowed(controller_of: ControllerOf, key: str, value: str, sentence: str) -> None:
@@ -109,7 +109,9 @@ def test_a_node_with_contradictions_does_not_start() -> None:
 def test_descriptions_say_where_a_value_comes_from() -> None:
     """GROUP for the group's own; what the broker has is the default, as Kafka shows it."""
     image = with_group(consumer_session_timeout_ms="55000")
-    entries = describe_group_config(image, "readers", {"group.consumer.heartbeat.interval.ms": "6000"})
+    entries = describe_group_config(
+        image, "readers", {"group.consumer.heartbeat.interval.ms": "6000"}, names=[HEARTBEAT, SESSION]
+    )
     assert [(entry.name, entry.value, entry.source) for entry in entries] == [
         (HEARTBEAT, "6000", SettingSource.DEFAULT),
         (SESSION, "55000", SettingSource.GROUP),

@@ -1,0 +1,44 @@
+"""Whether a topic can take the dead letters of a share group. A topic that could drop or refuse a letter cannot."""
+
+from collections.abc import Iterable, Mapping
+
+from quorumlog.wire.errors import ClusterError, ErrorCode
+
+from ..image import Image
+from .group import coordinator_value
+from .share import DEAD_LETTER_CREATION, DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS
+from .topic import effective_topic_config
+
+
+def why_unusable(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> str | None:
+    """None if the topic can take dead letters, or will be created for them."""
+    prefix = str(coordinator_value(DEAD_LETTER_PREFIX, broker_defaults))
+    if topic.startswith("__") or topic in (".", ".."):
+        return "this name is reserved"
+    if not topic.startswith(prefix):
+        return f"its name must begin with {prefix!r} ({DEAD_LETTER_PREFIX})"
+    if topic not in image.topics:
+        is_created = coordinator_value(DEAD_LETTER_CREATION, broker_defaults)
+        return None if is_created else f"it does not exist; create it with {TAKES_DEAD_LETTERS}=true"
+    config = effective_topic_config(image, topic, broker_defaults)
+    problems = {
+        f"it needs the setting {TAKES_DEAD_LETTERS}=true": not config.errors_deadletterqueue_group_enable,
+        "it is compacted, so that one letter would replace another": config.is_compacted,
+        "it deduplicates, so that letters would be dropped": config.quorumlog_dedup_window_ms > 0,
+    }
+    return next((problem for problem, applies in problems.items() if applies), None)
+
+
+def check_dead_letter_topics(before: Image, after: Image, groups: Iterable[str], broker_defaults: Mapping[str, str]) -> None:
+    """Raises INVALID_CONFIG if a change gives one of these groups an unusable topic, or makes its topic unusable."""
+    for group_id in sorted(groups):
+        topic = _topic_of(after, group_id)
+        problem = why_unusable(after, topic, broker_defaults) if topic else None
+        if problem is not None and (topic != _topic_of(before, group_id) or not why_unusable(before, topic, broker_defaults)):
+            message = f"topic {topic!r} could not take the dead letters of group {group_id[:200]!r}: {problem}"
+            raise ClusterError(ErrorCode.invalid_config, message)
+
+
+def _topic_of(image: Image, group_id: str) -> str:
+    settings: Mapping[str, str] = image.group_configs.get(group_id, {})
+    return settings.get(DEAD_LETTER_TOPIC, "")

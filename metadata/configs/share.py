@@ -1,0 +1,174 @@
+"""The settings of share groups: Kafka's (KIP-932, KIP-1191, KIP-1222), and ours for back-off, order by key and expiry."""
+
+from dataclasses import dataclass, replace
+
+from .setting import INT_MAX, LONG_MAX, Setting, SettingType, table_of
+
+DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
+DEAD_LETTER_PREFIX = "errors.deadletterqueue.topic.name.prefix"
+DEAD_LETTER_CREATION = "errors.deadletterqueue.auto.create.topics.enable"
+TAKES_DEAD_LETTERS = "errors.deadletterqueue.group.enable"
+LOCKS_MAX, WAITING_MAX = "share.partition.max.record.locks", "share.partition.max.waiting.records"
+BY_DURATION = "by_duration:"
+DURATION = (
+    r"(?i:P(?=[0-9T])(?:([0-9]{1,9})D)?(?:T(?=[0-9])(?:([0-9]{1,9})H)?(?:([0-9]{1,9})M)?(?:([0-9]{1,12}(?:\.[0-9]{1,9})?)S)?)?)"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ShareConfig:
+    """The settings that count for one share group. Fields are named as in the tables."""
+
+    share_session_timeout_ms: int = 45_000
+    share_heartbeat_interval_ms: int = 5_000
+    share_record_lock_duration_ms: int = 30_000
+    share_delivery_count_limit: int = 5
+    share_partition_max_record_locks: int = 2_000
+    share_partition_max_waiting_records: int = 10_000
+    share_auto_offset_reset: str = "latest"
+    share_isolation_level: str = "read_uncommitted"
+    share_renew_acknowledge_enable: bool = True
+    share_backoff_ms: int = 0
+    share_backoff_max_ms: int = 300_000
+    share_ordering: str = "none"
+    share_record_expiry_ms: int = -1
+    share_record_expiry_header: str = ""
+    errors_deadletterqueue_topic_name: str = ""
+    errors_deadletterqueue_copy_record_enable: bool = False
+    errors_deadletterqueue_expired_enable: bool = False
+
+    @property
+    def has_expiry(self) -> bool:
+        return self.share_record_expiry_ms >= 0 or self.share_record_expiry_header != ""
+
+
+def _number(name: str, default: int, documentation: str, *, least: int = 1, most: int = INT_MAX) -> Setting:
+    return Setting(name, SettingType.INT, str(default), documentation, "", least=least, most=most)
+
+
+def _flag(name: str, default: bool, documentation: str) -> Setting:
+    return Setting(name, SettingType.BOOLEAN, str(default).lower(), documentation, "")
+
+
+def _text(name: str, default: str, documentation: str, *, pattern: str, form: str) -> Setting:
+    return Setting(name, SettingType.STRING, default, documentation, "", pattern=pattern, form=form)
+
+
+def _choice(name: str, documentation: str, *choices: str) -> Setting:
+    return Setting(name, SettingType.STRING, choices[0], documentation, "", choices=choices)
+
+
+def _of_broker(setting: Setting) -> Setting:
+    return replace(setting, broker_name=setting.name, read_only=True)
+
+
+# Brokers have a default for each of these, and bounds for groups: the setting, and the defaults of the two bounds.
+_BOUNDED = (
+    (_number("share.session.timeout.ms", 45_000, "A share group removes a member that is silent for this time."), 45_000, 60_000),
+    (
+        _number("share.heartbeat.interval.ms", 5_000, "Interval between two heartbeats of a member of a share group."),
+        5_000,
+        15_000,
+    ),
+    (
+        _number(
+            "share.record.lock.duration.ms",
+            30_000,
+            "Time for which a member holds a record. After it, the record is delivered again.",
+            least=1_000,
+            most=3_600_000,
+        ),
+        15_000,
+        3_600_000,
+    ),
+    (_number("share.delivery.count.limit", 5, "Maximum number of deliveries of a record.", least=2, most=25), 2, 10),
+    (
+        _number(
+            LOCKS_MAX, 2_000, "Number of locked records of a partition at which no more are delivered.", least=100, most=10_000
+        ),
+        100,
+        4_000,
+    ),
+)
+
+
+def _with_bounds(setting: Setting, least: int, most: int) -> list[Setting]:
+    rest, own = setting.name.removeprefix("share."), f"{setting.name} that a share group can have."
+    return [
+        replace(setting, name=f"group.share.{rest}"),
+        replace(setting, name=f"group.share.min.{rest}", default=str(least), documentation=f"Minimum {own}"),
+        replace(setting, name=f"group.share.max.{rest}", default=str(most), documentation=f"Maximum {own}"),
+    ]
+
+
+_TOPIC_NAME = {"pattern": r"[a-zA-Z0-9._-]{0,249}", "form": "at most 249 letters, digits and ._-"}
+
+SHARE_BROKER_SETTINGS = table_of(
+    _of_broker(setting)
+    for setting in (
+        *(one for bounded in _BOUNDED for one in _with_bounds(*bounded)),
+        _number("group.share.max.size", 200, "Maximum number of members of a share group.", most=1_000),
+        _number("group.share.max.share.sessions", 2_000, "Maximum number of share sessions on this broker."),
+        _text(DEAD_LETTER_PREFIX, "dlq.", "Beginning that the name of a topic of dead letters must have.", **_TOPIC_NAME),
+        _flag(DEAD_LETTER_CREATION, False, "Whether a missing topic of dead letters is created for its first letter."),
+    )
+)
+
+SHARE_GROUP_SETTINGS = table_of(
+    [
+        *(replace(setting, broker_name=f"group.{setting.name}") for setting, _, _ in _BOUNDED),
+        _number("share.assignment.interval.ms", 1_000, "Has no effect: partitions are assigned at once.", least=0, most=15_000),
+        _text(
+            "share.auto.offset.reset",
+            "latest",
+            "Where a share group begins to read a partition.",
+            pattern=f"earliest|latest|{BY_DURATION}{DURATION}",
+            form=f"earliest, latest, or {BY_DURATION} with an ISO 8601 duration such as PT2H",
+        ),
+        _choice(
+            "share.isolation.level",
+            "Whether a share group gets records of open and aborted transactions.",
+            "read_uncommitted",
+            "read_committed",
+        ),
+        _flag("share.renew.acknowledge.enable", True, "Whether members can renew their locks."),
+        _number(
+            "share.backoff.ms", 0, "Time until a released record is delivered again. It doubles with each delivery.", least=0
+        ),
+        _number("share.backoff.max.ms", 300_000, "Maximum time until a released record is delivered again.", least=0),
+        _choice(
+            "share.ordering", "key: a record is delivered only when the earlier ones with its key are finished.", "none", "key"
+        ),
+        _number(
+            WAITING_MAX,
+            10_000,
+            "Number of records of a partition that wait for their key, a back-off or a dead letter at which no new ones are read.",
+            least=100,
+            most=50_000,
+        ),
+        Setting(
+            "share.record.expiry.ms",
+            SettingType.LONG,
+            "-1",
+            "A record whose timestamp is older than this is not delivered. -1: no limit.",
+            "",
+            least=-1,
+            most=LONG_MAX,
+            gaps=(0,),
+        ),
+        _text(
+            "share.record.expiry.header",
+            "",
+            "Name of a header with the time after which its record is not delivered: Unix milliseconds, or ISO 8601 with a zone.",
+            pattern=r"[^\x00-\x1f]{0,255}",
+            form="a name of at most 255 characters",
+        ),
+        _text(DEAD_LETTER_TOPIC, "", "Topic for records that are rejected or reach the delivery limit.", **_TOPIC_NAME),
+        _flag(
+            "errors.deadletterqueue.copy.record.enable",
+            False,
+            "Whether a dead letter has the key, value and headers of its record. Otherwise it only names the record.",
+        ),
+        _flag("errors.deadletterqueue.expired.enable", False, "Whether expired records become dead letters, too."),
+    ]
+)

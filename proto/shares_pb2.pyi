@@ -1,0 +1,189 @@
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class Group(_message.Message):
+    __slots__ = ("epoch",)
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    epoch: int
+    def __init__(self, epoch: _Optional[int] = ...) -> None: ...
+
+class Member(_message.Message):
+    __slots__ = ("rack_id", "client_id", "client_host", "topic_names", "epoch", "previous_epoch", "assignment")
+    class Topic(_message.Message):
+        __slots__ = ("topic_id", "partitions")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        partitions: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, topic_id: _Optional[bytes] = ..., partitions: _Optional[_Iterable[int]] = ...) -> None: ...
+    RACK_ID_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_HOST_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_NAMES_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    ASSIGNMENT_FIELD_NUMBER: _ClassVar[int]
+    rack_id: str
+    client_id: str
+    client_host: str
+    topic_names: _containers.RepeatedScalarFieldContainer[str]
+    epoch: int
+    previous_epoch: int
+    assignment: _containers.RepeatedCompositeFieldContainer[Member.Topic]
+    def __init__(self, rack_id: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., topic_names: _Optional[_Iterable[str]] = ..., epoch: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., assignment: _Optional[_Iterable[_Union[Member.Topic, _Mapping]]] = ...) -> None: ...
+
+class Position(_message.Message):
+    __slots__ = ("lease", "version", "partition_count", "progress")
+    LEASE_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_COUNT_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    lease: int
+    version: int
+    partition_count: int
+    progress: Progress
+    def __init__(self, lease: _Optional[int] = ..., version: _Optional[int] = ..., partition_count: _Optional[int] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ...) -> None: ...
+
+class Progress(_message.Message):
+    __slots__ = ("start_offset", "end_offset", "unfinished", "leader_epoch", "stored_at_ms", "expired", "failed", "deliverable", "backing_off", "archiving")
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    UNFINISHED_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    STORED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    EXPIRED_FIELD_NUMBER: _ClassVar[int]
+    FAILED_FIELD_NUMBER: _ClassVar[int]
+    DELIVERABLE_FIELD_NUMBER: _ClassVar[int]
+    BACKING_OFF_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVING_FIELD_NUMBER: _ClassVar[int]
+    start_offset: int
+    end_offset: int
+    unfinished: int
+    leader_epoch: int
+    stored_at_ms: int
+    expired: int
+    failed: int
+    deliverable: Ranges
+    backing_off: Ranges
+    archiving: Ranges
+    def __init__(self, start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., unfinished: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., stored_at_ms: _Optional[int] = ..., expired: _Optional[int] = ..., failed: _Optional[int] = ..., deliverable: _Optional[_Union[Ranges, _Mapping]] = ..., backing_off: _Optional[_Union[Ranges, _Mapping]] = ..., archiving: _Optional[_Union[Ranges, _Mapping]] = ...) -> None: ...
+
+class Ranges(_message.Message):
+    __slots__ = ("firsts", "lengths", "delivery_counts", "details")
+    FIRSTS_FIELD_NUMBER: _ClassVar[int]
+    LENGTHS_FIELD_NUMBER: _ClassVar[int]
+    DELIVERY_COUNTS_FIELD_NUMBER: _ClassVar[int]
+    DETAILS_FIELD_NUMBER: _ClassVar[int]
+    firsts: _containers.RepeatedScalarFieldContainer[int]
+    lengths: _containers.RepeatedScalarFieldContainer[int]
+    delivery_counts: _containers.RepeatedScalarFieldContainer[int]
+    details: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, firsts: _Optional[_Iterable[int]] = ..., lengths: _Optional[_Iterable[int]] = ..., delivery_counts: _Optional[_Iterable[int]] = ..., details: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class PositionRequests(_message.Message):
+    __slots__ = ("group_id", "requests")
+    class Request(_message.Message):
+        __slots__ = ("topic_id", "partition", "leader_epoch", "lease", "version", "progress")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        LEASE_FIELD_NUMBER: _ClassVar[int]
+        VERSION_FIELD_NUMBER: _ClassVar[int]
+        PROGRESS_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        partition: int
+        leader_epoch: int
+        lease: int
+        version: int
+        progress: Progress
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., lease: _Optional[int] = ..., version: _Optional[int] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ...) -> None: ...
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    requests: _containers.RepeatedCompositeFieldContainer[PositionRequests.Request]
+    def __init__(self, group_id: _Optional[str] = ..., requests: _Optional[_Iterable[_Union[PositionRequests.Request, _Mapping]]] = ...) -> None: ...
+
+class PositionAnswers(_message.Message):
+    __slots__ = ("answers",)
+    class Answer(_message.Message):
+        __slots__ = ("error_code", "error_message", "progress", "is_added")
+        ERROR_CODE_FIELD_NUMBER: _ClassVar[int]
+        ERROR_MESSAGE_FIELD_NUMBER: _ClassVar[int]
+        PROGRESS_FIELD_NUMBER: _ClassVar[int]
+        IS_ADDED_FIELD_NUMBER: _ClassVar[int]
+        error_code: int
+        error_message: str
+        progress: Progress
+        is_added: bool
+        def __init__(self, error_code: _Optional[int] = ..., error_message: _Optional[str] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ..., is_added: _Optional[bool] = ...) -> None: ...
+    ANSWERS_FIELD_NUMBER: _ClassVar[int]
+    answers: _containers.RepeatedCompositeFieldContainer[PositionAnswers.Answer]
+    def __init__(self, answers: _Optional[_Iterable[_Union[PositionAnswers.Answer, _Mapping]]] = ...) -> None: ...
+
+class Inspection(_message.Message):
+    __slots__ = ("group_id", "partitions", "resumes_letters")
+    class Partition(_message.Message):
+        __slots__ = ("topic_id", "partition")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        partition: int
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ...) -> None: ...
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    RESUMES_LETTERS_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    partitions: _containers.RepeatedCompositeFieldContainer[Inspection.Partition]
+    resumes_letters: bool
+    def __init__(self, group_id: _Optional[str] = ..., partitions: _Optional[_Iterable[_Union[Inspection.Partition, _Mapping]]] = ..., resumes_letters: _Optional[bool] = ...) -> None: ...
+
+class Findings(_message.Message):
+    __slots__ = ("findings",)
+    class Key(_message.Message):
+        __slots__ = ("key", "offset", "waiting", "state", "member_id")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        OFFSET_FIELD_NUMBER: _ClassVar[int]
+        WAITING_FIELD_NUMBER: _ClassVar[int]
+        STATE_FIELD_NUMBER: _ClassVar[int]
+        MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
+        key: bytes
+        offset: int
+        waiting: int
+        state: str
+        member_id: str
+        def __init__(self, key: _Optional[bytes] = ..., offset: _Optional[int] = ..., waiting: _Optional[int] = ..., state: _Optional[str] = ..., member_id: _Optional[str] = ...) -> None: ...
+    class Finding(_message.Message):
+        __slots__ = ("is_leader", "log_start_offset", "high_watermark", "acquired", "backing_off", "waiting_for_key", "oldest_lock_ms", "oldest_lock_offset", "oldest_lock_member_id", "limit_reached", "letters_problem", "blocking_keys")
+        IS_LEADER_FIELD_NUMBER: _ClassVar[int]
+        LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
+        ACQUIRED_FIELD_NUMBER: _ClassVar[int]
+        BACKING_OFF_FIELD_NUMBER: _ClassVar[int]
+        WAITING_FOR_KEY_FIELD_NUMBER: _ClassVar[int]
+        OLDEST_LOCK_MS_FIELD_NUMBER: _ClassVar[int]
+        OLDEST_LOCK_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        OLDEST_LOCK_MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
+        LIMIT_REACHED_FIELD_NUMBER: _ClassVar[int]
+        LETTERS_PROBLEM_FIELD_NUMBER: _ClassVar[int]
+        BLOCKING_KEYS_FIELD_NUMBER: _ClassVar[int]
+        is_leader: bool
+        log_start_offset: int
+        high_watermark: int
+        acquired: int
+        backing_off: int
+        waiting_for_key: int
+        oldest_lock_ms: int
+        oldest_lock_offset: int
+        oldest_lock_member_id: str
+        limit_reached: str
+        letters_problem: str
+        blocking_keys: _containers.RepeatedCompositeFieldContainer[Findings.Key]
+        def __init__(self, is_leader: _Optional[bool] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., acquired: _Optional[int] = ..., backing_off: _Optional[int] = ..., waiting_for_key: _Optional[int] = ..., oldest_lock_ms: _Optional[int] = ..., oldest_lock_offset: _Optional[int] = ..., oldest_lock_member_id: _Optional[str] = ..., limit_reached: _Optional[str] = ..., letters_problem: _Optional[str] = ..., blocking_keys: _Optional[_Iterable[_Union[Findings.Key, _Mapping]]] = ...) -> None: ...
+    FINDINGS_FIELD_NUMBER: _ClassVar[int]
+    findings: _containers.RepeatedCompositeFieldContainer[Findings.Finding]
+    def __init__(self, findings: _Optional[_Iterable[_Union[Findings.Finding, _Mapping]]] = ...) -> None: ...
