@@ -8,6 +8,8 @@ from . import measured
 MB, MIB = 10**6, 2**20
 SEGMENT_BYTES, SEGMENT_S = 2**30, 7 * 86_400  # defaults of segment.bytes and segment.ms
 BUFFER_BYTES = 2 * 512 * MIB  # defaults of request_bytes_total_max and response_bytes_total_max
+OBJECT_BYTES, UPLOAD_INTERVAL_S = 8 * MIB, 60  # defaults of remote_object_bytes and remote_upload_interval_ms
+PUTS_PER_UPLOAD = 2  # the object and its manifest
 MEASURED_REPLICAS = 3
 
 
@@ -65,6 +67,7 @@ class Load:
     batch_bytes: int
     reads: float  # how often each record is read
     hosts: int
+    local_retention_s: int | None = None  # with tiered storage
 
 
 def processor_ms(load: Load) -> float:
@@ -83,7 +86,12 @@ def node_count(load: Load, cores: float) -> int:
 def stored_bytes(load: Load) -> int:
     """On all disks. Retention deletes a segment when its newest record is old enough, so each partition has up to one more."""
     segment = min(SEGMENT_BYTES, load.bytes_per_s * SEGMENT_S / load.partitions)
-    return round((load.bytes_per_s * load.retention_s + load.partitions * segment) * load.replicas)
+    return round((load.bytes_per_s * (load.local_retention_s or load.retention_s) + load.partitions * segment) * load.replicas)
+
+
+def uploads_per_s(load: Load) -> float:
+    """Objects with records. Each partition uploads one when it is full, or when the interval is over."""
+    return max(load.bytes_per_s / OBJECT_BYTES, min(load.partitions / UPLOAD_INTERVAL_S, load.bytes_per_s / load.batch_bytes))
 
 
 def written(load: Load) -> float:

@@ -8,12 +8,14 @@ from quorumlog.admin import Servers
 from quorumlog.admin.diagnosis.disks import read_usage
 from quorumlog.admin.diagnosis.growth import DAY_S
 from quorumlog.admin.plain import plain
+from quorumlog.admin.tiers import lag_text
 from quorumlog.admin.units import age, size_text
 from quorumlog.cli.options import admin_of, bootstrap_option
 from quorumlog.cli.output import output_option, print_data, print_rows
 
 NODE_COLUMNS = ("node", "directory", "size", "free", "logs", "full_in")
 TOPIC_COLUMNS = ("topic", "size", "replicas", "per_day", "oldest", "grows_to")
+TIER_COLUMNS = ("remote", "upload_lag")
 
 
 @click.group()
@@ -28,6 +30,7 @@ def usage(bootstrap_servers: Servers, output: str) -> None:
     """Show the space on each node, the largest topics, and how large they become.
 
     The growth is the average over the records that a topic still has. It is shown if the oldest one is older than an hour.
+    Of a tiered topic, `size` is what the disks hold, and `remote` what the object store holds.
 
     \b
     Which topic fills the disks, and how long does the space last?
@@ -39,7 +42,14 @@ def usage(bootstrap_servers: Servers, output: str) -> None:
         return
     print_rows([_readable(row) for row in report["nodes"]], "table", columns=NODE_COLUMNS)
     click.echo()
-    print_rows([_readable(row) for row in report["topics"]], "table", columns=TOPIC_COLUMNS)
+    columns = TOPIC_COLUMNS + TIER_COLUMNS * any(row["tiers"] for row in report["topics"])
+    print_rows([_readable(row) | _tiers(row["tiers"]) for row in report["topics"]], "table", columns=columns)
+
+
+def _tiers(tiers: dict[str, Any] | None) -> dict[str, str]:
+    if tiers is None:
+        return dict.fromkeys(TIER_COLUMNS, "-")
+    return {"remote": size_text(tiers["remote_bytes"]), "upload_lag": lag_text(tiers["lag_bytes"], tiers["lag_ms"])}
 
 
 def _readable(row: dict[str, Any]) -> dict[str, Any]:

@@ -9,12 +9,14 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import partly
 from quorumlog.admin.logs import Directory
+from quorumlog.admin.tiers import ENABLE, Tier, TopicTiers, read_tiers
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
 from .growth import Log, days_until, growth
 
 TOPICS_MAX = 20  # the largest ones
+AS_TOTAL = -2
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +33,7 @@ class NodeUsage:
 
 @dataclass(frozen=True, slots=True)
 class TopicUsage:
-    """The bytes of all replicas. What is not known is None."""
+    """The bytes of all replicas. What is not known is None. `tiers` is None unless the topic is tiered."""
 
     topic: str
     size: int
@@ -39,6 +41,7 @@ class TopicUsage:
     per_day: int | None
     oldest_s: int | None
     grows_to: int | None
+    tiers: TopicTiers | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,11 +61,14 @@ def read_usage(admin: Admin) -> Usage:
             totals[place.topic] += log.size
             sizes[place] = max(log.size, sizes.get(place, 0))
     largest = sorted(totals, key=lambda name: (-totals[name], name))[:TOPICS_MAX]
-    logs = _logs(admin, largest, sizes)
-    return Usage([_node(one, logs) for one in disks], [_topic(name, totals[name], disks, logs) for name in largest])
+    logs, tiers = _logs(admin, largest, sizes)
+    topics = [_topic(name, totals[name], disks, logs, tiers.get(name, {})) for name in largest]
+    return Usage([_node(one, logs) for one in disks], topics)
 
 
-def _logs(admin: Admin, names: Sequence[str], sizes: Mapping[TopicPartition, int]) -> dict[TopicPartition, Log]:
+def _logs(
+    admin: Admin, names: Sequence[str], sizes: Mapping[TopicPartition, int]
+) -> tuple[dict[TopicPartition, Log], dict[str, dict[int, Tier]]]:
     """The partitions of these topics, with the age of their first records, and what retention does."""
     topics = admin.metadata(names).topics
     written, _ = partly(lambda: admin.topics.first_times(place for topic in topics.values() for place in topic.leaders()))
@@ -70,17 +76,25 @@ def _logs(admin: Admin, names: Sequence[str], sizes: Mapping[TopicPartition, int
     if refusals := [error for error in errors.values() if error.code is not ErrorCode.unknown_topic_or_partition]:
         raise refusals[0]
     settings = {topic.name: {key: one.value or "" for key, one in ones.items()} for topic, ones in found.items()}
-    return {
+    tiers = {name: read_tiers(admin, name) for name, values in settings.items() if values.get(ENABLE) == "true"}
+    logs = {
         place: Log(
             size=size,
             oldest_s=time.time() - first_ms / 1000 if (first_ms := written.get(place)) is not None else None,
-            retention_ms=int(settings[place.topic]["retention.ms"]),
-            retention_bytes=int(settings[place.topic]["retention.bytes"]),
+            retention_ms=_local_limit(settings[place.topic], "retention.ms"),
+            retention_bytes=_local_limit(settings[place.topic], "retention.bytes"),
             is_compacted="delete" not in settings[place.topic]["cleanup.policy"],
+            total_size=tier.total_bytes if (tier := tiers.get(place.topic, {}).get(place.partition)) else None,
         )
         for place, size in sizes.items()
         if place.topic in settings
     }
+    return logs, tiers
+
+
+def _local_limit(settings: Mapping[str, str], name: str) -> int:
+    local = int(settings[f"local.{name}"]) if settings.get(ENABLE) == "true" else AS_TOTAL
+    return int(settings[name]) if local == AS_TOTAL else local
 
 
 def _node(one: Directory, logs: Mapping[TopicPartition, Log]) -> NodeUsage:
@@ -90,11 +104,15 @@ def _node(one: Directory, logs: Mapping[TopicPartition, Log]) -> NodeUsage:
     return NodeUsage(one.node, one.path, one.total_bytes, one.free_bytes, used, None if days is None else round(days, 1))
 
 
-def _topic(name: str, size: int, disks: Sequence[Directory], logs: Mapping[TopicPartition, Log]) -> TopicUsage:
+def _topic(
+    name: str, size: int, disks: Sequence[Directory], logs: Mapping[TopicPartition, Log], tiers: Mapping[int, Tier]
+) -> TopicUsage:
     replicas = [logs[place] for one in disks for place in one.logs if place.topic == name and place in logs]
     ages = [one.oldest_s for one in replicas if one.oldest_s is not None]
     per_day, limit = _sum([one.per_day for one in replicas]), _sum([one.limit for one in replicas])
-    return TopicUsage(name, size, len(replicas), per_day, round(max(ages)) if ages else None, limit)
+    return TopicUsage(
+        name, size, len(replicas), per_day, round(max(ages)) if ages else None, limit, TopicTiers.of(tiers.values())
+    )
 
 
 def _sum(values: Sequence[float | None]) -> int | None:

@@ -17,13 +17,14 @@ class Log:
     retention_ms: int = UNLIMITED
     retention_bytes: int = UNLIMITED
     is_compacted: bool = False  # and not deleted by age or size
+    total_size: int | None = None  # with what is only in the object store; the limits are then the local ones
 
     @property
     def per_day(self) -> float | None:
         """Bytes that were written in a day, on average over all records; None if that is not known."""
-        if not self.size:
+        if not (size := self.total_size or self.size):
             return 0.0
-        return None if self.oldest_s is None or self.oldest_s < AGE_MIN_S else self.size * DAY_S / self.oldest_s
+        return None if self.oldest_s is None or self.oldest_s < AGE_MIN_S else size * DAY_S / self.oldest_s
 
     @property
     def limit(self) -> float | None:

@@ -1,11 +1,12 @@
 """Whether a cluster is healthy, and every reason why it is not."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError, partly
+from quorumlog.admin.tiers import store_failures
 from quorumlog.admin.wording import about_partitions
 from quorumlog.wire.ids import TopicPartition
 
@@ -48,7 +49,10 @@ def check_health(admin: Admin, nodes_min: int = 0) -> Health:
 def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     """The same for a state that is known. Raises AdminError."""
     topics = [] if state.complaint else sorted({one.partition.topic for one in state.summary.not_whole})
-    return assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min)
+    found = assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min)
+    failures = {} if state.complaint else store_failures(admin, sorted(state.up))
+    reasons = [*found.reasons, *(f"node {node} cannot use the object store: {error}" for node, error in failures.items())]
+    return replace(found, healthy=not reasons, reasons=reasons)
 
 
 def min_in_sync(admin: Admin, topics: Iterable[str]) -> tuple[dict[str, int], list[AdminError]]:

@@ -27,7 +27,8 @@ def health(wait_s: float | None, watch: bool, nodes_min: int | None, bootstrap_s
     """Say whether the cluster is healthy, and if not, why. The exit status is 0 or 1.
 
     A cluster is healthy if it has a quorum, all known nodes are up and none is slow, and each partition has a leader and all
-    its replicas in sync. Partitions that move to other nodes are shown; they are no problem.
+    its replicas in sync. With tiered storage, the object store must work. Partitions that move to other nodes are shown; they are
+    no problem.
 
     \b
     Start three nodes, and continue when everything is in sync:

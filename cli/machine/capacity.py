@@ -11,12 +11,14 @@ from quorumlog.admin.capacity import (
     BUSY_SHARE,
     MIB,
     NODE_MIB,
+    PUTS_PER_UPLOAD,
     REPLICA_KIB,
     REPLICAS_MAX,
     Load,
     node_count,
     processor_ms,
     stored_bytes,
+    uploads_per_s,
     written,
 )
 from quorumlog.admin.units import duration_ms, size_text
@@ -58,6 +60,15 @@ def needs(load: Load) -> list[Need]:
             "disk per machine", disk / load.hosts, size_text(disk / load.hosts), "segments are deleted as a whole; keep 20 % free"
         ),
         Need("written per machine", written(load), f"{size_text(written(load))}/s", "bytes that its disks must write and sync"),
+        *(_needs_of_store(load) if load.local_retention_s else ()),
+    ]
+
+
+def _needs_of_store(load: Load) -> list[Need]:
+    remote, puts = load.bytes_per_s * load.retention_s, round(uploads_per_s(load) * PUTS_PER_UPLOAD * 86_400)
+    return [
+        Need("object store", remote, size_text(remote), "each record once"),
+        Need("puts per day", puts, f"{puts:,}", "without back-ups of compacted topics; docs/tiered-storage.md has the rest"),
     ]
 
 
@@ -73,6 +84,7 @@ def duration(text: str) -> int:
 @click.option("--partitions", required=True, type=click.IntRange(min=1), help="Of all topics together.")
 @click.option("--replicas", default=3, show_default=True, type=click.IntRange(min=1), help="Of each partition.")
 @click.option("--retention", "retention_s", default="7d", show_default=True, type=duration, metavar="TIME", help="90m, 12h, 7d.")
+@click.option("--local-retention", "local_retention_s", type=duration, metavar="TIME", help="With tiered storage: on the disks.")
 @click.option("--reads", default=1.0, show_default=True, type=click.FloatRange(min=0), help="How often each record is read.")
 @click.option(
     "--batch", "batch_bytes", default="100KB", show_default=True, type=rate, metavar="SIZE", help="Of the producers' batches."
@@ -84,6 +96,7 @@ def capacity(
     partitions: int,
     replicas: int,
     retention_s: int,
+    local_retention_s: int | None,
     reads: float,
     batch_bytes: int,
     hosts: int | None,
@@ -97,6 +110,8 @@ def capacity(
     """
     if hosts is not None and hosts < replicas:
         raise click.UsageError(f"{replicas} replicas need as many machines; --hosts is {hosts}")
+    if (local_retention_s or 0) > retention_s:
+        raise click.UsageError("--local-retention is longer than --retention")
     load = Load(
         bytes_per_s=bytes_per_s,
         partitions=partitions,
@@ -105,6 +120,7 @@ def capacity(
         batch_bytes=batch_bytes,
         reads=reads,
         hosts=hosts or replicas,
+        local_retention_s=local_retention_s,
     )
     show(needs(load), output)
 

@@ -91,7 +91,7 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
     The size is that of the leader's log. With --output json, that of each replica is included.
 
     Of a compacted topic also how much of each partition is not compacted yet, and when it last was, on its leader (on each node
-    with --output json).
+    with --output json). Of a tiered topic also the first local offset, the remote size, and what waits for the upload.
 
     \b
     quorumlog topics describe orders
@@ -105,6 +105,7 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
     _add_logs(rows, admin, topic)
     if is_compacted := bool(settings) and "compact" in (settings["cleanup.policy"].value or ""):
         _add_compactions(rows, admin, name)
+    is_tiered = (own.get("remote.storage.enable") or "").lower() == "true" and _add_tiers(rows, admin, name)
     if output != "table":
         print_data(output, {"name": name, "config": own, "partitions": rows})
         return
@@ -118,8 +119,11 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
         "log_end",
         "size",
         *("dirty", "compacted") * is_compacted,
+        *("local_start", "remote", "upload_lag") * is_tiered,
     )
     print_rows([row | {"size": size_text(row["bytes"])} for row in rows], output, columns)
+    for error in sorted({row["tier"]["error"] or "" for row in rows if row.get("tier")} - {""}):
+        notify(f"the upload fails: {error}")
 
 
 def _partition_rows(topic: Topic) -> list[Row]:
@@ -146,6 +150,20 @@ def _add_compactions(rows: list[Row], admin: Admin, name: str) -> None:
             row["compactions"].append({"node": one.node, "dirty_ratio": one.dirty_ratio, "last_run_ms": one.last_run_ms})
             if one.node == row["leader"]:
                 row.update(dirty=one.dirty_ratio, compacted=utc_text(one.last_run_ms))
+
+
+def _add_tiers(rows: list[Row], admin: Admin, name: str) -> bool:
+    """False if no leader reports them, as in Apache Kafka."""
+    from quorumlog.admin.plain import plain
+    from quorumlog.admin.tiers import lag_text, read_tiers
+
+    tiers = read_tiers(admin, name)
+    for row in rows:
+        row.update(tier=None, local_start=None, remote=None, upload_lag=None)
+        if (one := tiers.get(row["partition"])) is not None:
+            row.update(tier=plain(one), local_start=one.local_start_offset, remote=size_text(one.remote_bytes))
+            row.update(upload_lag=lag_text(one.lag_bytes, one.lag_ms))
+    return bool(tiers)
 
 
 def _if_permitted(what: str, request: Callable[[], Result]) -> Result | None:

@@ -57,6 +57,7 @@ class Setup:
     command_prefix: Callable[[int], list[str]] = lambda _: []
     host: Callable[[int], str] = lambda _: HOST
     ready_timeout_s: float = READY_TIMEOUT_S
+    jars: tuple[Path, ...] = ()  # directories with a jars.sha256 of more jars
 
 
 QUICK = Setup(SETTINGS, QUICK_JVM)
@@ -87,7 +88,7 @@ class KafkaCluster:
         self._running: dict[int, Process] = {}
 
     def __enter__(self) -> Self:
-        self._java, self._classpath = cache.java(), cache.classpath()
+        self._java, self._classpath = cache.java(), cache.classpath(*self._setup.jars)
         self.directory = Path(tempfile.mkdtemp(prefix="kafka-", dir=self._parent))
         self._ports = ReservedPorts(len(self._node_ids))
         try:

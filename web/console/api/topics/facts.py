@@ -10,6 +10,7 @@ from fastapi import APIRouter, Query
 from quorumlog.admin import AdminError, TopicPartition
 from quorumlog.admin.diagnosis.groups import Position, lag_of, read_logs
 from quorumlog.admin.metadata import Partition, Topic
+from quorumlog.admin.tiers import TopicTiers, read_tiers
 from quorumlog.web.console.api.common import Int64, Viewing
 from quorumlog.web.console.api.polled import TREND_POINTS, Name, all_groups, all_topics, max_age_s, one_topic
 from quorumlog.web.console.history import Point
@@ -153,6 +154,13 @@ def describe_logs(viewer: Viewing, name: Name) -> TopicLogs:
     """List the offsets, sizes and rates of the partitions of a topic."""
     topic = one_topic(viewer, name)
     return viewer.recent(f"logs {topic.id}", max_age_s([topic]), lambda: _logs(viewer, topic))
+
+
+@router.get("/topic/tiers")
+def describe_tiers(viewer: Viewing, name: Name) -> TopicTiers | None:
+    """Show the local and remote size of a tiered topic, and what waits for the upload."""
+    topic = one_topic(viewer, name)
+    return viewer.recent(f"tiers {topic.id}", 5, lambda: TopicTiers.of(read_tiers(viewer.admin, name).values()))
 
 
 def _row(topic: Topic, rates: Mapping[str, float], points: Sequence[Point]) -> TopicRow:

@@ -18,7 +18,7 @@ export function Disks() {
             empty=${html`<${Empty} title="No node describes its disk">Your user needs Describe on the cluster.<//>`} />
         <//>
         <${Card} title="The largest topics" hint="With all their replicas. A shorter retention frees space.">
-          <${Table} label="The largest topics" columns=${topicColumns(topics[0]?.size)} rows=${topics}
+          <${Table} label="The largest topics" columns=${topicColumns(topics)} rows=${topics}
             empty=${html`<${Empty} title="Nothing is stored">Topics appear here when they are created.<//>`} />
         <//>
       `}
@@ -41,6 +41,9 @@ function Forecast({ full_in_days: days }) {
 
 const size = (title, field) => ({ title, number: true, value: (one) => one[field], cell: (one) => bytes(one[field]) });
 
+const tier = (title, field) =>
+  ({ title, number: true, value: (one) => one.tiers?.[field], cell: (one) => bytes(one.tiers?.[field]) });
+
 const DISK_COLUMNS = [
   { title: "Node", value: (one) => one.node },
   { title: "Used", cell: (one) => html`<${Used} ...${one} />` },
@@ -50,14 +53,15 @@ const DISK_COLUMNS = [
   { title: "Directory", cell: (one) => html`<code><${Text}>${one.directory}<//></code>` },
 ];
 
-const topicColumns = (largest) => [
+const topicColumns = (topics) => [
   { title: "Topic", value: (one) => one.topic, cell: ({ topic }) => html`<a href=${href("topic", { name: topic })}>${topic}</a>` },
   {
     title: "Size",
     value: (one) => one.size,
-    cell: (one) => html`<span class="row gauge"><${Bar} share=${one.size / largest} />${bytes(one.size)}</span>`,
+    cell: (one) => html`<span class="row gauge"><${Bar} share=${one.size / topics[0].size} />${bytes(one.size)}</span>`,
   },
   size("Per day", "per_day"),
   size("Grows to", "grows_to"),
   { title: "Oldest record", number: true, value: (one) => one.oldest_s, cell: (one) => age(one.oldest_s) },
+  ...(topics.some((one) => one.tiers) ? [tier("Remote", "remote_bytes"), tier("Upload lag", "lag_bytes")] : []),
 ];

@@ -1,8 +1,8 @@
 import { useData } from "../../lib/api.js";
-import { bytes, count, rate, some } from "../../lib/format.js";
+import { age, bytes, count, rate, some } from "../../lib/format.js";
 import { href } from "../../lib/route.js";
 import { html } from "../../lib/ui.js";
-import { Badge, Bar, Card, Chart, Empty, Loaded, Page, Problem, Stat, Table, Tabs } from "../../parts/index.js";
+import { Badge, Bar, Card, Chart, Empty, Loaded, Notice, Page, Problem, Stat, Table, Tabs } from "../../parts/index.js";
 import { AddPartitions, DeleteTopic } from "./changes.js";
 import { Partitions, paced } from "./partitions.js";
 import { Settings, retention } from "./settings.js";
@@ -19,6 +19,8 @@ export function Topic({ name = "", tab, ...params }) {
   const topic = useData(afterwards("topic"), { name });
   const logs = useData(topic.data ? "topic/logs" : null, { name }, paced(first.data));
   const settings = useData(topic.data ? "topic/settings" : null, { name }, { everyMs: 10_000 });
+  const isTiered = settings.data?.some((one) => one.name === "remote.storage.enable" && one.value === "true");
+  const tiers = useData(isTiered ? "topic/tiers" : null, { name }, { everyMs: 5_000 });
   const current = Object.hasOwn(TABS, tab) ? tab : "overview";
   const summary = topic.data?.summary;
   const error = topic.data ? topic.error : (topic.error ?? first.error);
@@ -33,6 +35,7 @@ export function Topic({ name = "", tab, ...params }) {
       ${(topic.data || !error) &&
       html`
         <${Figures} summary=${summary} logs=${logs.data} settings=${settings.data} />
+        ${isTiered && tiers.data && html`<${Tiers} ...${tiers.data} />`}
         <${Tabs} tabs=${TABS} current=${current} link=${(tab) => href("topic", { name, tab })} />
         ${current === "hot" ? html`<${Spread} ...${params} name=${name} />`
         : current === "settings" ? html`<${Settings} name=${name} settings=${settings} own=${params.own} />`
@@ -53,6 +56,17 @@ function Figures({ summary, logs, settings }) {
       <${Stat} label="Partitions" value=${count(summary?.partitions)}
         hint=${summary && `with ${some(summary.replication_factor, "replica")} each`} />
       <${Stat} label="Retention" value=${kept} hint=${hint} />
+    </div>
+  `;
+}
+
+function Tiers({ local_bytes, remote_bytes, lag_bytes, lag_ms, error }) {
+  return html`
+    ${error && html`<${Notice} tone="warn">The upload fails, so the disks keep the records: ${error}<//>`}
+    <div class="stats">
+      <${Stat} label="Local" value=${bytes(local_bytes)} hint="on the leaders' disks" />
+      <${Stat} label="Remote" value=${bytes(remote_bytes)} hint="in the object store" />
+      <${Stat} label="Upload lag" value=${bytes(lag_bytes)} hint=${lag_bytes ? `for ${age(lag_ms / 1000)}` : "all is uploaded"} />
     </div>
   `;
 }
