@@ -13,7 +13,7 @@ from uuid import UUID
 from quorumlog.host.ports import NEVER
 from quorumlog.wire.ids import NodeId
 
-from . import brokers, elections, topics
+from . import brokers, elections, remote_logs, topics
 from .access import acls, credentials, quotas, tokens
 from .access.requests import AlterCredentials, AlterQuotas, CreateAcls, DeleteAcls, DeleteTokens, PutToken
 from .configs import alter
@@ -30,16 +30,19 @@ from .requests import (
     AlterIsr,
     AlterReassignments,
     BrokerHeartbeat,
+    ClaimBucket,
     CreatePartitions,
     CreateTopics,
     DeleteTopics,
     Done,
     ElectLeaders,
+    ExtendRemote,
     RegisterBroker,
     Reply,
     ReportDamage,
     ReportSlowNode,
     Request,
+    TrimRemote,
     UnregisterBroker,
     UpdateLevel,
 )
@@ -179,6 +182,8 @@ class Controller:
                 return elections.elect_leaders(draft, request)
             case AlterReassignments():
                 return reassignment.alter_reassignments(draft, request)
+            case ClaimBucket() | ExtendRemote() | TrimRemote():
+                return remote_logs.decide(draft, request)
             case ReportLoads() | DescribeBalance():
                 return self._balancer.answer(draft, request)
             case _:

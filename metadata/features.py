@@ -33,5 +33,6 @@ FIRST = 1  # of version 0.1, which knows no levels: its nodes do not say what th
 LEVEL_RECORDS = HOSTS = ADDRESSES = 2  # of version 0.2: the metadata log contains the level, hosts of nodes, addresses of voters
 SERVICES = PROBATIONS = 3  # of version 0.3: nodes use the methods of proto/peers.proto, and report slow nodes
 SHARE_GROUPS = 3  # their settings, and their records in `__consumer_offsets`
+TIERS = 3  # of version 0.3: the metadata log contains the bucket and the remote logs
 SUPPORTED = Levels(FIRST, SERVICES)
 OF_UNSTATED = Levels(FIRST, FIRST)

@@ -138,6 +138,34 @@ class Topic:
 
 
 @dataclass(frozen=True, slots=True)
+class Bucket:
+    """The cluster's claim to a prefix in an object store. A cluster id would not do: a new cluster may be given the same one."""
+
+    bucket_id: UUID
+    is_claimed: bool  # the store has an object with this id
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteLog:
+    """The records of a partition that are in the object store. Its manifest lists their objects."""
+
+    start_offset: Offset = 0  # earlier records are deleted, in the store and on the nodes
+    end_offset: Offset = 0
+    last_epoch: LeaderEpoch = -1  # of the last record
+    size: int = 0  # bytes of batches
+    manifest_epoch: LeaderEpoch = -1  # -1: there is no manifest yet
+    manifest_sequence: int = -1
+
+    @property
+    def manifest(self) -> tuple[LeaderEpoch, int]:
+        return self.manifest_epoch, self.manifest_sequence
+
+    @property
+    def has_records(self) -> bool:
+        return self.start_offset < self.end_offset
+
+
+@dataclass(frozen=True, slots=True)
 class Image:
     cluster_id: str
     index: int = 0  # of the last metadata log entry that is in it
@@ -153,6 +181,12 @@ class Image:
     access: Access = field(default_factory=Access)
     next_producer_id: int = 0
     next_broker_epoch: BrokerEpoch = FIRST_BROKER_EPOCH
+    bucket: Bucket | None = None
+    remotes: Map[UUID, Map[int, RemoteLog]] = field(default_factory=Map)  # by topic id and partition
+
+    def remote(self, topic_id: UUID, partition: int) -> RemoteLog | None:
+        remotes = self.remotes.get(topic_id)
+        return None if remotes is None else remotes.get(partition)
 
     def topic(self, name: str) -> Topic | None:
         return self.topics.get(name)

@@ -21,11 +21,13 @@ from .features import SUPPORTED, Levels
 from .image import Image
 from .records import (
     BrokerRecord,
+    BucketRecord,
     ConfigRecord,
     CorruptRecord,
     PartitionRecord,
     ProducerIds,
     Record,
+    RemoteRecord,
     ResourceKind,
     TopicRecord,
 )
@@ -115,6 +117,8 @@ def records_that_make(image: Image) -> Iterator[Record]:
         yield TopicRecord(name, topic.topic_id)
         for _, state in sorted(topic.partitions.items()):
             yield PartitionRecord(state)
+        for partition, remote in sorted(image.remotes.get(topic.topic_id, {}).items()):
+            yield RemoteRecord(topic.topic_id, partition, remote)
         yield from _configs_that_make(ResourceKind.TOPIC, name, image.topic_configs)
     for name in sorted(image.broker_configs):
         yield from _configs_that_make(ResourceKind.BROKER, name, image.broker_configs)
@@ -123,6 +127,8 @@ def records_that_make(image: Image) -> Iterator[Record]:
     for name in sorted(image.client_metrics_configs):
         yield from _configs_that_make(ResourceKind.CLIENT_METRICS, name, image.client_metrics_configs)
     yield from records_that_make_access(image.access)
+    if image.bucket is not None:
+        yield BucketRecord(image.bucket)
     if image.next_producer_id:
         yield ProducerIds(image.next_producer_id, NOBODY)
 

@@ -10,7 +10,7 @@ from uuid import UUID
 from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch
 
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord
-from .image import Doubt, Endpoint, Evidence, Listener, PartitionState
+from .image import Bucket, Doubt, Endpoint, Evidence, Listener, PartitionState, RemoteLog
 
 
 class CorruptRecord(Exception):
@@ -136,6 +136,20 @@ class LevelRecord:
     level: int
 
 
+@dataclass(frozen=True, slots=True)
+class BucketRecord:
+    bucket: Bucket
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteRecord:
+    """The remote log of a partition, whole. None: tiered storage was switched off."""
+
+    topic_id: UUID
+    partition: int
+    remote: RemoteLog | None
+
+
 Record = (
     BrokerRecord
     | BrokerChange
@@ -152,4 +166,6 @@ Record = (
     | TokenRecord
     | LevelRecord
     | ProbationRecord
+    | BucketRecord
+    | RemoteRecord
 )

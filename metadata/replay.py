@@ -16,11 +16,12 @@ from immutables import Map
 from quorumlog.wire.ids import BrokerEpoch, NodeId
 
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord, replay_access
-from .features import FIRST, HOSTS, PROBATIONS
-from .image import NO_LEADER, Broker, Image, PartitionState, Topic
+from .features import FIRST, HOSTS, PROBATIONS, TIERS
+from .image import NO_LEADER, Broker, Image, PartitionState, RemoteLog, Topic
 from .records import (
     BrokerChange,
     BrokerRecord,
+    BucketRecord,
     ConfigRecord,
     CorruptRecord,
     LevelRecord,
@@ -29,6 +30,7 @@ from .records import (
     ProbationRecord,
     ProducerIds,
     Record,
+    RemoteRecord,
     RemoveTopic,
     ResourceKind,
     TopicRecord,
@@ -76,6 +78,10 @@ def replay(image: Image, record: Record) -> Image:
         case LevelRecord(level=level):
             _demand(level >= FIRST, record, "no such level")
             return _with_level(image, level)
+        case BucketRecord(bucket=bucket):
+            return replace(image, bucket=bucket)
+        case RemoteRecord():
+            return _change_remote(image, record)
         case AclRecord() | CredentialRecord() | QuotaRecord() | TokenRecord():
             return replace(image, access=replay_access(image.access, record))
         case _:
@@ -123,7 +129,7 @@ def _with_level(image: Image, level: int) -> Image:
         brokers = {node: replace(broker, host=None) for node, broker in brokers.items()}
     if level < PROBATIONS:
         brokers = {node: replace(broker, probation=None) for node, broker in brokers.items()}
-    return replace(image, level=level, brokers=Map(brokers))
+    return replace(image, level=level, brokers=Map(brokers), bucket=image.bucket if level >= TIERS else None)
 
 
 # --- brokers
@@ -183,7 +189,18 @@ def _remove_topic(image: Image, record: RemoveTopic) -> Image:
         topics=image.topics.delete(name),
         topic_names=image.topic_names.delete(record.topic_id),
         topic_configs=image.topic_configs.delete(name) if name in image.topic_configs else image.topic_configs,
+        remotes=image.remotes.delete(record.topic_id) if record.topic_id in image.remotes else image.remotes,
     )
+
+
+def _change_remote(image: Image, record: RemoteRecord) -> Image:
+    _demand(record.partition in _topic(image, record.topic_id).partitions, record, "unknown partition")
+    held = image.remotes.get(record.topic_id, Map[int, RemoteLog]())
+    if record.remote is not None:
+        return replace(image, remotes=image.remotes.set(record.topic_id, held.set(record.partition, record.remote)))
+    _demand(record.partition in held, record, "there is no remote log")
+    held = held.delete(record.partition)
+    return replace(image, remotes=image.remotes.set(record.topic_id, held) if held else image.remotes.delete(record.topic_id))
 
 
 def _topic_of_partition(record: Record) -> UUID | None:

@@ -22,7 +22,7 @@ from .access.requests import (
     PutToken,
 )
 from .features import Levels
-from .image import Doubt, Endpoint, Evidence, Listener, PartitionState
+from .image import Bucket, Doubt, Endpoint, Evidence, Listener, PartitionState, RemoteLog
 from .records import ResourceKind
 from .replicas.requests import DescribeBalance, DescribeBalanceReply, ReportLoads
 
@@ -386,6 +386,35 @@ class AlterReassignmentsReply:
 
 
 @dataclass(frozen=True, slots=True)
+class ClaimBucket:
+    """The first id that the controller receives stays."""
+
+    bucket: Bucket
+
+
+@dataclass(frozen=True, slots=True)
+class ExtendRemote:
+    """A leader has written a new manifest, which continues the one with the given stamp."""
+
+    topic_id: UUID
+    partition: int
+    leader_epoch: LeaderEpoch
+    based_on_epoch: LeaderEpoch
+    based_on_sequence: int
+    remote: RemoteLog
+
+
+@dataclass(frozen=True, slots=True)
+class TrimRemote:
+    """A leader deletes the records below an offset. This needs no object store."""
+
+    topic_id: UUID
+    partition: int
+    leader_epoch: LeaderEpoch
+    start_offset: int
+
+
+@dataclass(frozen=True, slots=True)
 class Done:
     """An empty reply: to UnregisterBroker, and for decisions without a request."""
 
@@ -413,6 +442,9 @@ Request = (
     | DescribeBalance
     | UpdateLevel
     | ReportSlowNode
+    | ClaimBucket
+    | ExtendRemote
+    | TrimRemote
 )
 
 Reply = (

@@ -17,6 +17,7 @@ from .configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
 from .image import PartitionState, Topic
 from .records import ConfigRecord, PartitionRecord, RemoveTopic, ResourceKind, TopicRecord
+from .remote_logs import on_topic_settings
 from .replicas.placement import Placer, Replicas
 from .requests import (
     ConfigEntry,
@@ -186,6 +187,7 @@ def _create(
     for key, value in configs.items():
         draft.add(ConfigRecord(ResourceKind.TOPIC, new.name, key, value))
     check_topic_config(draft.image, new.name, draft.config.broker_defaults)
+    on_topic_settings(draft, None, new.name)
     check_settings_are_safe(None, draft.image, new.name, draft.config.broker_defaults)
     partitions.add(topic_id, 0, assignments)
     return draft.image.topics[new.name]

@@ -631,8 +631,42 @@ class Done(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class ClaimBucket(_message.Message):
+    __slots__ = ("bucket",)
+    BUCKET_FIELD_NUMBER: _ClassVar[int]
+    bucket: _metadata_pb2.Bucket
+    def __init__(self, bucket: _Optional[_Union[_metadata_pb2.Bucket, _Mapping]] = ...) -> None: ...
+
+class ExtendRemote(_message.Message):
+    __slots__ = ("topic_id", "partition", "leader_epoch", "based_on_epoch", "based_on_sequence", "remote")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    BASED_ON_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    BASED_ON_SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    REMOTE_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    leader_epoch: int
+    based_on_epoch: int
+    based_on_sequence: int
+    remote: _metadata_pb2.RemoteLog
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., based_on_epoch: _Optional[int] = ..., based_on_sequence: _Optional[int] = ..., remote: _Optional[_Union[_metadata_pb2.RemoteLog, _Mapping]] = ...) -> None: ...
+
+class TrimRemote(_message.Message):
+    __slots__ = ("topic_id", "partition", "leader_epoch", "start_offset")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    leader_epoch: int
+    start_offset: int
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ...) -> None: ...
+
 class ControllerRequest(_message.Message):
-    __slots__ = ("register_broker", "broker_heartbeat", "unregister_broker", "allocate_producer_ids", "create_topics", "delete_topics", "create_partitions", "alter_configs", "alter_isr", "report_damage", "elect_leaders", "alter_reassignments", "create_acls", "delete_acls", "alter_credentials", "alter_quotas", "put_token", "delete_tokens", "report_loads", "describe_balance", "update_level", "report_slow_node")
+    __slots__ = ("register_broker", "broker_heartbeat", "unregister_broker", "allocate_producer_ids", "create_topics", "delete_topics", "create_partitions", "alter_configs", "alter_isr", "report_damage", "elect_leaders", "alter_reassignments", "create_acls", "delete_acls", "alter_credentials", "alter_quotas", "put_token", "delete_tokens", "report_loads", "describe_balance", "update_level", "report_slow_node", "claim_bucket", "extend_remote", "trim_remote")
     REGISTER_BROKER_FIELD_NUMBER: _ClassVar[int]
     BROKER_HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     UNREGISTER_BROKER_FIELD_NUMBER: _ClassVar[int]
@@ -655,6 +689,9 @@ class ControllerRequest(_message.Message):
     DESCRIBE_BALANCE_FIELD_NUMBER: _ClassVar[int]
     UPDATE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     REPORT_SLOW_NODE_FIELD_NUMBER: _ClassVar[int]
+    CLAIM_BUCKET_FIELD_NUMBER: _ClassVar[int]
+    EXTEND_REMOTE_FIELD_NUMBER: _ClassVar[int]
+    TRIM_REMOTE_FIELD_NUMBER: _ClassVar[int]
     register_broker: RegisterBroker
     broker_heartbeat: BrokerHeartbeat
     unregister_broker: UnregisterBroker
@@ -677,7 +714,10 @@ class ControllerRequest(_message.Message):
     describe_balance: DescribeBalance
     update_level: UpdateLevel
     report_slow_node: ReportSlowNode
-    def __init__(self, register_broker: _Optional[_Union[RegisterBroker, _Mapping]] = ..., broker_heartbeat: _Optional[_Union[BrokerHeartbeat, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIds, _Mapping]] = ..., create_topics: _Optional[_Union[CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[CreatePartitions, _Mapping]] = ..., alter_configs: _Optional[_Union[AlterConfigs, _Mapping]] = ..., alter_isr: _Optional[_Union[AlterIsr, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamage, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeaders, _Mapping]] = ..., alter_reassignments: _Optional[_Union[AlterReassignments, _Mapping]] = ..., create_acls: _Optional[_Union[CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[DeleteAcls, _Mapping]] = ..., alter_credentials: _Optional[_Union[AlterCredentials, _Mapping]] = ..., alter_quotas: _Optional[_Union[AlterQuotas, _Mapping]] = ..., put_token: _Optional[_Union[PutToken, _Mapping]] = ..., delete_tokens: _Optional[_Union[DeleteTokens, _Mapping]] = ..., report_loads: _Optional[_Union[ReportLoads, _Mapping]] = ..., describe_balance: _Optional[_Union[DescribeBalance, _Mapping]] = ..., update_level: _Optional[_Union[UpdateLevel, _Mapping]] = ..., report_slow_node: _Optional[_Union[ReportSlowNode, _Mapping]] = ...) -> None: ...
+    claim_bucket: ClaimBucket
+    extend_remote: ExtendRemote
+    trim_remote: TrimRemote
+    def __init__(self, register_broker: _Optional[_Union[RegisterBroker, _Mapping]] = ..., broker_heartbeat: _Optional[_Union[BrokerHeartbeat, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[AllocateProducerIds, _Mapping]] = ..., create_topics: _Optional[_Union[CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[CreatePartitions, _Mapping]] = ..., alter_configs: _Optional[_Union[AlterConfigs, _Mapping]] = ..., alter_isr: _Optional[_Union[AlterIsr, _Mapping]] = ..., report_damage: _Optional[_Union[ReportDamage, _Mapping]] = ..., elect_leaders: _Optional[_Union[ElectLeaders, _Mapping]] = ..., alter_reassignments: _Optional[_Union[AlterReassignments, _Mapping]] = ..., create_acls: _Optional[_Union[CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[DeleteAcls, _Mapping]] = ..., alter_credentials: _Optional[_Union[AlterCredentials, _Mapping]] = ..., alter_quotas: _Optional[_Union[AlterQuotas, _Mapping]] = ..., put_token: _Optional[_Union[PutToken, _Mapping]] = ..., delete_tokens: _Optional[_Union[DeleteTokens, _Mapping]] = ..., report_loads: _Optional[_Union[ReportLoads, _Mapping]] = ..., describe_balance: _Optional[_Union[DescribeBalance, _Mapping]] = ..., update_level: _Optional[_Union[UpdateLevel, _Mapping]] = ..., report_slow_node: _Optional[_Union[ReportSlowNode, _Mapping]] = ..., claim_bucket: _Optional[_Union[ClaimBucket, _Mapping]] = ..., extend_remote: _Optional[_Union[ExtendRemote, _Mapping]] = ..., trim_remote: _Optional[_Union[TrimRemote, _Mapping]] = ...) -> None: ...
 
 class ControllerReply(_message.Message):
     __slots__ = ("register_broker", "broker_heartbeat", "allocate_producer_ids", "create_topics", "delete_topics", "create_partitions", "alter_configs", "alter_isr", "report_damage", "elect_leaders", "done", "alter_reassignments", "item_results", "delete_acls", "describe_balance")

@@ -308,8 +308,48 @@ class LevelRecord(_message.Message):
     level: int
     def __init__(self, level: _Optional[int] = ...) -> None: ...
 
+class Bucket(_message.Message):
+    __slots__ = ("bucket_id", "is_claimed")
+    BUCKET_ID_FIELD_NUMBER: _ClassVar[int]
+    IS_CLAIMED_FIELD_NUMBER: _ClassVar[int]
+    bucket_id: bytes
+    is_claimed: bool
+    def __init__(self, bucket_id: _Optional[bytes] = ..., is_claimed: _Optional[bool] = ...) -> None: ...
+
+class BucketRecord(_message.Message):
+    __slots__ = ("bucket",)
+    BUCKET_FIELD_NUMBER: _ClassVar[int]
+    bucket: Bucket
+    def __init__(self, bucket: _Optional[_Union[Bucket, _Mapping]] = ...) -> None: ...
+
+class RemoteLog(_message.Message):
+    __slots__ = ("start_offset", "end_offset", "last_epoch", "size", "manifest_epoch", "manifest_sequence")
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    SIZE_FIELD_NUMBER: _ClassVar[int]
+    MANIFEST_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    MANIFEST_SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    start_offset: int
+    end_offset: int
+    last_epoch: int
+    size: int
+    manifest_epoch: int
+    manifest_sequence: int
+    def __init__(self, start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., last_epoch: _Optional[int] = ..., size: _Optional[int] = ..., manifest_epoch: _Optional[int] = ..., manifest_sequence: _Optional[int] = ...) -> None: ...
+
+class RemoteRecord(_message.Message):
+    __slots__ = ("topic_id", "partition", "remote")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    REMOTE_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partition: int
+    remote: RemoteLog
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., remote: _Optional[_Union[RemoteLog, _Mapping]] = ...) -> None: ...
+
 class Record(_message.Message):
-    __slots__ = ("broker_record", "broker_change", "unregister_broker", "topic_record", "remove_topic", "partition_record", "partition_change", "config_record", "producer_ids", "acl_record", "credential_record", "quota_record", "token_record", "level_record", "probation_record")
+    __slots__ = ("broker_record", "broker_change", "unregister_broker", "topic_record", "remove_topic", "partition_record", "partition_change", "config_record", "producer_ids", "acl_record", "credential_record", "quota_record", "token_record", "level_record", "probation_record", "bucket_record", "remote_record")
     BROKER_RECORD_FIELD_NUMBER: _ClassVar[int]
     BROKER_CHANGE_FIELD_NUMBER: _ClassVar[int]
     UNREGISTER_BROKER_FIELD_NUMBER: _ClassVar[int]
@@ -325,6 +365,8 @@ class Record(_message.Message):
     TOKEN_RECORD_FIELD_NUMBER: _ClassVar[int]
     LEVEL_RECORD_FIELD_NUMBER: _ClassVar[int]
     PROBATION_RECORD_FIELD_NUMBER: _ClassVar[int]
+    BUCKET_RECORD_FIELD_NUMBER: _ClassVar[int]
+    REMOTE_RECORD_FIELD_NUMBER: _ClassVar[int]
     broker_record: BrokerRecord
     broker_change: BrokerChange
     unregister_broker: UnregisterBroker
@@ -340,7 +382,9 @@ class Record(_message.Message):
     token_record: TokenRecord
     level_record: LevelRecord
     probation_record: ProbationRecord
-    def __init__(self, broker_record: _Optional[_Union[BrokerRecord, _Mapping]] = ..., broker_change: _Optional[_Union[BrokerChange, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., topic_record: _Optional[_Union[TopicRecord, _Mapping]] = ..., remove_topic: _Optional[_Union[RemoveTopic, _Mapping]] = ..., partition_record: _Optional[_Union[PartitionRecord, _Mapping]] = ..., partition_change: _Optional[_Union[PartitionChange, _Mapping]] = ..., config_record: _Optional[_Union[ConfigRecord, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIds, _Mapping]] = ..., acl_record: _Optional[_Union[AclRecord, _Mapping]] = ..., credential_record: _Optional[_Union[CredentialRecord, _Mapping]] = ..., quota_record: _Optional[_Union[QuotaRecord, _Mapping]] = ..., token_record: _Optional[_Union[TokenRecord, _Mapping]] = ..., level_record: _Optional[_Union[LevelRecord, _Mapping]] = ..., probation_record: _Optional[_Union[ProbationRecord, _Mapping]] = ...) -> None: ...
+    bucket_record: BucketRecord
+    remote_record: RemoteRecord
+    def __init__(self, broker_record: _Optional[_Union[BrokerRecord, _Mapping]] = ..., broker_change: _Optional[_Union[BrokerChange, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., topic_record: _Optional[_Union[TopicRecord, _Mapping]] = ..., remove_topic: _Optional[_Union[RemoveTopic, _Mapping]] = ..., partition_record: _Optional[_Union[PartitionRecord, _Mapping]] = ..., partition_change: _Optional[_Union[PartitionChange, _Mapping]] = ..., config_record: _Optional[_Union[ConfigRecord, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIds, _Mapping]] = ..., acl_record: _Optional[_Union[AclRecord, _Mapping]] = ..., credential_record: _Optional[_Union[CredentialRecord, _Mapping]] = ..., quota_record: _Optional[_Union[QuotaRecord, _Mapping]] = ..., token_record: _Optional[_Union[TokenRecord, _Mapping]] = ..., level_record: _Optional[_Union[LevelRecord, _Mapping]] = ..., probation_record: _Optional[_Union[ProbationRecord, _Mapping]] = ..., bucket_record: _Optional[_Union[BucketRecord, _Mapping]] = ..., remote_record: _Optional[_Union[RemoteRecord, _Mapping]] = ...) -> None: ...
 
 class Batch(_message.Message):
     __slots__ = ("records", "time_ms")

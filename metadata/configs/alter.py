@@ -13,6 +13,7 @@ from ..draft import Draft
 from ..elections import change_between, elect_missing
 from ..image import CLUSTER_DEFAULT, Image
 from ..records import ConfigRecord, ResourceKind
+from ..remote_logs import on_topic_settings
 from ..replicas.balancing import ROUND_KEYS, on_changed_round
 from ..replicas.evacuation import on_changed_lists
 from ..requests import AlterConfigs, AlterConfigsReply, ConfigChange, ConfigOperation, ResourceChanges, ResourceResult
@@ -80,6 +81,7 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
             draft.add(ConfigRecord(resource.kind, resource.name, change.key, value))
     _check_together(draft, resource)
     if resource.kind is ResourceKind.TOPIC:
+        on_topic_settings(draft, before, resource.name)
         check_settings_are_safe(before, draft.image, resource.name, draft.config.broker_defaults)
     _check_share_groups(draft, before, resource)
     _follow_up(draft, before, set(keys), resource.name if resource.kind is ResourceKind.TOPIC else None)

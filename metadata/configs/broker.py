@@ -94,6 +94,7 @@ BOOLEAN, STRING, INT, LONG, LIST, DOUBLE = (
     SettingType.DOUBLE,
 )
 
+NO_PLUG_IN = "tiered storage has settings of its own, in the node's configuration"
 NO_KERBEROS, NO_LOGIN, NO_JAVA = "there is no Kerberos", "nodes do not use SASL with each other", "TLS is that of OpenSSL"
 
 # None of them is a secret. Kafka can alter some while a broker runs. Here that is refused: a stored value that has no effect
@@ -207,7 +208,7 @@ BROKER_SETTINGS = table_of(
             for known in (
                 ("background.threads", INT, "10", 1, "a node has one event loop"),
                 ("config.providers", LIST, "", 0, "values are used as they are"),
-                ("follower.fetch.last.tiered.offset.enable", BOOLEAN, "false", 0, "there is no tiered storage"),
+                ("follower.fetch.last.tiered.offset.enable", BOOLEAN, "false", 0, "it is on if local retention is limited"),
                 ("group.consumer.assignment.interval.ms", INT, "1000", 0, "partitions are assigned at once"),
                 ("group.coordinator.cached.buffer.max.bytes", INT, "1048588", 524_288, "there is no such buffer"),
                 ("group.share.assignment.interval.ms", INT, "1000", 0, "partitions are assigned at once"),
@@ -218,15 +219,15 @@ BROKER_SETTINGS = table_of(
                 ("num.recovery.threads.per.data.dir", INT, "2", 1, "logs are recovered one at a time"),
                 ("num.replica.fetchers", INT, "1", 1, "there is one stream to each node that leads partitions"),
                 ("producer.id.expiration.ms", INT, "86400000", 1, "the state of a producer is kept for one day"),
-                ("remote.fetch.max.wait.ms", INT, "500", 1, "there is no tiered storage"),
-                ("remote.list.offsets.request.timeout.ms", LONG, "30000", 1, "there is no tiered storage"),
-                ("remote.log.index.file.cache.total.size.bytes", LONG, "1073741824", 1, "there is no tiered storage"),
-                ("remote.log.manager.copier.thread.pool.size", INT, "10", 1, "there is no tiered storage"),
-                ("remote.log.manager.copy.max.bytes.per.second", LONG, str(LONG_MAX), 1, "there is no tiered storage"),
-                ("remote.log.manager.expiration.thread.pool.size", INT, "10", 1, "there is no tiered storage"),
-                ("remote.log.manager.fetch.max.bytes.per.second", LONG, str(LONG_MAX), 1, "there is no tiered storage"),
-                ("remote.log.manager.follower.thread.pool.size", INT, "2", 1, "there is no tiered storage"),
-                ("remote.log.reader.threads", INT, "10", 1, "there is no tiered storage"),
+                ("remote.fetch.max.wait.ms", INT, "500", 1, NO_PLUG_IN),
+                ("remote.list.offsets.request.timeout.ms", LONG, "30000", 1, NO_PLUG_IN),
+                ("remote.log.index.file.cache.total.size.bytes", LONG, "1073741824", 1, NO_PLUG_IN),
+                ("remote.log.manager.copier.thread.pool.size", INT, "10", 1, NO_PLUG_IN),
+                ("remote.log.manager.copy.max.bytes.per.second", LONG, str(LONG_MAX), 1, NO_PLUG_IN),
+                ("remote.log.manager.expiration.thread.pool.size", INT, "10", 1, NO_PLUG_IN),
+                ("remote.log.manager.fetch.max.bytes.per.second", LONG, str(LONG_MAX), 1, NO_PLUG_IN),
+                ("remote.log.manager.follower.thread.pool.size", INT, "2", 1, NO_PLUG_IN),
+                ("remote.log.reader.threads", INT, "10", 1, NO_PLUG_IN),
                 ("sasl.kerberos.kinit.cmd", STRING, "/usr/bin/kinit", 0, NO_KERBEROS),
                 ("sasl.kerberos.min.time.before.relogin", LONG, "60000", 0, NO_KERBEROS),
                 ("sasl.kerberos.principal.to.local.rules", LIST, "DEFAULT", 0, NO_KERBEROS),
@@ -291,6 +292,7 @@ BROKER_SETTINGS = table_of(
         _fixed("listeners", LIST, "", "Address on which the node listens for clients."),
         _fixed("log.dir", LIST, "", "Data directory of this node."),
         _fixed("log.dirs", LIST, "", "Data directory of this node.", bare=True),
+        _fixed("remote.log.storage.system.enable", BOOLEAN, "false", "Whether this node has an object store for tiered storage."),
         _fixed(
             "log.retention.check.interval.ms",
             LONG,

@@ -34,6 +34,11 @@ class TopicConfig:
     cleanup_policy: str = "delete"
     retention_ms: int = 7 * 24 * 3600 * 1000
     retention_bytes: int = -1
+    local_retention_ms: int = -2
+    local_retention_bytes: int = -2
+    remote_storage_enable: bool = False
+    remote_log_copy_disable: bool = False
+    remote_log_delete_on_disable: bool = False
     segment_bytes: int = 1 << 30
     segment_ms: int = 7 * 24 * 3600 * 1000
     segment_jitter_ms: int = 0
@@ -73,7 +78,8 @@ class TopicConfig:
 
     @property
     def is_compacted(self) -> bool:
-        return "compact" in self.cleanup_policy
+        """A tiered topic is not, even if the brokers' default policy has changed since it was checked."""
+        return "compact" in self.cleanup_policy and not self.remote_storage_enable
 
     @property
     def is_deleting(self) -> bool:
@@ -92,6 +98,8 @@ MIN_COMPACTION_LAG = "min.compaction.lag.ms"
 MAX_COMPACTION_LAG = "max.compaction.lag.ms"
 COMPACTION_REQUEST = "quorumlog.compaction.request"
 SCRUB_REQUEST = "quorumlog.scrub.request"
+REMOTE_ENABLE = "remote.storage.enable"
+REMOTE_SYSTEM_ENABLE = "remote.log.storage.system.enable"  # of brokers
 ALLOW_UNSAFE = "quorumlog.allow.unsafe.changes"
 
 
@@ -225,14 +233,16 @@ TOPIC_SETTINGS = table_of(
         _long(
             "local.retention.bytes",
             -2,
-            "Has no effect: tiered storage is not supported.",
+            "With tiered storage, the oldest uploaded segments are deleted from the nodes while their part of a partition is "
+            "larger than this. -2: as retention.bytes. -1: no limit.",
             "log.local.retention.bytes",
             least=-2,
         ),
         _long(
             "local.retention.ms",
             -2,
-            "Has no effect: tiered storage is not supported.",
+            "With tiered storage, an uploaded segment is deleted from the nodes when it is older than this. -2: as "
+            "retention.ms. -1: no limit.",
             "log.local.retention.ms",
             least=-2,
         ),
@@ -366,22 +376,25 @@ TOPIC_SETTINGS = table_of(
             choices=("none", "id", "payload"),
         ),
         Setting(
-            "remote.storage.enable",
+            REMOTE_ENABLE,
             SettingType.BOOLEAN,
             "false",
-            "Tiered storage is not supported: only false is accepted.",
+            "Tiered storage: whether records are copied to the object store of remote_storage_url. Not for compacted topics.",
             "",
-            not_yet=("true",),
         ),
-        *(
-            Setting(
-                f"remote.log.{name}",
-                SettingType.BOOLEAN,
-                "false",
-                "Has no effect: tiered storage is not supported.",
-                "",
-            )
-            for name in ("copy.disable", "delete.on.disable")
+        Setting(
+            "remote.log.copy.disable",
+            SettingType.BOOLEAN,
+            "false",
+            "Stops the uploads of a tiered topic. What is in the object store can still be read, and expires as usual.",
+            "",
+        ),
+        Setting(
+            "remote.log.delete.on.disable",
+            SettingType.BOOLEAN,
+            "false",
+            "Allows remote.storage.enable to be switched off, which deletes the topic's records in the object store.",
+            "",
         ),
         _long(
             "retention.bytes",

@@ -147,6 +147,20 @@ class NodeConfig(ShareSettings):
         least=100,
         kafka="log.retention.check.interval.ms",
     )
+    remote_storage_url: str = setting(
+        "Object store for tiered storage, the same on all nodes: `s3://BUCKET/PREFIX`, `gs://...`, `az://...` or a directory. "
+        "Credentials come from the environment.",
+        "",
+    )
+    remote_upload_interval_ms: int = setting(
+        "Committed records of a tiered topic are uploaded after this time, even if they do not fill an object.", 60_000, least=0
+    )
+    remote_object_bytes: int = setting("Bytes of records at which an object is full, and is uploaded.", 8 << 20, least=256)
+    remote_cache_bytes: int = setting("Disk space for objects that consumers read.", 512 << 20, least=1024)
+    remote_check_interval_ms: int = setting("Interval between two searches for records to upload.", 1_000, least=10)
+    remote_orphan_check_interval_ms: int = setting(
+        "Interval at which the object store is listed to delete objects that belong to no log.", 21_600_000, least=100
+    )
     scrub_interval_s: int = setting(
         "Interval at which the node reads all segments to find damaged bytes. 0: never.", 1_209_600, least=0
     )
@@ -342,6 +356,7 @@ def _broker_defaults(config: NodeConfig) -> Mapping[str, str]:
         "transaction.state.log.replication.factor": str(config.transactions_replication_factor),
         "authorizer.class.name": AUTHORIZER if config.access_policy.is_enforced else "",
         **security_values(config),
+        "remote.log.storage.system.enable": _text(bool(config.remote_storage_url)),
         "auto.leader.rebalance.enable": _text(config.leader_rebalance_interval_s > 0),
         **{spec.metadata["kafka"]: _text(getattr(config, spec.name)) for spec in fields(NodeConfig) if spec.metadata["kafka"]},
     }

@@ -21,6 +21,7 @@ from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
 from quorumlog.host.ports import Buffer
+from quorumlog.metadata.image import RemoteLog
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from .layout import Stamp, manifest_name, page_name, segment_name
@@ -91,6 +92,10 @@ class Manifest:
     @property
     def last_epoch(self) -> LeaderEpoch:
         return self.epochs[-1][0] if self.epochs else -1
+
+    def summary(self) -> RemoteLog:
+        """What the metadata records of it."""
+        return RemoteLog(self.start_offset, self.end_offset, self.last_epoch, self.size, *self.stamp)
 
     def names(self) -> Iterator[str]:
         """All its objects. Its own name is the last, because a copy must write it last."""

@@ -89,7 +89,7 @@ def pack(
 
 
 def unpack(data: Buffer, segment: RemoteSegment) -> Contents:
-    """Check that this is the object of a manifest's entry. Its batches are the first `segment.size` bytes. Raises CorruptObject."""
+    """Check an object against its manifest entry. Its batches are the first `segment.size` bytes. Raises CorruptObject."""
     view = opened(data, MAGIC)
     if crc_of(data) != segment.crc:
         raise CorruptObject(f"its CRC-32C is {crc_of(data):#010x}, the manifest says {segment.crc:#010x}")

@@ -77,7 +77,6 @@ def test_defaults_are_allowed_and_documented(setting: Setting) -> None:
         ("compression.type", "brotli", "expected uncompressed, zstd, lz4, snappy, gzip, producer"),
         ("compression.gzip.level", "0", "from -1 to 9, but not 0"),
         ("segment.bytes", "1048575", "from 1048576 to"),
-        ("remote.storage.enable", "true", "only false is offered yet"),
         ("min.cleanable.dirty.ratio", "1.1", "a number from 0 to 1"),
         ("min.cleanable.dirty.ratio", "nan", "a number from 0 to 1"),
         ("min.cleanable.dirty.ratio", "0x1p-1", "a number from 0 to 1"),

@@ -1,0 +1,123 @@
+"""The controller's decisions about tiered storage (docs/architecture/tiering.md).
+
+Objects count as part of a log only when the controller has recorded their manifest. It accepts that from the present leader
+epoch alone, so a former leader changes nothing.
+"""
+
+from dataclasses import replace
+from uuid import UUID
+
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import LeaderEpoch
+
+from .configs.topic import REMOTE_ENABLE, REMOTE_SYSTEM_ENABLE, TOPIC_SETTINGS, TopicConfig, effective_topic_config, topic_value
+from .draft import Draft
+from .features import FEATURE, TIERS
+from .image import Image, RemoteLog
+from .records import BucketRecord, PartitionChange, RemoteRecord
+from .requests import ClaimBucket, Done, ExtendRemote, TrimRemote
+
+AS_TOTAL = -2
+
+
+def decide(draft: Draft, request: ClaimBucket | ExtendRemote | TrimRemote) -> Done:
+    """Raises ClusterError."""
+    _check_level(draft.image, ErrorCode.unsupported_version)
+    if isinstance(request, ClaimBucket):
+        held = draft.image.bucket
+        if held is None or (held.bucket_id == request.bucket.bucket_id and request.bucket.is_claimed > held.is_claimed):
+            draft.add(BucketRecord(request.bucket))
+        return Done()
+    old = _held(draft, request.topic_id, request.partition, request.leader_epoch)
+    new = _extended(old, request) if isinstance(request, ExtendRemote) else _starting_at(old, request.start_offset)
+    if new != old:
+        draft.add(RemoteRecord(request.topic_id, request.partition, new))
+    return Done()
+
+
+def _held(draft: Draft, topic_id: UUID, partition: int, leader_epoch: LeaderEpoch) -> RemoteLog:
+    image = draft.image
+    topic = image.topic_names.get(topic_id, "")
+    if (state := image.partition(topic, partition)) is None:
+        raise ClusterError(ErrorCode.unknown_topic_or_partition, f"there is no partition {partition} of topic {topic_id}")
+    if leader_epoch != state.leader_epoch:
+        reason = f"{topic}-{partition}: sent in leader epoch {leader_epoch}, held is {state.leader_epoch}"
+        raise ClusterError(ErrorCode.not_leader_or_follower, reason)
+    if not _is_tiered(image, topic):
+        raise ClusterError(ErrorCode.policy_violation, f"topic {topic} does not have {REMOTE_ENABLE}=true")
+    return image.remote(topic_id, partition) or RemoteLog()
+
+
+def _extended(held: RemoteLog, request: ExtendRemote) -> RemoteLog:
+    if held.manifest == request.remote.manifest:  # the request was sent again
+        return held
+    if held.manifest != (request.based_on_epoch, request.based_on_sequence):  # an earlier request without a response has counted
+        raise ClusterError(ErrorCode.invalid_update_version, f"the manifest does not continue the recorded one, {held.manifest}")
+    return _starting_at(request.remote, held.start_offset)  # records may have been deleted during the upload
+
+
+def _starting_at(remote: RemoteLog, offset: int) -> RemoteLog:
+    return replace(remote, start_offset=max(remote.start_offset, offset), end_offset=max(remote.end_offset, offset))
+
+
+# --- settings
+
+
+def tiered_topics(image: Image) -> list[str]:
+    return sorted(topic for topic in image.topic_configs if _is_tiered(image, topic))
+
+
+def on_topic_settings(draft: Draft, before: Image | None, topic: str) -> None:
+    """Check a topic's new settings as Kafka does (KIP-405, KIP-950). Without `before` it is new. Raises INVALID_CONFIG."""
+    was_tiered = before is not None and _is_tiered(before, topic)
+    if not was_tiered and not _is_tiered(draft.image, topic):
+        return
+    config = effective_topic_config(draft.image, topic, draft.config.broker_defaults)
+    if not config.remote_storage_enable:
+        _switch_off(draft, topic, config)
+        return
+    if not was_tiered:
+        _check_level(draft.image, ErrorCode.invalid_config)
+        if draft.config.broker_defaults.get(REMOTE_SYSTEM_ENABLE) != "true":
+            raise _invalid(f"{REMOTE_ENABLE} needs an object store: set remote_storage_url on all nodes")
+    if "compact" in config.cleanup_policy:
+        raise _invalid(f"a topic with {REMOTE_ENABLE}=true cannot be compacted")
+    _check_local(config, "ms", config.local_retention_ms, config.retention_ms)
+    _check_local(config, "bytes", config.local_retention_bytes, config.retention_bytes)
+
+
+def _check_local(config: TopicConfig, unit: str, local: int, total: int) -> None:
+    if local in (AS_TOTAL, total):
+        return
+    if total >= 0 and not 0 <= local <= total:
+        raise _invalid(f"local.retention.{unit} is {local}, which keeps more than retention.{unit}, {total}")
+    if config.remote_log_copy_disable:
+        raise _invalid(f"with remote.log.copy.disable=true, local.retention.{unit} must be -2 or equal to retention.{unit}")
+
+
+def _switch_off(draft: Draft, topic: str, config: TopicConfig) -> None:
+    """Forget the remote logs. A new leader epoch ends running uploads, and makes all objects orphans."""
+    if not config.remote_log_delete_on_disable:
+        raise _invalid(
+            f"{REMOTE_ENABLE}=false deletes the records in the object store, so it needs remote.log.delete.on.disable=true. "
+            "To keep them and stop uploading, set remote.log.copy.disable=true"
+        )
+    for _, state in draft.partitions(topic):
+        if draft.image.remote(state.topic_id, state.partition) is not None:
+            draft.add(RemoteRecord(state.topic_id, state.partition, None))
+        draft.add(
+            PartitionChange(state.topic_id, state.partition, state.partition_epoch + 1, leader_epoch=state.leader_epoch + 1)
+        )
+
+
+def _is_tiered(image: Image, topic: str) -> bool:
+    return bool(topic_value(TOPIC_SETTINGS[REMOTE_ENABLE], image, topic, {}))
+
+
+def _check_level(image: Image, code: ErrorCode) -> None:
+    if image.level < TIERS:
+        raise ClusterError(code, f"tiered storage needs level {TIERS} of {FEATURE}, and the cluster has level {image.level}")
+
+
+def _invalid(reason: str) -> ClusterError:
+    return ClusterError(ErrorCode.invalid_config, reason)
