@@ -8,9 +8,9 @@ from quorumlog.wire.ids import BrokerEpoch, NodeId
 from . import elections, records
 from .configs.group import groups_with_share_settings
 from .configs.maintenance import without_node
-from .configs.topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS
+from .configs.topic import DELAY_ENABLE, MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, topics_with_delays
 from .draft import Draft
-from .features import FEATURE, HOSTS, SHARE_GROUPS, SUPPORTED, TIERS
+from .features import DELAYS, FEATURE, HOSTS, SHARE_GROUPS, SUPPORTED, TIERS
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
 from .remote_logs import tiered_topics
@@ -175,6 +175,10 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
         return f"{wanted} is no downgrade"
     if wanted < TIERS and (tiered := tiered_topics(draft.image)):
         return f"level {wanted} has no tiered storage: switch it off for the topic {tiered[0]}, and for all others"
+    if wanted < DELAYS and (delaying := topics_with_delays(draft.image)):
+        return (
+            f"level {wanted} has no delayed records. Let those of {', '.join(delaying)} be delivered, and remove {DELAY_ENABLE}"
+        )
     hosts = [node_id for node_id, broker in sorted(draft.image.brokers.items()) if broker.host is not None]
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < HOSTS and hosts:
         return f"level {wanted} has no hosts, and replicas could share one; nodes {hosts} have a host. Choose an unsafe downgrade"

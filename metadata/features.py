@@ -34,5 +34,6 @@ LEVEL_RECORDS = HOSTS = ADDRESSES = 2  # of version 0.2: the metadata log contai
 SERVICES = PROBATIONS = 3  # of version 0.3: nodes use the methods of proto/peers.proto, and report slow nodes
 SHARE_GROUPS = 3  # their settings, and their records in `__consumer_offsets`
 TIERS = 3  # of version 0.3: the metadata log contains the bucket and the remote logs
+DELAYS = 3  # also of version 0.3: logs have entries of delayed records
 SUPPORTED = Levels(FIRST, SERVICES)
 OF_UNSTATED = Levels(FIRST, FIRST)

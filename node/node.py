@@ -58,6 +58,7 @@ from .coordination.coordinator import Parts
 from .coordination.forwarding import Forwarder
 from .coordination.groups import GroupCoordinator
 from .coordination.markers import MarkerSender, MarkerWriter
+from .coordination.schedules import Schedules
 from .coordination.schema_checks import SchemaChecks
 from .coordination.schemas import SchemaRegistry
 from .coordination.transactions import TransactionCoordinator
@@ -331,6 +332,7 @@ class Node:
             audit=self.audit,
             wide=WideRequests(workers["wide requests"], host.clock.now),
             schema_checks=SchemaChecks(self.schemas.serve, host.clock, WideRequests(workers["records"], host.clock.now).run),
+            schedules=Schedules(self.replicas, self.cluster, self.peers, self.space, host.clock, self._tasks),
             space=self.space,
             cold_reads=ColdReads([workers[name] for name in READERS_FOR_CLIENTS]),
             traffic=Traffic(),
@@ -434,6 +436,7 @@ class Node:
         self.schemas.close()
         self.services.transactions.close()
         self.services.groups.close()
+        await self.services.schedules.close()
         await self.scrubber.close()
         await self.compactor.close()
         await self.replicas.close()

@@ -1,25 +1,31 @@
 """The leader's way of a batch into the log: is it the next one of its producer, is it sound, where does it go.
 
-inspect: admit -> inspect -> (dedup, or another compression: prepared)    needs no state of the log, so a thread may do it
-append:  ProducerStates.check -> (dedup: sift) -> Log.append              decompresses nothing
+inspect: admit -> inspect -> (delays: split) -> (dedup, or another compression: prepared)    a thread may do it
+append:  ProducerStates.check -> (delays: _park) -> (dedup: sift) -> Log.append                decompresses nothing
 """
 
 import sys
+from contextlib import suppress
+from dataclasses import replace
 
 from quorumlog.host.ports import Buffer
-from quorumlog.wire.batches import NO_SEQUENCE, BatchHeader, read_header
+from quorumlog.wire.batches import NO_SEQUENCE, BatchError, BatchHeader, read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, ProducerEpoch
+from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.markers import Marker, build_marker
 
 from .checks.admission import APPEND_TIME, admit, append_time_buffers, header_of, stored_buffers
 from .checks.inspection import DECOMPRESSED_AT_ONCE_MAX, Inspected, inspect, prepared
 from .checks.verification import Guard, Verifications
+from .dedup.dedup import events_of
 from .dedup.filter import originals_of_repeat, sift
 from .log.log import Log
 from .producers.states import ProducerBatch
 from .replication.replica import ReplicaCore
 from .results import Appended, Role
+from .schedules.entries import NO_TRANSACTION, Entry, Item, Kind, build_entry
+from .schedules.headers import delivered_batch
 from .settings import PartitionSettings
 from .status import Status
 
@@ -94,15 +100,15 @@ class Appender:
             self.verifications.check(header.producer_id, header.producer_epoch, header.base_sequence, guard)
         if batch.refusal is not None:
             raise batch.refusal
-        return self._write(batch, now, wall_ms)
+        return self._write(batch, now, wall_ms) if batch.split is None else self._park(batch, now, wall_ms)
 
-    def _write(self, batch: Inspected, now: float, wall_ms: int) -> Appended:
+    def _write(self, batch: Inspected, now: float, wall_ms: int, *, is_paired: bool = False) -> Appended:
         """Append a batch that was checked: without repeated events, and with the times of the topic."""
         log, config, records, header = self._log, self._log.config, batch.records, batch.header
         event_ids, original_offset = None, -1
         if batch.events is not None and log.derived.dedup is not None:
             sifted = sift(records, header, batch.events, log.derived.dedup, config, end_offset=log.end_offset, wall_ms=wall_ms)
-            if sifted.originals is not None and not header.is_idempotent:
+            if sifted.originals is not None and not header.is_idempotent and not is_paired:
                 return Appended(sifted.originals.first, sifted.originals.last, -1, log.start_offset, True, [], 0)
             records, header, event_ids = sifted.records, sifted.header, sifted.learned
             original_offset = -1 if sifted.originals is None else sifted.originals.first
@@ -120,6 +126,44 @@ class Appender:
         self._replica.on_appended(log.end_offset, now)
         last_offset, size = log.end_offset - 1, header.size
         return Appended(base_offset, last_offset, append_time_ms, log.start_offset, False, buffers, size, original_offset)
+
+    def _park(self, batch: Inspected, now: float, wall_ms: int) -> Appended:
+        """Append the delayed records as an entry, and then the rest of their batch."""
+        header, split = batch.header, batch.split
+        assert split is not None
+        items = split.items(self._log.end_offset + 1, wall_ms + 1 if batch.accepted_ms is None else batch.accepted_ms)
+        entry = Entry(Kind.PARKED, items, producer_id=header.producer_id if header.is_transactional else NO_TRANSACTION)
+        rest = Inspected(split.rest, read_header(split.rest), batch.config, events=batch.events)
+        return self._write_entry(entry, rest, now, wall_ms, is_compressed=bool(header.compression))
+
+    def append_entry(self, entry: Entry, delivered: list[Item] | None, *, now: float, wall_ms: int) -> Appended:
+        """Append a decision about delayed records, and the records that it delivers. Raises ClusterError.
+
+        The rules of the topic were checked when the records were parked: if they have changed since, that refuses none.
+        """
+        self._check_takes(-1)
+        config, batch = self._log.config, None
+        if delivered:
+            records = delivered_batch(delivered, config, wall_ms)
+            batch = Inspected(records, read_header(records), config)
+            if self._log.derived.dedup is not None:
+                with suppress(BatchError):  # too many headers to search them for an event id
+                    batch.events = events_of(records, batch.header, self._settings.decompressed_bytes_max)
+        is_large = sum(len(item.body) for item in entry.items) > config.max_message_bytes // 2
+        return self._write_entry(entry, batch, now, wall_ms, is_compressed=is_large)
+
+    def _write_entry(self, entry: Entry, paired: Inspected | None, now: float, wall_ms: int, *, is_compressed: bool) -> Appended:
+        log = self._log
+        batch = build_entry(entry, wall_ms, Compression.ZSTD if is_compressed else Compression.NONE)
+        header = read_header(batch).placed(log.end_offset, self._replica.leader_epoch)
+        buffers, offset = stored_buffers(batch, header), header.base_offset
+        log.append(buffers, header, wall_ms)
+        if paired is None:
+            self._replica.on_appended(log.end_offset, now)
+            return Appended(offset, offset, -1, log.start_offset, False, buffers, header.size)
+        last = self._write(paired, now, wall_ms, is_paired=True)
+        both, size = buffers + last.buffers, header.size + last.size
+        return replace(last, base_offset=offset, buffers=both, size=size, original_offset=last.base_offset)
 
     def append_marker(
         self,
@@ -166,6 +210,8 @@ class Appender:
             raise ClusterError(
                 ErrorCode.offset_out_of_range, f"{status.tp}: records before {offset}, the high watermark is {high_watermark}"
             )
+        if offset > self._log.derived.history.entries.kept_from(high_watermark):
+            raise ClusterError(ErrorCode.request_timed_out, f"{status.tp}: delayed records before {offset} are not moved yet")
         self._log.raise_start(offset)
         return offset
 
@@ -219,7 +265,7 @@ class Appender:
         if again is None:
             reason = f"{self._status.tp}: the settings of the topic have changed while the batch was inspected"
             raise ClusterError(ErrorCode.not_enough_replicas, reason)
-        return again
+        return again if again.split is None else replace(again, accepted_ms=batch.accepted_ms)
 
     def _is_in_transaction(self, header: BatchHeader) -> bool:
         return self._log.producers.is_in_transaction(header.producer_id, header.producer_epoch)
@@ -228,7 +274,7 @@ class Appender:
         """The answer to a producer that sends a batch again."""
         log = self._log
         first, last, dedup = known.first_offset, known.last_offset, log.derived.dedup
-        if dedup is not None and batch.events is not None:
+        if dedup is not None and batch.events is not None and batch.split is None:
             originals = originals_of_repeat(batch.events, dedup, known, wall_ms)
             first, last = originals.first, originals.last
         return Appended(first, last, known.log_append_time_ms, log.start_offset, True, [], 0)

@@ -236,6 +236,12 @@ class AppendOutcome(_message.Message):
     base_offset: int
     def __init__(self, error_code: _Optional[int] = ..., message: _Optional[str] = ..., base_offset: _Optional[int] = ...) -> None: ...
 
+class WallClock(_message.Message):
+    __slots__ = ("ms",)
+    MS_FIELD_NUMBER: _ClassVar[int]
+    ms: int
+    def __init__(self, ms: _Optional[int] = ...) -> None: ...
+
 class RegistryRequest(_message.Message):
     __slots__ = ("method", "path", "query", "takes_all", "body")
     METHOD_FIELD_NUMBER: _ClassVar[int]

@@ -7,7 +7,9 @@ from typing import Any
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
+from ..features import DELAYS, FEATURE
 from ..image import Image
+from ..internal_topics import INTERNAL_TOPICS, SCHEMAS_TOPIC
 from .setting import (
     INT_MAX,
     LONG_MAX,
@@ -61,6 +63,9 @@ class TopicConfig:
     quorumlog_compaction_request: int = 0
     quorumlog_dedup_ids_max: int = 1_000_000
     quorumlog_dedup_window_ms: int = 0
+    quorumlog_delay_enable: bool = False
+    quorumlog_delay_max_ms: int = 366 * 24 * 3600 * 1000
+    quorumlog_delay_waiting_max: int = 2_000_000
     quorumlog_record_validation: str = "sample"
     quorumlog_schema_validation: str = "none"
     quorumlog_scrub_request: int = 0
@@ -100,6 +105,7 @@ COMPACTION_REQUEST = "quorumlog.compaction.request"
 SCRUB_REQUEST = "quorumlog.scrub.request"
 REMOTE_ENABLE = "remote.storage.enable"
 REMOTE_SYSTEM_ENABLE = "remote.log.storage.system.enable"  # of brokers
+DELAY_ENABLE, DELAY_MAX, DELAY_WAITING_MAX = (f"quorumlog.delay.{name}" for name in ("enable", "max.ms", "waiting.max"))
 ALLOW_UNSAFE = "quorumlog.allow.unsafe.changes"
 
 
@@ -356,6 +362,28 @@ TOPIC_SETTINGS = table_of(
             "",
         ),
         Setting(
+            DELAY_ENABLE,
+            SettingType.BOOLEAN,
+            "false",
+            "Whether a record with the header deliver-at or deliver-after-ms is appended only when it is due. If it is set to "
+            "false again, the records that wait are still delivered, and new records are appended at once.",
+            "",
+        ),
+        Setting(
+            DELAY_MAX,
+            SettingType.LONG,
+            str(366 * 24 * 3600 * 1000),
+            "Largest delay that a record may request. A batch with a longer one is refused.",
+            "",
+            most=100 * 366 * 24 * 3600 * 1000,
+        ),
+        _number(
+            DELAY_WAITING_MAX,
+            2_000_000,
+            "Maximum number of delayed records that wait in one partition. A batch that would exceed it is refused.",
+            "",
+        ),
+        Setting(
             "quorumlog.record.validation",
             SettingType.STRING,
             "sample",
@@ -475,11 +503,31 @@ def topic_value(
 
 def check_topic_config(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> None:
     """What holds between settings. Raises INVALID_CONFIG."""
+    _check_delays(image, topic, broker_defaults)
     least, most = (
         int(topic_value(TOPIC_SETTINGS[name], image, topic, broker_defaults)) for name in (MIN_COMPACTION_LAG, MAX_COMPACTION_LAG)
     )
     if least > most:
         raise ClusterError(ErrorCode.invalid_config, f"{MIN_COMPACTION_LAG} is {least}, more than {MAX_COMPACTION_LAG}, {most}")
+
+
+def _check_delays(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> None:
+    if not topic_value(TOPIC_SETTINGS[DELAY_ENABLE], image, topic, broker_defaults):
+        return
+    if image.level < DELAYS:
+        reason = f"needs level {DELAYS} of {FEATURE}, and the cluster has {image.level}: run `quorumlog features upgrade`"
+    elif topic_value(TOPIC_SETTINGS["remote.storage.enable"], image, topic, broker_defaults):
+        reason = "cannot be combined with remote.storage.enable"
+    elif topic in (*INTERNAL_TOPICS, SCHEMAS_TOPIC):
+        reason = f"cannot be set on {topic}"
+    else:
+        return
+    raise ClusterError(ErrorCode.invalid_config, f"{DELAY_ENABLE} {reason}")
+
+
+def topics_with_delays(image: Image) -> list[str]:
+    setting = TOPIC_SETTINGS[DELAY_ENABLE]
+    return sorted(name for name, own in image.topic_configs.items() if setting.value_of(own.get(DELAY_ENABLE, "false")))
 
 
 def effective_min_isr(image: Image, topic: str, replica_count: int, broker_defaults: Mapping[str, str]) -> int:

@@ -4,14 +4,16 @@
 
 The response waits until the whole in-sync set has the new start on its disks, up to the client's timeout. Then the deleted
 records do not return, whichever node leads next or loses power. After REQUEST_TIMED_OUT the deletion may still take effect, and
-the client may repeat it.
+the client may repeat it. Delayed records that wait are moved to the end of the log first.
 """
 
 import asyncio
+from contextlib import suppress
 
 from quorumlog.metadata.configs.protection import check_unprotected
 from quorumlog.metadata.configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.internal_topics import is_internal
+from quorumlog.partitions.appending import HIGH_WATERMARK
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire import requests, responses
 from quorumlog.wire.codes import ApiKey
@@ -37,7 +39,7 @@ class Deletion:
         self._low_watermark = NO_OFFSET
         self._error_code = ErrorCode.request_timed_out  # unless something else is found in time
 
-    def begin(self, services: RecordServices) -> None:
+    async def begin(self, services: RecordServices, deadline: float) -> None:
         """Delete the records here, and let the followers delete them."""
         try:
             if is_internal(self.tp.topic):
@@ -46,12 +48,22 @@ class Deletion:
             partition = services.replicas.get(self.tp, services.image)
             partition.status.check_leads()
             _check_policy(services, self.tp)
+            await self._release_delayed(services, partition, deadline)
             self._offset = partition.appender.delete_records(self._offset)
         except ClusterError as error:
             self._error_code = error.code
             return
         self._partition = partition
         services.replicas.effects.perform(partition)
+
+    async def _release_delayed(self, services: RecordServices, partition: Partition, deadline: float) -> None:
+        high_watermark = partition.high_watermark
+        offset = high_watermark if self._offset == HIGH_WATERMARK else self._offset
+        if partition.log.derived.history.entries.kept_from(high_watermark) < offset <= high_watermark:
+            self._offset = offset
+            with suppress(TimeoutError):  # the deletion is then refused
+                async with asyncio.timeout_at(deadline):
+                    await services.schedules.release(partition, offset)
 
     def is_over(self) -> bool:
         """Whether the deletion has a result: the records are gone from the whole in-sync set, or another node leads."""
@@ -76,13 +88,14 @@ async def handle_delete_records(services: RecordServices, call: Call[requests.De
         for topic in call.message.topics
     ]
     deletions = [deletion for _, of_topic in topics for deletion in of_topic]
+    deadline = asyncio.get_running_loop().time() + request_timeout_s(call)
     for deletion in deletions:
-        deletion.begin(services)
-    await _all_over(services, [deletion for deletion in deletions if not deletion.is_over()], request_timeout_s(call))
+        await deletion.begin(services, deadline)
+    await _all_over(services, [deletion for deletion in deletions if not deletion.is_over()], deadline)
     return {"topics": [{"name": name, "partitions": [one.answer() for one in of_topic]} for name, of_topic in topics]}
 
 
-async def _all_over(services: RecordServices, pending: list[Deletion], timeout_s: float) -> None:
+async def _all_over(services: RecordServices, pending: list[Deletion], deadline: float) -> None:
     """Return when each deletion has a result, or at the timeout."""
     if not pending:
         return
@@ -100,7 +113,7 @@ async def _all_over(services: RecordServices, pending: list[Deletion], timeout_s
     for tp, callback in checks:
         waits.add([tp], callback)
     try:
-        async with asyncio.timeout(timeout_s):
+        async with asyncio.timeout_at(deadline):
             await done.wait()
     except TimeoutError:
         pass  # the answer says of which

@@ -102,9 +102,9 @@ class Appends:
             partition, records = self._admitted(outcome, records)
             wall_ms = services.clock.wall_ms()
             batch = partition.appender.inspect_at_once(records, wall_ms=wall_ms, bytes_max=DECOMPRESSED_AT_ONCE_MAX)
-            if batch is not None and partition.config.needs_schemas:
+            if batch is not None and partition.config.needs_schemas and not _only_cancels(batch):
                 batch = services.schema_checks.at_once(partition, batch)
-            if batch is None:
+            if batch is None or (batch.split is not None and not services.schedules.clocks.is_known.is_set()):
                 return False
             self._append_or_verify(partition, outcome, batch)
         except ClusterError as error:
@@ -112,13 +112,15 @@ class Appends:
         return True
 
     async def slowly(self, outcome: Outcome, records: Buffer | None) -> None:
-        """As `at_once`, with the inspection in a thread. It may also wait for the schema registry."""
+        """As `at_once`, with the inspection in a thread. It may also wait for the schema registry, and for other clocks."""
         services = self.services
         try:
             partition, records = self._admitted(outcome, records)
             batch = await services.wide.run(partial(partition.appender.inspect, records, wall_ms=services.clock.wall_ms()))
-            if partition.config.needs_schemas:
+            if partition.config.needs_schemas and not _only_cancels(batch):
                 batch = await services.schema_checks.slowly(partition, batch)
+            if batch.split is not None:
+                await services.schedules.wait_for_time()
             self._append_or_verify(self._admitted(outcome, records)[0], outcome, batch)
         except ClusterError as error:
             outcome.error = error.bare()
@@ -201,6 +203,8 @@ class Appends:
         has_room = services.space.take(len(batch.records))
         if not has_room:
             services.isr_updates.on_full(partition)
+        if batch.config.quorumlog_delay_enable:
+            batch = services.schedules.admit(partition, batch)
         appended = partition.appender.append(
             batch,
             acks=self._request.acks,
@@ -213,7 +217,7 @@ class Appends:
         if not appended.duplicate:
             topic, traffic = outcome.tp.topic, services.traffic
             traffic.bytes_in[topic] += appended.size
-            traffic.records_in[topic] += appended.last_offset - appended.base_offset + 1
+            traffic.records_in[topic] += batch.header.last_offset_delta + 1
             services.replicas.effects.perform(partition, [appended])
         outcome.produced = ProducedPartition(
             outcome.tp.partition,
@@ -230,6 +234,11 @@ class Appends:
         if acks == LEADER and partition.flushed_offset < end_offset:
             return replicas.flushed.reached(partition.tp, end_offset)
         return None
+
+
+def _only_cancels(batch: Inspected) -> bool:
+    """No consumer gets such records, so they need no schema."""
+    return batch.split is not None and len(batch.split.requests) == batch.header.record_count and not batch.split.delayed_count
 
 
 def _attributes(records: Buffer) -> int:

@@ -20,6 +20,7 @@ from ..controller.quorum_state import QuorumView
 from ..controller.topic_autocreation import FirstUses
 from ..coordination.groups import GroupCoordinator
 from ..coordination.markers import MarkerWriter
+from ..coordination.schedules import Schedules
 from ..coordination.schema_checks import SchemaChecks
 from ..coordination.transactions import TransactionCoordinator
 from ..coordination.verifier import Verifier
@@ -64,6 +65,7 @@ class RecordServices(Basics):
     isr_updates: IsrUpdates
     scrubber: Scrubber
     schema_checks: SchemaChecks
+    schedules: Schedules
     verifier: Verifier
     fetch_sessions: FetchSessions
     cold_reads: ColdReads

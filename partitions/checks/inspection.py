@@ -12,7 +12,7 @@ header cannot be correct. A wrong max timestamp is corrected, as in Apache Kafka
 """
 
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from quorumlog.metadata.configs.setting import LONG_MAX
 from quorumlog.metadata.configs.topic import TopicConfig
@@ -33,12 +33,14 @@ from quorumlog.wire.records.rewriting import rebuilt, renumbered, with_header
 from quorumlog.wire.records.walks import Contents, contents_of
 
 from ..dedup.dedup import Events, events_of, may_have_ids
+from ..schedules.headers import Split, may_have_requests, split
 from .admission import APPEND_TIME
 from .topic_rules import COMPRESSIONS, check_records, recompressed, wanted_compression
 
 UNCOMPRESSED, ALL = "uncompressed", "all"
 DECOMPRESSED_AT_ONCE_MAX = 4 << 20  # bytes on the event loop, a few ms: a batch of 4 KB may contain 64 MiB
 GROWTH_ALLOWED = 4  # times `max.message.bytes`
+SPLIT_AT_ONCE_MAX = 500  # records on the event loop, a few ms
 BELIEVED_MS = 60_000  # the header's max timestamp may exceed those of the sample by so much
 BROKERS_BITS = ~(COMPRESSION_MASK | TRANSACTIONAL)  # of the attributes: no producer may set them
 
@@ -52,7 +54,9 @@ class Inspected:
     config: TopicConfig  # the settings that it was checked with
     refusal: ClusterError | None = None
     is_admitted: bool = True  # False: `admit` has refused it, and only its header can be read
-    events: Events | None = None  # if the topic deduplicates
+    events: Events | None = None  # if the topic deduplicates; with a split, those of its rest
+    split: Split | None = None  # if it has delayed records or cancellations
+    accepted_ms: int | None = None  # their delays count from this time; None: from the append, by this node's clock
 
 
 def inspect(
@@ -76,9 +80,35 @@ def inspect(
     if found is None:
         return None
     inspected = Inspected(*found, config)
+    if config.quorumlog_delay_enable:
+        return _with_split(tp, inspected, wall_ms, decompressed_bytes_max, at_once_bytes_max)
     if config.quorumlog_dedup_window_ms <= 0 and config.compression_type not in COMPRESSIONS:
         return inspected
     return prepared(tp, inspected, decompressed_bytes_max=decompressed_bytes_max, at_once_bytes_max=at_once_bytes_max)
+
+
+def _with_split(tp: TopicPartition, whole: Inspected, wall_ms: int, bytes_max: int, at_once_bytes_max: int) -> Inspected | None:
+    """As `prepared`, for a topic with delayed records. The batch itself stays whole, for the checks that follow."""
+    header, config, most = whole.header, whole.config, max(bytes_max, GROWTH_ALLOWED * whole.config.max_message_bytes)
+    try:
+        data = bytes(
+            decompress(header.compression, memoryview(whole.records)[HEADER_SIZE:], bytes_max=min(most, at_once_bytes_max))
+        )
+        is_marked = may_have_requests(data)
+        if is_marked and header.record_count > SPLIT_AT_ONCE_MAX and at_once_bytes_max < sys.maxsize:
+            return None
+        found = split(tp, data, header, config, wall_ms) if is_marked else None
+    except BatchError as error:
+        if header.compression and at_once_bytes_max < most:
+            return None
+        return replace(whole, refusal=ClusterError(ErrorCode.invalid_record, f"{tp}: {error}"))
+    except ClusterError as error:
+        return replace(whole, refusal=error.bare())
+    stored = whole if found is None else Inspected(found.rest, read_header(found.rest), config)
+    ready = prepared(tp, stored, decompressed_bytes_max=bytes_max, at_once_bytes_max=at_once_bytes_max)
+    if found is None or ready is None:
+        return ready
+    return replace(whole, refusal=ready.refusal, events=ready.events, split=replace(found, rest=bytes(ready.records)))
 
 
 def prepared(tp: TopicPartition, batch: Inspected, *, decompressed_bytes_max: int, at_once_bytes_max: int) -> Inspected | None:

@@ -28,6 +28,7 @@ class EntryIndex:
         self._store, self._keys = store, keys
         self.newest = NOTHING if is_blank else self._find_newest(OFFSET_MAX)
         """The offset of the last entry, or -1. For a log without entries, nothing else is ever read."""
+        self.floors_learned = 0
 
     # --- reading
 
@@ -59,6 +60,7 @@ class EntryIndex:
         batch.put(self._keys.entry(offset), b"" if floor is None else b"\x01")
         if floor is not None:
             batch.put(self._keys.floor(offset), floor.to_bytes(8, "big"))
+            self.floors_learned += 1
         self.newest = max(self.newest, offset)
 
     def truncate(self, offset: Offset, batch: WriteBatch) -> None:

@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass, field, replace
 from tests.sim.clients.access_plan import AccessPlan
 from tests.sim.clients.group_plan import GroupsPlan
 from tests.sim.clients.plan import WorkloadPlan
+from tests.sim.clients.schedule_plan import SchedulesPlan
 from tests.sim.clients.transaction_plan import TransactionsPlan
 from tests.sim.steps import COORDINATOR, HERE, STEPS
 
@@ -65,6 +66,7 @@ class Plan:
     transactions: TransactionsPlan | None = None  # what transactional producers do beside it
     access: AccessPlan | None = None  # ACLs that change beside it; only then they are enforced
     bounds_delays: bool = False  # its one fault is a sickness, which must not be felt
+    schedules: SchedulesPlan | None = None  # delayed records beside it
 
     def without_faults(self, numbers: set[int]) -> "Plan":
         return replace(self, faults=tuple(fault for number, fault in enumerate(self.faults) if number not in numbers))
@@ -80,6 +82,9 @@ class Plan:
 
     def without_access(self, numbers: set[int]) -> "Plan":
         return self if self.access is None else replace(self, access=self.access.without(numbers))
+
+    def without_schedules(self, numbers: set[int]) -> "Plan":
+        return self if self.schedules is None else replace(self, schedules=self.schedules.without(numbers))
 
     def describe(self) -> str:
         return json.dumps(asdict(self.options))

@@ -12,6 +12,7 @@ from tests.sim.clients.dedup_plan import draw_events
 from tests.sim.clients.deletion_plan import with_deletions
 from tests.sim.clients.group_plan import draw_group_settings, draw_groups, draw_produced
 from tests.sim.clients.plan import WorkloadPlan
+from tests.sim.clients.schedule_plan import draw_schedule_settings, draw_schedules
 from tests.sim.clients.steady_plan import draw_steady
 from tests.sim.clients.transaction_plan import draw_input, draw_more, draw_transaction_settings, draw_transactions
 from tests.sim.clients.workload import draw_workload
@@ -135,6 +136,22 @@ def draw_dedup_plan(seed: int) -> Plan:
     return replace(plan, workload=draw_events(rng, plan.options.nodes, plan.heal_at_s))
 
 
+def draw_delays_plan(seed: int) -> Plan:
+    """The same kinds of clusters and faults, with delayed records. At most one wall clock is wrong, by some seconds."""
+    rng, plan = _draw_apart(seed, "delays", draw_schedule_settings)
+    nodes, lasts_s = plan.options.nodes, plan.heal_at_s
+    jumps = [replace(fault, chance=0.5 + (fault.chance - 0.5) / 500) for fault in plan.faults if fault.kind == "wall clock"][:1]
+    wrong, offset_ms = (
+        rng.randrange(nodes),
+        0 if jumps else rng.choice((0, rng.randint(-2_000, 2_000), rng.randint(-8_000, 8_000))),
+    )
+    options = replace(plan.options, clock_rates=(), wall_offsets_ms=tuple(offset_ms * (one == wrong) for one in range(nodes)))
+    faults = tuple(
+        sorted((*(fault for fault in plan.faults if fault.kind != "wall clock"), *jumps), key=lambda fault: fault.at_s)
+    )
+    return replace(plan, options=options, faults=faults, schedules=draw_schedules(rng, nodes, lasts_s))
+
+
 def draw_access_plan(seed: int) -> Plan:
     """The same kinds of clusters and faults, with ACLs that are enforced and change."""
     rng, plan = _draw_apart(seed, "access", lambda _: {})
@@ -178,6 +195,7 @@ DRAWINGS: dict[str, Callable[[int], Plan]] = {
     "compaction": draw_compaction_plan,
     "transactions": draw_transactions_plan,
     "dedup": draw_dedup_plan,
+    "delays": draw_delays_plan,
     "access": draw_access_plan,
     "scrub": draw_scrub_plan,
     "voters": draw_voters_plan,

@@ -28,11 +28,13 @@ from tests.fakes.loop import Process, SimLoop
 from tests.sim.clients.access_workload import AccessWorkload
 from tests.sim.clients.group_workload import GroupWorkload
 from tests.sim.clients.operator import Operator, is_balanced_continuously, placements, still_uneven, still_used
+from tests.sim.clients.schedule_workload import ScheduleWorkload
 from tests.sim.clients.transaction_workload import TransactionWorkload
 from tests.sim.clients.workload import Hang, Workload
 from tests.sim.faults import find_victim, strike
 from tests.sim.invariants.access import AccessWatch
 from tests.sim.invariants.delays import DelayWatch
+from tests.sim.invariants.schedules import DelayedOnce
 from tests.sim.invariants.shards import ShardWatch
 from tests.sim.invariants.sight import Sight, Violation
 from tests.sim.invariants.watch import Watch
@@ -92,6 +94,8 @@ class World:
         self._groups: GroupWorkload | None = None
         self._transactions: TransactionWorkload | None = None
         self._access: AccessWorkload | None = None
+        self._schedules: ScheduleWorkload | None = None
+        self._delayed = DelayedOnce(self.watch.model, lambda: self.loop.now)
         self._clients = Process("clients")
         self._operator: Operator | None = None  # comes with the first task
         self._shards = ShardWatch()
@@ -123,10 +127,11 @@ class World:
         self._groups = clients.main.context.run(self._make_groups)
         self._transactions = clients.main.context.run(self._make_transactions)
         self._access = clients.main.context.run(self._make_access)
+        self._schedules = clients.main.context.run(self._make_schedules)
         for fault in self.plan.faults:
             self.loop.call_at(self.loop.time() + fault.at_s, self._strike, fault)
         running = self.loop.create_task(workload.run(), context=clients.main.context.copy())
-        beside = [one.run() for one in (self._groups, self._transactions, self._access) if one is not None]
+        beside = [one.run() for one in (self._groups, self._transactions, self._schedules, self._access) if one is not None]
         tasks = [self.loop.create_task(one, context=clients.main.context.copy()) for one in beside]
         await asyncio.sleep(self.plan.heal_at_s)
         self._heal()
@@ -166,6 +171,12 @@ class World:
         rng = random.Random(f"{self.plan.seed} access")
         watch = self._access_watch
         return AccessWorkload(self.plan.access, self.wire, sorted(self.machines), rng, lambda: self.loop.now, watch.on_answer)
+
+    def _make_schedules(self) -> ScheduleWorkload | None:
+        if self.plan.schedules is None:
+            return None
+        rng = random.Random(f"{self.plan.seed} schedules")
+        return ScheduleWorkload(self.plan.schedules, self.wire, sorted(self.machines), rng, lambda: self.loop.now, self._delayed)
 
     def _make_workload(self) -> Workload:
         return Workload(
@@ -208,6 +219,11 @@ class World:
             self._check_shards()
         if self._access is not None:
             await self.loop.create_task(self._access.finish(), context=clients.main.context.copy())
+        if self._schedules is not None:
+            await self._until(self._delayed.missing, FINISH_WITHIN_S, "delayed records are not where they belong")
+            await self.loop.create_task(self._schedules.close(), context=clients.main.context.copy())
+            await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+            self._delayed.finish()
         if self.plan.options.settings.get("scrub_interval_s"):
             await self._until(self._all_scrubbed, SCRUBBED_WITHIN_S, "damaged segments are not repaired")
             await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
@@ -484,6 +500,8 @@ class World:
                 self._shards.look(sight)
             if self.plan.access is not None:
                 self._access_watch.look(sight)
+            if self.plan.schedules is not None:
+                self._delayed.look()
             if self.delays is not None:
                 self.delays.look(sight)
 

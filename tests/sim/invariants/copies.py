@@ -247,8 +247,10 @@ class Copy:
             header = self.headers[self._matched]
             if header.next_offset > high_watermark or not ledger.continues_with(header):
                 break
+            has_delays = self.partition.config.quorumlog_delay_enable
+            is_read = (self.is_keyed or self.partition.dedup is not None or has_delays) and not (has_delays and header.is_control)
             try:
-                records = self.records_of(self._matched) if self.is_keyed or self.partition.dedup is not None else []
+                records = self.records_of(self._matched) if is_read else []
             except Rotten as error:  # another replica will tell what was committed
                 self.fault = str(error)
                 break
@@ -257,6 +259,8 @@ class Copy:
                 ledger.note_last(records)
             if self.partition.dedup is not None:
                 ledger.note_events(records)
+            if has_delays:
+                ledger.shown += records
             self._matched += 1
             self._ledger_index += 1
         return len(ledger.headers) > count

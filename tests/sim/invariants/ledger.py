@@ -16,6 +16,7 @@ class Ledger:
         self.last: dict[bytes, Record] = {}  # of each key, where only that has to stay
         self.events: dict[bytes, int] = {}  # by id, where events that come again are dropped
         self.repeated: list[tuple[bytes, int, int]] = []  # events that are there twice, and where
+        self.shown: list[Record] = []  # all records but those of control batches, where records are delayed
         self.excuse: str | None = None  # why records may be missing, until all replicas are known to have them
 
     @property

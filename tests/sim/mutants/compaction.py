@@ -37,7 +37,7 @@ COMPACTION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.compaction.record_filter:RecordFilter.left_of",
-                "5d5e7a36bab9",
+                "6a76cfcd1b46",
                 ("if not is_last and not self._is_needed(", "if not self._is_needed("),
             ),
         ),
@@ -73,7 +73,7 @@ COMPACTION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.compaction.record_filter:RecordFilter.left_of",
-                "5d5e7a36bab9",
+                "6a76cfcd1b46",
                 ("except BatchError:", "except ZeroDivisionError:"),
             ),
         ),

@@ -230,7 +230,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.appending:Appender._write",
-                "723fd4e6a1e4",
+                "1b2466645071",
                 ("base_offset, self._replica.leader_epoch)", "base_offset, max(0, log.epochs.latest))"),
             ),
         ),

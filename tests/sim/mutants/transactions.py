@@ -115,7 +115,7 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.appending:Appender.append",
-                "399707199ffe",
+                "2e393f4a5908",
                 ("if header.is_transactional and not self._is_in_transaction(header):", "if False:"),
             ),
         ),

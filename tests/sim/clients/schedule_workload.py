@@ -1,0 +1,216 @@
+"""Producers of every kind that delay and cancel records, an administrator who deletes and compacts, and a consumer.
+
+They tell the invariant `delayed-once` what each record's producer has learned.
+"""
+
+import asyncio
+import random
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from quorumlog.checker.history import Outcome
+from quorumlog.wire.batches import iterate_headers
+from quorumlog.wire.catalogue import FETCH, PRODUCE
+from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.records.record import Compression, Record, build_batch, iterate_records
+from tests.sim.invariants.schedules import Delayed, DelayedOnce, Fate
+from tests.sim.invariants.sight import Violation
+from tests.sim.wire import SimWire
+
+from .admin import Admin
+from .client import Client
+from .connection import INIT_PRODUCER_ID, is_retriable
+from .schedule_plan import ADMIN, AT_ONCE, CANCEL, NEVER_DUE_S, PLAIN, TRANSACTORS, ScheduleOp, SchedulesPlan
+from .transactor import WALL_START_MS, Over, Seats, Transactor
+from .workload import Hang, _all_of
+
+TRANSACTION_TIMEOUT_MS = 2_000
+OVERDUE_S = 3.0  # an operation that is so late is left out
+
+
+class DelayingTransactor(Transactor):
+    """Its values name records that the workload has prepared."""
+
+    prepared: dict[str, Record]
+
+    def _batch(self, values: tuple[str, ...], sequence: int) -> bytes:
+        assert self._producer is not None
+        records = _numbered([self.prepared[value] for value in values])
+        producer_id, epoch = self._producer
+        return build_batch(records, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence, is_transactional=True)
+
+
+class ScheduleWorkload:
+    """Used once. `now` is the true time of the simulation."""
+
+    def __init__(
+        self,
+        plan: SchedulesPlan,
+        wire: SimWire,
+        node_ids: Sequence[int],
+        rng: random.Random,
+        now: Callable[[], float],
+        judge: DelayedOnce,
+    ) -> None:
+        self._plan, self._rng, self._now, self._judge = plan, rng, now, judge
+        self._clients = [Client(f"delayer-{n}", wire, node_ids, random.Random(rng.getrandbits(64))) for n in range(ADMIN + 2)]
+        self._admin, self._count = Admin(self._clients[ADMIN]), 0
+        self._producer_ids: dict[int, int] = {}
+        self._sequences: dict[tuple[int, str], int] = {}
+        self._transactors = {
+            number: DelayingTransactor(self._clients[number], f"delayer-{number}", version, TRANSACTION_TIMEOUT_MS, Seats())
+            for version, number in enumerate(TRANSACTORS, 1)
+        }
+
+    async def run(self) -> None:
+        begun_at = self._now()
+        for topic in self._plan.topics:
+            if not (answer := await self._admin.create_topic(topic)).is_done:
+                raise Hang(f"{topic.name} could not be created: {answer.last}")
+            self._clients[-1].spawn(self._consume(self._clients[-1], topic.name), "consumes")
+        await _all_of([self._drive(number, begun_at) for number in range(ADMIN + 1)])
+        for transactor in self._transactors.values():
+            await transactor.begin()  # a new epoch aborts what has vanished
+
+    async def close(self) -> None:
+        for client in self._clients:
+            await client.close()
+
+    async def _drive(self, number: int, begun_at: float) -> None:
+        for count, op in enumerate(op for op in self._plan.ops if op.client == number):
+            await asyncio.sleep(max(0.0, begun_at + op.at - self._now()))
+            if self._now() > begun_at + op.at + OVERDUE_S:
+                continue
+            if op.action == "compact":
+                await self._admin.compact_topic(op.topic, 1 + count)
+            elif op.action == "delete":
+                await self._admin.delete_records(op.topic, op.partition, -1)
+            else:
+                await (self._transact(op) if number in TRANSACTORS else self._send(op))
+
+    # --- producing
+
+    def _records(self, op: ScheduleOp) -> tuple[list[Record], list[Delayed], list[Delayed]]:
+        """The records, those of them that are delayed, and the earlier ones that they cancel."""
+        records, delayed, cancelled = list[Record](), list[Delayed](), list[Delayed]()
+        for delay_s in op.delays_s:
+            self._count += 1
+            name, time_ms = b"r%d" % self._count, WALL_START_MS + int(self._now() * 1000)
+            headers: list[tuple[str, bytes | None]] = [] if op.client in TRANSACTORS else [("event-id", name)]
+            if delay_s == CANCEL:
+                victim = self._victim(op)
+                cancelled += [victim] if victim else []
+                headers.append(("deliver-cancel", victim.name if victim else b"unknown"))
+            elif delay_s != AT_ONCE:
+                at = ("deliver-at", b"%d" % (time_ms + 1 + delay_s * 1000))
+                headers += [("deliver-id", name), self._rng.choice((at, ("deliver-after-ms", b"%d" % round(delay_s * 1000))))]
+                delayed.append(self._judge.sent(op.topic, name, self._now() + delay_s, is_far=delay_s == NEVER_DUE_S))
+            value = name + b" " * self._rng.choice((0, 300) if delay_s == AT_ONCE else (0, 20))
+            records.append(Record(0, time_ms, b"k%d" % self._rng.randrange(5), value, tuple(headers)))
+        return _numbered(records), delayed, cancelled
+
+    def _victim(self, op: ScheduleOp) -> Delayed | None:
+        """Each record is cancelled at most once. A transaction's cancellation takes effect some time after its commit."""
+        known = [one for one in self._judge.records.values() if one.topic == op.topic and one.fate is Fate.ONCE]
+        possible = [one for one in known if one.due_at > self._now() and (one.is_far or op.client not in TRANSACTORS)]
+        victim = self._rng.choice(possible) if possible else None
+        if victim is not None:
+            victim.fate = Fate.UNKNOWN
+        return victim
+
+    def _acknowledged(self, delayed: list[Delayed], cancelled: list[Delayed]) -> None:
+        for one in delayed:
+            one.fate = Fate.ONCE
+        for one in cancelled:
+            one.fate = Fate.NEVER if one.is_early(self._now()) else Fate.UNKNOWN
+
+    async def _send(self, op: ScheduleOp) -> None:
+        """An idempotent producer repeats its batch until it is acknowledged. The plain one tries once."""
+        client, identity = self._clients[op.client], dict[str, Any]()
+        if op.client != PLAIN:
+            sequence = self._sequences.get((op.client, op.topic), 0)
+            self._sequences[op.client, op.topic] = sequence + len(op.delays_s)
+            identity = {"producer_id": await self._producer_id(op.client), "producer_epoch": 0, "base_sequence": sequence}
+        records, delayed, cancelled = self._records(op)
+        batch = build_batch(records, compression=self._rng.choice(list(Compression)), **identity)
+        topics = [{"name": op.topic, "partition_data": [{"index": op.partition, "records": batch}]}]
+        while True:
+            answer = await _ask_leader(client, op.topic, PRODUCE, {"acks": -1, "timeout_ms": 1_000, "topic_data": topics})
+            code = ErrorCode.network_exception if answer is None else answer.responses[0].partition_responses[0].error_code
+            if code == ErrorCode.none:
+                self._acknowledged(delayed, cancelled)
+                return
+            if not is_retriable(code) and not self._judge.is_excused(op.topic):
+                raise Violation("client: delayed", f"{op}: {answer}")
+            client.refresh()
+            if op.client == PLAIN or not is_retriable(code):
+                return
+            await asyncio.sleep(client.backoff_s())
+
+    async def _producer_id(self, number: int) -> int:
+        client, body = self._clients[number], {"transactional_id": None, "producer_id": -1, "producer_epoch": -1}
+        while number not in self._producer_ids:
+            try:
+                answer = await (await client.reach_any()).ask(INIT_PRODUCER_ID, body | {"transaction_timeout_ms": 0}, extra_s=5.0)
+                if answer.error_code == ErrorCode.none:
+                    self._producer_ids[number] = answer.producer_id
+            except ConnectionError:
+                pass
+            await asyncio.sleep(client.backoff_s())
+        return self._producer_ids[number]
+
+    async def _transact(self, op: ScheduleOp) -> None:
+        transactor, outcome = self._transactors[op.client], Outcome.FAIL
+        await transactor.begin()
+        records, delayed, cancelled = self._records(op)
+        transactor.prepared = {str(number): record for number, record in enumerate(records)}
+        try:
+            await transactor.write(op.topic, op.partition, tuple(transactor.prepared))
+            await asyncio.sleep(self._rng.choice((0.0, 0.0, 0.3)))
+            if op.action == "vanish":
+                raise Over("it vanishes")
+            ended = await transactor.end(commit=op.action == "commit")
+            outcome = ended if op.action == "commit" else Outcome.FAIL
+        except Over:
+            transactor.forget()
+        if outcome is Outcome.OK:
+            self._acknowledged(delayed, cancelled)
+        elif outcome is Outcome.FAIL:
+            for one in delayed:
+                one.fate = Fate.NEVER
+            for one in cancelled:
+                one.fate = Fate.ONCE
+
+    # --- consuming
+
+    async def _consume(self, client: Client, topic: str) -> None:
+        """Reads uncommitted records too, and must never get a parked one."""
+        offset = 0
+        while True:
+            await asyncio.sleep(0.25)
+            wanted = {"partition": 0, "fetch_offset": offset, "partition_max_bytes": 1 << 20, "current_leader_epoch": -1}
+            view = client.topics.get(topic)
+            topics = [] if view is None else [{"topic": topic, "topic_id": view.topic_id, "partitions": [wanted]}]
+            answer = await _ask_leader(client, topic, FETCH, {"max_wait_ms": 0, "min_bytes": 0, "topics": topics})
+            for read in (one for of_topic in (answer.responses if answer else ()) for one in of_topic.partitions):
+                if read.error_code:
+                    client.refresh()
+                    offset += read.error_code == ErrorCode.offset_out_of_range and 10
+                data = bytes(read.records or b"")
+                for position, header in iterate_headers(data):
+                    offset = header.next_offset
+                    if not header.is_control:
+                        self._judge.on_read(list(iterate_records(data[position:], header, decompressed_bytes_max=1 << 20)))
+
+
+async def _ask_leader(client: Client, topic: str, api_key: int, body: dict[str, Any]) -> Any:
+    """None without an answer."""
+    leader = client.leader(topic, 0)
+    try:
+        return None if leader is None else await (await client.reach(leader.node_id)).ask(api_key, body, extra_s=3.0)
+    except ConnectionError:
+        return None
+
+
+def _numbered(records: list[Record]) -> list[Record]:
+    return [Record(number, one.timestamp, one.key, one.value, one.headers) for number, one in enumerate(records)]
