@@ -88,6 +88,10 @@ from .replication.messages import SERVICE as REPLICATION
 from .replication.replicas import Replicas
 from .replication.scrubber import Scrubber
 from .replication.slow_nodes import SlowNodes
+from .sharing.dead_letters import DeadLetters
+from .sharing.inspections import Inspections
+from .sharing.positions import PositionKeeper
+from .sharing.shares import Shares
 from .tasks import Tasks, beside
 
 logger = logging.getLogger(__name__)
@@ -314,6 +318,8 @@ class Node:
         groups = self._make_groups()
         markers = MarkerWriter(self.cluster, self.replicas, groups, host.clock, self._on_fatal)
         transactions = self._make_transactions(producer_ids, markers)
+        cold_reads = ColdReads([workers[name] for name in READERS_FOR_CLIENTS])
+        shares = self._make_shares(groups, cold_reads)
         return Services(
             config=config,
             clock=host.clock,
@@ -334,7 +340,9 @@ class Node:
             schema_checks=SchemaChecks(self.schemas.serve, host.clock, WideRequests(workers["records"], host.clock.now).run),
             schedules=Schedules(self.replicas, self.cluster, self.peers, self.space, host.clock, self._tasks),
             space=self.space,
-            cold_reads=ColdReads([workers[name] for name in READERS_FOR_CLIENTS]),
+            cold_reads=cold_reads,
+            shares=shares,
+            inspections=Inspections(shares, groups, self.replicas, self.cluster, self.peers, host.clock, self._tasks),
             traffic=Traffic(),
             client_metrics=ClientMetrics(),
             producer_ids=producer_ids,
@@ -365,6 +373,14 @@ class Node:
     def _make_groups(self) -> GroupCoordinator:
         parts = self._parts_of_coordinators()
         return GroupCoordinator(*parts, new_uuid=self.host.new_uuid, is_fresh=lambda: self.session.is_fresh)
+
+    def _make_shares(self, groups: GroupCoordinator, cold_reads: ColdReads) -> Shares:
+        config, running = self.config, (self.host.clock, self._tasks)
+        keeper = PositionKeeper(config.node_id, groups, self.cluster, self.peers, *running)
+        letters = DeadLetters(self.cluster, self.forwarder, self._first_uses, config.broker_defaults, *running)
+        shares = Shares(config, self.cluster, self.replicas, keeper, letters, cold_reads, *running, new_uuid=self.host.new_uuid)
+        self.clients.on_left = shares.sessions.on_disconnected
+        return shares
 
     def _make_transactions(self, producer_ids: ProducerIds, markers: MarkerWriter) -> TransactionCoordinator:
         return TransactionCoordinator(
@@ -421,6 +437,7 @@ class Node:
         """A clean end: hand over, answer what can be answered, sync, checkpoint."""
         await self._finish_audit()
         await self._hand_over()
+        self.services.shares.close()  # first: the end of a connection would count as a failed delivery
         await self.kafka.close()
         await self._finish_audit()  # what clients did in the meantime
         for worker in self._workers.values():

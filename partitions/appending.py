@@ -55,11 +55,13 @@ class Appender:
             return Inspected(records, header, config, error.bare(), is_admitted=False)
         return inspect(tp, records, header, config, wall_ms=wall_ms, decompressed_bytes_max=most, at_once_bytes_max=bytes_max)
 
-    def admit_own(self, records: Buffer) -> Inspected:
+    def admit_own(self, records: Buffer, *, may_be_large: bool = False) -> Inspected:
         """The first step for a coordinator's batch, whose records need no inspection. Raises ClusterError."""
         tp, config = self._status.tp, self._log.config
         header = header_of(tp, records, config)
-        admit(tp, records, header, config, by_coordinator=True)
+        admit(
+            tp, records, header, replace(config, max_message_bytes=len(records)) if may_be_large else config, by_coordinator=True
+        )
         most = self._settings.decompressed_bytes_max
         batch = prepared(tp, Inspected(records, header, config), decompressed_bytes_max=most, at_once_bytes_max=most)
         assert batch is not None

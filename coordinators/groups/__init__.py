@@ -1,4 +1,4 @@
-"""The group coordinator: committed offsets, and groups of both protocols.
+"""The group coordinator: committed offsets, and groups of all three types.
 
 Change here: offsets: commit, expiry.
 """

@@ -7,15 +7,20 @@ from . import records
 from .consumer import records as consumer_records
 from .consumer.records import CONSUMER_KEY_TYPES, ConsumerRecord
 from .records import GroupMetadata, OffsetCommit
+from .share import records as share_records
+from .share.records import SHARE_KEY_TYPES, ShareRecord
 
 __all__ = ["CorruptRecord", "Record", "decode_record", "encode_record"]
 
-Record = OffsetCommit | GroupMetadata | ConsumerRecord
+Record = OffsetCommit | GroupMetadata | ConsumerRecord | ShareRecord
 
 
 def encode_record(record: Record) -> LogRecord:
-    module = records if isinstance(record, OffsetCommit | GroupMetadata) else consumer_records
-    return LogRecord(module.encode_key(record), module.encode_value(record))
+    if isinstance(record, OffsetCommit | GroupMetadata):
+        return LogRecord(records.encode_key(record), records.encode_value(record))
+    if isinstance(record, ShareRecord):
+        return LogRecord(share_records.encode_key(record), share_records.encode_value(record))
+    return LogRecord(consumer_records.encode_key(record), consumer_records.encode_value(record))
 
 
 def decode_record(key: bytes, value: bytes | None) -> Record | None:
@@ -25,4 +30,6 @@ def decode_record(key: bytes, value: bytes | None) -> Record | None:
     key_type = int.from_bytes(key[:2], "big")
     if key_type in CONSUMER_KEY_TYPES:
         return consumer_records.decode(key_type, key, value)
+    if key_type in SHARE_KEY_TYPES:
+        return share_records.decode(key_type, key, value)
     return records.decode(key_type, key, value)

@@ -1,4 +1,4 @@
-"""What the parts of one shard share: classic groups, consumer groups (KIP-848) and offsets decide on the same state."""
+"""What the parts of one shard share: groups of all types and their offsets decide on the same state."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -20,7 +20,7 @@ class Group(Protocol):
 
     @property
     def type_name(self) -> str:
-        """ "classic" or "consumer", as ListGroups v5 has it."""
+        """ "classic", "consumer" or "share", as ListGroups v5 has it."""
         ...
 
     @property

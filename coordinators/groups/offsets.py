@@ -21,6 +21,7 @@ from .classic.timers import begin_session
 from .context import Context, Group
 from .pending_offsets import PendingOffsets, Place
 from .records import CommittedOffset, OffsetCommit
+from .share.group import SHARE
 
 RETENTION: Key = ("offsets", "retention")
 EXPIRED_MAX = 2_000  # offsets that are taken out of one step, so that others are served in between
@@ -261,6 +262,8 @@ class Offsets:
         """OffsetDelete. Raises GROUP_ID_NOT_FOUND, or NON_EMPTY_GROUP where it is not known what the members read."""
         message = request.message
         group = self._existing(message.group_id)
+        if group.type_name == SHARE:
+            raise ClusterError(ErrorCode.group_id_not_found, f"group {message.group_id} is a share group")
         if not group.is_empty and group.type_name == "classic" and group.protocol_type != CONSUMER_PROTOCOL_TYPE:
             raise ClusterError(ErrorCode.non_empty_group, f"group {message.group_id} has members of type {group.protocol_type!r}")
 
@@ -326,7 +329,7 @@ class Offsets:
         checked = expired = 0
         while self._unchecked and expired < EXPIRED_MAX and checked < CHECKED_MAX:
             group = self._context.groups.get(self._unchecked.popleft())
-            if group is not None:
+            if group is not None and group.type_name != SHARE:  # a queue keeps its position, as in Kafka
                 checked += 1 + sum(map(len, self._committed.get(group.group_id, {}).values()))
                 expired += self._expire(group, wall_ms)
         self._context.timers.set(RETENTION, now + (BETWEEN_STEPS_S if self._unchecked else self._check_interval_s()))

@@ -1,7 +1,7 @@
 """One shard of the group coordinator: all groups whose id hashes to one partition of `__consumer_offsets`.
 
     load:    replay(key, value) for each record of the partition -> on_loaded
-    serve:   request -> ClassicGroups | ConsumerGroups | Offsets -> Result(records, replies)
+    serve:   request -> ClassicGroups | ConsumerGroups | ShareGroups | Offsets | Positions -> Result(records, replies)
     time:    next_deadline -> tick
 
 Pure: the shell (node/coordination/groups.py) appends the records, holds the replies back until they are committed, and drops the
@@ -13,6 +13,7 @@ from uuid import UUID
 
 from quorumlog.metadata.configs.group import GroupConfig
 from quorumlog.metadata.image import Image
+from quorumlog.proto import shares_pb2
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
@@ -25,6 +26,10 @@ from .consumer.groups import ConsumerGroups
 from .context import Context
 from .offsets import Offsets, WantedGroup
 from .records import GroupMetadata, OffsetCommit
+from .share.group import SHARE
+from .share.groups import ShareGroups
+from .share.positions import LETTERS, Positions
+from .share.records import Place, ShareGroupEpoch, ShareMember, SharePosition
 
 OFFSET_KEY = b"\0\1"
 OFFERED_RECORDS_MAX = 4  # a member may offer several protocols, of which one is logged
@@ -39,6 +44,8 @@ class GroupShard:
         self._offsets = Offsets(context)
         self._classic = ClassicGroups(context)
         self._consumer = ConsumerGroups(context, self._classic)
+        self._share = ShareGroups(context)
+        self._positions = Positions(context)
 
     # --- loading
 
@@ -71,7 +78,9 @@ class GroupShard:
         self._context.image = image
         self._classic.on_loaded(now, wall_ms)
         self._consumer.on_loaded(now)
+        self._share.on_loaded(now)
         self._offsets.on_loaded(now)
+        self._positions.on_loaded(now)
 
     def _replay(self, record: Record) -> None:
         match record:
@@ -79,6 +88,8 @@ class GroupShard:
                 self._offsets.replay(record)
             case GroupMetadata():
                 self._classic.replay(record)
+            case SharePosition() | ShareMember() | ShareGroupEpoch():
+                self._share.replay(record)
             case _:
                 self._consumer.replay(record)
 
@@ -156,6 +167,32 @@ class GroupShard:
         """OffsetDelete."""
         self._offsets.delete(request, now)
 
+    # --- share groups
+
+    @decides
+    def share_heartbeat(self, request: Request[requests.ShareGroupHeartbeat], now: float) -> None:
+        self._share.heartbeat(request, now)
+
+    @decides
+    def keep_positions(self, message: shares_pb2.PositionRequests, waiter: Waiter, now: float) -> None:
+        """A leader loads or stores the positions of one group."""
+        self._positions.keep(message, waiter, now)
+
+    @decides
+    def alter_positions(self, request: Request[requests.AlterShareGroupOffsets]) -> None:
+        self._positions.alter(request)
+
+    @decides
+    def delete_positions(self, request: Request[requests.DeleteShareGroupOffsets]) -> None:
+        self._positions.delete(request)
+
+    def positions(self, group_id: str) -> dict[Place, shares_pb2.Progress | None]:
+        return self._positions.read(group_id)
+
+    def describe_share(self, group_id: str) -> Body:
+        """A group of ShareGroupDescribe."""
+        return self._share.describe(group_id)
+
     # --- groups
 
     def is_consumer_group(self, group_id: str) -> bool:
@@ -195,6 +232,7 @@ class GroupShard:
         old, self._context.image = self._context.image, image
         if deleted:
             self._offsets.on_topics_deleted(deleted)
+            self._positions.drop_deleted_topics()
         self._consumer.on_image(old, image, now)
 
     def postpone(self, seconds: float) -> None:
@@ -209,5 +247,6 @@ class GroupShard:
     def tick(self, now: float, wall_ms: int) -> None:
         """What time alone decides: sessions, rebalances, offsets that nobody needs any more."""
         parts = {"classic": self._classic.on_timer, "consumer": self._consumer.on_timer, "offsets": self._offsets.on_timer}
+        parts |= {SHARE: self._share.on_timer, LETTERS: self._positions.on_timer}
         while (key := self._context.timers.due(now)) is not None:
             parts[str(key[0])](key, now, wall_ms)

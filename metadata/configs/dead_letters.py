@@ -25,6 +25,7 @@ def why_unusable(image: Image, topic: str, broker_defaults: Mapping[str, str]) -
         f"it needs the setting {TAKES_DEAD_LETTERS}=true": not config.errors_deadletterqueue_group_enable,
         "it is compacted, so that one letter would replace another": config.is_compacted,
         "it deduplicates, so that letters would be dropped": config.quorumlog_dedup_window_ms > 0,
+        "it takes delayed records, so that letters could be parked": config.quorumlog_delay_enable,
     }
     return next((problem for problem, applies in problems.items() if applies), None)
 

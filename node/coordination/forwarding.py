@@ -61,7 +61,9 @@ class Forwarder:
         leader = _leader(self._cluster.image, tp)
         if leader == NO_LEADER:
             raise ClusterError(ErrorCode.leader_not_available, f"{tp} has no leader")
-        message = pb.ForwardedBatch(topic=tp.topic, partition=tp.partition, batch=batch, topic_id=topic_id and topic_id.bytes)
+        message = pb.ForwardedBatch(
+            topic=tp.topic, partition=tp.partition, batch=batch, topic_id=topic_id.bytes if topic_id else None
+        )
         if leader == self._node_id:
             return await self._append(message)
         outcome = parsed(pb.AppendOutcome, await self._peers.call(leader, METHOD, message.SerializeToString(), CALL_TIMEOUT_S))
@@ -85,7 +87,10 @@ class Forwarder:
             raise ClusterError(ErrorCode.unknown_topic_id, f"{tp} belongs to another topic of that name")
         has_room = self._space.take(len(batch))
         try:
-            inspected = partition.appender.inspect(batch, wall_ms=clock.wall_ms())
+            if partition.config.errors_deadletterqueue_group_enable:  # a letter is larger than its record, and must not be lost
+                inspected = partition.appender.admit_own(batch, may_be_large=True)
+            else:
+                inspected = partition.appender.inspect(batch, wall_ms=clock.wall_ms())
             appended = partition.appender.append(inspected, acks=-1, now=clock.now(), wall_ms=clock.wall_ms(), has_room=has_room)
         except StorageError as error:  # as for a producer's batch that cannot be appended: this node must stop
             self._on_fatal(error)

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from uuid import UUID
 
 from quorumlog.coordinators.groups.shard import GroupShard
+from quorumlog.coordinators.groups.share.positions import ResumeLetters
 from quorumlog.coordinators.results import Result, Waiter, Writer
 from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
@@ -45,6 +46,7 @@ class GroupCoordinator(Coordinator[LedGroups]):
         super().__init__(new_offsets_topic(config), config, cluster, replicas, controller, clock, tasks)
         self._new_uuid = new_uuid
         self._is_fresh = is_fresh
+        self.resume_letters: Callable[[ResumeLetters], None] = lambda _: None  # `Inspections` sets it
 
     def make_led(self, partition: Partition) -> LedGroups:
         return LedGroups(
@@ -56,6 +58,7 @@ class GroupCoordinator(Coordinator[LedGroups]):
             new_uuid=self._new_uuid,
             load_later=self.load_later,
             on_fatal=self._tasks.on_fatal,
+            resume_letters=self.resume_letters,
         )
 
     def _config_of(self, group_id: str) -> GroupConfig:

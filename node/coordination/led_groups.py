@@ -8,6 +8,7 @@ from collections.abc import Callable
 from uuid import UUID
 
 from quorumlog.coordinators.groups.shard import GroupShard
+from quorumlog.coordinators.groups.share.positions import ResumeLetters
 from quorumlog.coordinators.results import Result, Waiter
 from quorumlog.host.ports import Clock
 from quorumlog.metadata.configs.group import GroupConfig
@@ -33,6 +34,7 @@ class LedGroups(LedShard[GroupShard]):
         new_uuid: Callable[[], UUID],
         load_later: Callable[["LedGroups"], None],
         on_fatal: OnFatal,
+        resume_letters: Callable[[ResumeLetters], None],
     ) -> None:
         super().__init__(
             partition,
@@ -43,6 +45,7 @@ class LedGroups(LedShard[GroupShard]):
             commit_timeout_s=config_of("").offsets_commit_timeout_ms / 1000,
             load_later=lambda _: load_later(self),
             on_fatal=on_fatal,
+            perform=lambda _, effect: resume_letters(effect),
         )
 
     def on_writable_again(self, refused_s: float) -> None:

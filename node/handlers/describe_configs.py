@@ -24,6 +24,7 @@ from .shared.node_facts import node_facts
 from .shared.node_places import node_places
 from .shared.probations import probations
 from .shared.replica_states import replica_states
+from .shared.share_deliveries import requests_deliveries, share_deliveries
 
 
 async def handle_describe_configs(services: Services, call: Call[requests.DescribeConfigs]) -> responses.DescribeConfigs:
@@ -32,9 +33,13 @@ async def handle_describe_configs(services: Services, call: Call[requests.Descri
     results = []
     async for resource in services.wide.turns(reversed(named.values())):
         result = _answer(services, call, resource)
-        if requests_balance(resource) and "error_code" not in result:
+        if (requests_balance(resource) or requests_deliveries(resource)) and "error_code" not in result:
             try:
-                result["configs"] = [*result["configs"], *[_entry(call, entry) for entry in await balance_state(services)]]
+                is_group = resource.resource_type == GROUP
+                states = await (
+                    share_deliveries(services, call.client, resource.resource_name) if is_group else balance_state(services)
+                )
+                result["configs"] = [*result["configs"], *[_entry(call, entry) for entry in states]]
             except ClusterError as error:
                 result |= {"error_code": error.code, "error_message": error.message, "configs": []}
         results.append(result)

@@ -1,5 +1,5 @@
 # FindCoordinator, v0 to v6
-# v1: key type, error messages    v3: flexible    v4: many keys    v6: share groups (KIP-932), which are not offered
+# v1: key type, error messages    v3: flexible    v4: many keys    v6: Kafka's share coordinator, which only its brokers use
 """Returns the broker that coordinates a group or a transactional id. Creates the coordinators' topics when needed.
 
 Our own key type REGISTRY returns this node with its HTTP port, so that any user can find the schema registry without a guess.

@@ -2,10 +2,11 @@
 # v1: types of downgrades, validation only    v2: one result for all updates
 """Changes the level of the formats that nodes use among themselves (KIP-584, KIP-778), through the controller.
 
-All other features are Kafka's, and have one level here.
+All other features are Kafka's, and cannot be changed here.
 """
 
 from quorumlog.metadata.features import FEATURE
+from quorumlog.metadata.image import Image
 from quorumlog.metadata.requests import Direction, UpdateLevel
 from quorumlog.wire import requests, responses
 from quorumlog.wire.codes import ApiKey
@@ -14,11 +15,10 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ..kafka.api import Api, Call
 from ..kafka.permissions import ALTER_CLUSTER
 from ..kafka.services import ControllerServices
-from .api_versions import FIXED
+from .api_versions import features_of
 from .shared.timeouts import request_timeout_s
 
 DIRECTIONS = {1: Direction.UPGRADE, 2: Direction.SAFE_DOWNGRADE, 3: Direction.UNSAFE_DOWNGRADE}
-FIXED_LEVELS = {one.name: one.level for one in FIXED}
 
 
 async def handle_update_features(services: ControllerServices, call: Call[requests.UpdateFeatures]) -> responses.UpdateFeatures:
@@ -29,7 +29,7 @@ async def handle_update_features(services: ControllerServices, call: Call[reques
     try:
         if not names or len(set(names)) < len(names):
             raise ClusterError(ErrorCode.invalid_request, f"the features to change must be named once each: {names[:10]}")
-        for request in [_request_of(update, call) for update in updates]:
+        for request in [_request_of(update, call, services.image) for update in updates]:
             if request is not None:
                 await services.controller.request(request, timeout_s=request_timeout_s(call))
         await services.spread.reached_all()
@@ -41,11 +41,13 @@ async def handle_update_features(services: ControllerServices, call: Call[reques
     return {"error_code": code, "error_message": message, "results": results}
 
 
-def _request_of(update: requests.UpdateFeaturesFeatureUpdate, call: Call[requests.UpdateFeatures]) -> UpdateLevel | None:
+def _request_of(
+    update: requests.UpdateFeaturesFeatureUpdate, call: Call[requests.UpdateFeatures], image: Image
+) -> UpdateLevel | None:
     """None if there is nothing to do. Raises INVALID_UPDATE_VERSION or INVALID_REQUEST."""
     name, wanted = update.feature, update.max_version_level
     if name != FEATURE:
-        held = FIXED_LEVELS.get(name)
+        held = next((one.level for one in features_of(image) if one.name == name), None)
         if held == wanted:
             return None
         allowed = f"{name} has level {held} in this version of quorumlog" if held is not None else f"there is no feature {name!r}"

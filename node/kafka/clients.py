@@ -64,6 +64,7 @@ class Clients:
         `now` is the clock with which requests are timed.
         """
         self.now = now
+        self.on_left: Callable[[Client], None] = lambda _: None  # its connection has ended
         self.times = RequestTimes()
         self.starts = Starts(now)
         self._wait_of_connection = wait_of_connection
@@ -108,6 +109,7 @@ class Clients:
         self.connections.pop(connection, None)
         self._held.discard(connection)
         self.limits.leave(connection.client.host)
+        self.on_left(connection.client)
 
     def answer_room(self) -> int:
         """The size that one more response may have. It shrinks as clients leave more responses unread."""

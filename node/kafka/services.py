@@ -30,6 +30,8 @@ from ..replication.disk_space import DiskSpace
 from ..replication.isr_updates import IsrUpdates
 from ..replication.replicas import Replicas
 from ..replication.scrubber import Scrubber
+from ..sharing.inspections import Inspections
+from ..sharing.shares import Shares
 from .authentication import Authenticator
 from .client_metrics import ClientMetrics
 from .fetch_sessions import FetchSessions
@@ -74,6 +76,14 @@ class RecordServices(Basics):
 
 
 @dataclass(kw_only=True)
+class ShareServices(RecordServices):
+    """For requests about the deliveries of share groups."""
+
+    shares: Shares
+    inspections: Inspections
+
+
+@dataclass(kw_only=True)
 class CoordinatorServices(Basics):
     """For requests about groups and transactions."""
 
@@ -105,5 +115,5 @@ class ConnectionServices(Basics):
 
 
 @dataclass(kw_only=True)
-class Services(RecordServices, CoordinatorServices, ControllerServices, ConnectionServices):
+class Services(ShareServices, CoordinatorServices, ControllerServices, ConnectionServices):
     """All groups, as the node assembles them."""

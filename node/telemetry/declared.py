@@ -148,6 +148,25 @@ SECTIONS: dict[str, tuple[Metric, ...]] = {
         _gauge("dedup.ids", "Event ids that are remembered", labels=PARTITION),
         _counter("dedup.forgotten", "Event ids that were forgotten within their window, for lack of room", labels=PARTITION),
     ),
+    "Share groups": (
+        _gauge("share.sessions", "Share sessions", kafka="ShareSessionsCount"),
+        _counter(
+            "share.outcomes",
+            "Records whose delivery has ended here. `outcome` is `accepted`, `released`, `rejected`, `renewed`, `gap`, "
+            "`timed_out` (its lock) or `abandoned` (the session ended). `exhausted` (the delivery limit) and `expired` records "
+            "are not delivered again",
+            labels=("group", "outcome"),
+            kafka="RecordAcknowledgementsPerSec, AcquisitionLockTimeoutPerSec",
+        ),
+        _gauge(
+            "share.records",
+            "Unfinished records. `state` is `acquired`, `backing_off`, `waiting_for_key` or `archiving` (its dead letter is not "
+            "written yet)",
+            labels=("group", *PARTITION, "state"),
+            kafka="InFlightMessageCount",
+        ),
+        _gauge("share.lag", "Offsets that a group has not finished, while it reads the partition", labels=("group", *PARTITION)),
+    ),
     "Schema registry": (
         _counter(
             "registry.requests",

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from quorumlog.coordinators.deliveries.deliveries import Deliveries
 from quorumlog.metadata.image import NO_LEADER, Image
 from quorumlog.partitions.dedup.dedup import Dedup
 from quorumlog.partitions.partition import Partition, Role
@@ -65,6 +66,7 @@ def observers(sources: Sources) -> dict[str, Observe]:
         **_of_cluster(services, sources.is_controller),
         **_of_disk(services, sources.compactor),
         **_of_dedup(services),
+        **_of_shares(services),
         **_of_registry(sources.schemas, sources.schema_answers),
         "processor.wait": _one(lambda: sources.starvation.waited_s),
         "starved": _one(lambda: int(sources.starvation.is_starved)),
@@ -239,6 +241,36 @@ def _of_dedup(services: Services) -> dict[str, Observe]:
         "dedup.dropped": of_each(lambda one: one.dropped),
         "dedup.ids": of_each(lambda one: len(one.ids)),
         "dedup.forgotten": of_each(lambda one: one.ids.forgotten_early),
+    }
+
+
+def _of_shares(services: Services) -> dict[str, Observe]:
+    shares = services.shares
+
+    def served() -> Iterator[tuple[dict[str, str | int], Partition, Deliveries]]:
+        for share in shares:
+            if (deliveries := share.deliveries) is not None:
+                tp = share.partition.tp
+                yield {"group": share.group_id, "topic": tp.topic, "partition": tp.partition}, share.partition, deliveries
+
+    def records() -> Iterator[Observation]:
+        for labels, _, one in served():
+            sizes = one.locked.size, one.backing_off.size, one.blocked.size, one.archiving.size
+            for state, size in zip(("acquired", "backing_off", "waiting_for_key", "archiving"), sizes, strict=True):
+                yield Observation(size, labels | {"state": state})
+
+    return {
+        "share.sessions": _one(lambda: len(shares.sessions)),
+        "share.outcomes": lambda: [
+            Observation(count, {"group": group, "outcome": outcome})
+            for group, counts in dict(shares.outcomes).items()
+            for outcome, count in dict(counts).items()
+        ],
+        "share.records": records,
+        "share.lag": lambda: [
+            Observation(max(0, partition.high_watermark - one.end_offset) + one.unfinished, labels)
+            for labels, partition, one in served()
+        ],
     }
 
 

@@ -40,7 +40,9 @@ def apis_page() -> str:
     for key, api in API_TABLE.items():
         first, last = api.versions[0], api.versions[-1]
         lines.append(f"| {names[key]} ({key}) | {first if first == last else f'{first}-{last}'} |")
-    lines.append("\n## Not offered\n\nNodes use gRPC between them, and have neither share groups nor streams groups.\n")
+    lines.append(
+        "\n## Not offered\n\nNodes use gRPC between them, also for the state of share groups. There are no streams groups.\n"
+    )
     lines.append(textwrap.fill(", ".join(name for key, name in names.items() if key not in API_TABLE), PAGE_WIDTH))
     return "\n".join(lines)
 

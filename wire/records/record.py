@@ -7,7 +7,7 @@
 All varints are zigzag. Source: Kafka protocol guide, "Record"; KIP-82 for headers.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass
 
 from crc32c import crc32c
@@ -69,6 +69,18 @@ def iterate_records(batch: Buffer, header: BatchHeader, *, decompressed_bytes_ma
         cursor.finish()
     except DecodeError as error:
         raise BatchError(f"batch at offset {header.base_offset}: {error}") from None
+
+
+def records_at(batch: Buffer, header: BatchHeader, offsets: Container[int], *, decompressed_bytes_max: int) -> Iterator[Record]:
+    """As `iterate_records`, but only the records with these offsets. The others cost much less."""
+    payload = memoryview(batch)[HEADER_SIZE : header.size]
+    data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
+    for delta, _, _, start, _ in record_slices(data, header):
+        if header.base_offset + delta in offsets:
+            try:
+                yield _read_record(Cursor(data, start), header)
+            except DecodeError as error:
+                raise BatchError(f"batch at offset {header.base_offset}: {error}") from None
 
 
 def keys_and_values(
@@ -306,6 +318,7 @@ __all__ = [
     "iterate_records",
     "keys_and_values",
     "record_slices",
+    "records_at",
     "sealed",
     "signed_varint",
     "timestamp_delta",

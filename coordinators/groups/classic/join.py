@@ -13,6 +13,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ...results import Request
 from ..context import Context
 from ..records import GroupMetadata, GroupState
+from ..share.group import SHARE
 from .consumer_protocol import PROTOCOL_TYPE, is_awaited
 from .group import ClassicGroup, State
 from .member import ClassicMember, Protocols
@@ -72,6 +73,8 @@ class Joins:
         group = self._context.groups.get(message.group_id)
         if isinstance(group, ClassicGroup):
             return group
+        if group is not None and group.type_name == SHARE:
+            raise ClusterError(ErrorCode.inconsistent_group_protocol, f"group {message.group_id} is a share group")
         if message.member_id != "":
             raise ClusterError(ErrorCode.unknown_member_id, f"there is no group {message.group_id} to return to")
         ClassicGroup(message.group_id).check_protocols(message.protocol_type, protocols_of(request))

@@ -15,7 +15,9 @@ from .authorized_operations import authorized_operations
 
 Body = TypeVar("Body")
 Message = TypeVar("Message")
-Described = TypeVar("Described", responses.DescribeGroupsGroup, responses.ConsumerGroupDescribeGroup)
+Described = TypeVar(
+    "Described", responses.DescribeGroupsGroup, responses.ConsumerGroupDescribeGroup, responses.ShareGroupDescribeGroup
+)
 Refused = Callable[[ClusterError], Body]
 
 

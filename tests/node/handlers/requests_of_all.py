@@ -39,6 +39,8 @@ MEMBER = {"group_id": Fact.VERSION, "member_id": Fact.MEMBER, "generation_id": F
 STRANGER = {"group_id": Fact.VERSION, "member_id": "stranger", "generation_id": 1}
 PRODUCER = {"transactional_id": "x", "producer_id": Fact.PRODUCER, "producer_epoch": Fact.EPOCH}
 ZOMBIE = {"transactional_id": "x", "producer_id": 999, "producer_epoch": 0}
+SHARER = {"group_id": "workers", "member_id": "worker"}
+SHARED = {"topics": [{"topic_id": Fact.TOPIC_ID, "partitions": [{"partition_index": 0}]}]}
 
 MOVED = {
     "listeners": [{"name": "CONTROLLER", "host": "h", "port": 1}],
@@ -238,4 +240,17 @@ REQUESTS: dict[int, Requests] = {
         {"markers": [{"producer_id": Fact.PRODUCER, "producer_epoch": Fact.EPOCH, **_topics(partitions="partition_indexes")[0]}]},
         {"markers": [{"producer_id": 999, "producer_epoch": 0, **_topics(partitions="partition_indexes")[1]}]},
     ),
+    91: (
+        {"group_id": "queue", "topics": [{"topic_name": "t", "partitions": [{"partition_index": 0, "start_offset": 0}]}]},
+        {"group_id": "queue", "topics": [{"topic_name": "nowhere", "partitions": [{"partition_index": 0, "start_offset": 0}]}]},
+    ),
+    90: (
+        {"groups": [{"group_id": "queue", "topics": [{"topic_name": "t", "partitions": [0]}]}]},
+        {"groups": [{"group_id": "", "topics": None}]},
+    ),
+    92: ({"group_id": "queue", "topics": [{"topic_name": "t"}]}, {"group_id": "nobody", "topics": [{"topic_name": "t"}]}),
+    76: ({**SHARER, "member_epoch": 0, "subscribed_topic_names": ["t"]}, {**SHARER, "member_epoch": 99}),
+    77: ({"group_ids": ["workers"]}, {"group_ids": ["nobody"]}),
+    78: ({**SHARER, **SHARED, "share_session_epoch": 0, "max_records": 1}, {**SHARER, **SHARED, "share_session_epoch": 99}),
+    79: ({**SHARER, **SHARED, "share_session_epoch": -1}, {**SHARER, **SHARED, "share_session_epoch": 0}),
 }

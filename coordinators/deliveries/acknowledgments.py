@@ -1,0 +1,64 @@
+"""The acknowledgments of one partition in a request, as ranges of one kind each."""
+
+from collections.abc import Iterable
+from enum import IntEnum
+from itertools import groupby
+from typing import NoReturn, Protocol
+
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import Offset
+
+
+class Kind(IntEnum):
+    GAP = 0  # there is no record at this offset
+    ACCEPT = 1
+    RELEASE = 2
+    REJECT = 3
+    RENEW = 4
+
+
+Acknowledgment = tuple[Offset, Offset, Kind]  # first, end
+KINDS = {kind.value: kind for kind in Kind}
+
+
+class AcknowledgmentBatch(Protocol):
+    """As ShareFetch and ShareAcknowledge have it: one type for all offsets, or one for each."""
+
+    @property
+    def first_offset(self) -> int: ...
+    @property
+    def last_offset(self) -> int: ...
+    @property
+    def acknowledge_types(self) -> tuple[int, ...]: ...
+
+
+def acknowledgments_in(batches: Iterable[AcknowledgmentBatch], *, may_renew: bool) -> list[Acknowledgment]:
+    """Raises INVALID_REQUEST."""
+    found: list[Acknowledgment] = []
+    previous_end = 0
+    for batch in batches:
+        first, end, types = batch.first_offset, batch.last_offset + 1, batch.acknowledge_types
+        if not previous_end <= first < end:
+            _refuse(batch, "the ranges must rise, and must not overlap")
+        if len(types) == 1:
+            found.append((first, end, _kind(batch, types[0], may_renew)))
+        elif len(types) == end - first:
+            for number, equal in groupby(types):
+                found.append((first, first := first + len(list(equal)), _kind(batch, number, may_renew)))
+        else:
+            _refuse(batch, f"there are {len(types)} types; expected is one, or one for each offset")
+        previous_end = end
+    return found
+
+
+def _kind(batch: AcknowledgmentBatch, number: int, may_renew: bool) -> Kind:
+    if (kind := KINDS.get(number)) is None:
+        _refuse(batch, f"type {number} is unknown")
+    if kind is Kind.RENEW and not may_renew:
+        _refuse(batch, "a renewal needs IsRenewAck")
+    return kind
+
+
+def _refuse(batch: AcknowledgmentBatch, reason: str) -> NoReturn:
+    message = f"acknowledgment of offsets {batch.first_offset} to {batch.last_offset}: {reason}"
+    raise ClusterError(ErrorCode.invalid_request, message)

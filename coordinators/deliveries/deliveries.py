@@ -1,0 +1,365 @@
+"""The state of each record of one partition for one share group (KIP-932).
+
+                     +--> blocked (its key is busy)
+                     |       |
+    not read yet --> available <-- backing off <--+
+                         |  ^                     | release
+                         v  +---- expiry, end of the session, release
+                       locked --------------------+
+                         | accept      \\ reject, delivery limit
+                         v              v
+                      finished <---- archiving (its dead letter is being written)
+
+An unfinished offset below `end_offset` is in exactly one of five sets of ranges. A finished one is in none, so memory depends on
+the records in progress, and not on the distance between them. The start offset is derived.
+
+Each change raises `version`. The shell lets no response leave before the version that it saw is stored.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from enum import IntEnum
+from typing import Any, NamedTuple
+
+from quorumlog.host.ports import NEVER
+from quorumlog.metadata.configs.share import LOCKS_MAX, WAITING_MAX, ShareConfig
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import Offset
+
+from .acknowledgments import Acknowledgment, Kind
+from .contents import Contents
+from .keys import KeyOrder
+from .ranges import INFINITY, Ranges, Span, spans_of
+
+SLICE_RECORDS_MAX = 10_000  # of one batch at a time; this bounds by how much a batch can exceed the limits
+DOUBLINGS_MAX = 31
+
+
+class Cause(IntEnum):
+    """Why a record becomes a dead letter. The numbers are stored."""
+
+    REJECTED = 0
+    EXHAUSTED = 1
+    EXPIRED = 2
+
+
+class Lock(NamedTuple):
+    deliveries: int
+    member_id: str
+    since: float
+    until: float
+
+
+class Pause(NamedTuple):
+    deliveries: int
+    until: float
+
+
+class Failure(NamedTuple):
+    deliveries: int
+    cause: Cause
+
+
+@dataclass(slots=True)
+class Demand:
+    """What one ShareFetch may still get, from all its partitions."""
+
+    member_id: str
+    records: int
+    is_exact: bool  # record_limit; otherwise a batch that is begun is taken to its end
+    has_records: bool = False
+
+
+@dataclass(slots=True)
+class Walk:
+    """One pass over the log for a demand. The shell offers the batch at `offset` until that is None."""
+
+    demand: Demand
+    offset: Offset | None
+    acquired: list[tuple[Offset, Offset, int]] = field(default_factory=list)  # first, end, delivery count
+
+
+class Deliveries:
+    """Lives on the leader of the partition. The five sets are for reading only; the values of the first two are counts."""
+
+    def __init__(self, config: ShareConfig, end_offset: Offset) -> None:
+        self.config = config
+        self.end_offset = end_offset
+        self.available: Ranges[int] = Ranges()
+        self.blocked: Ranges[int] = Ranges()
+        self.locked: Ranges[Lock] = Ranges()
+        self.backing_off: Ranges[Pause] = Ranges()
+        self.archiving: Ranges[Failure] = Ranges()
+        self.order = KeyOrder() if config.share_ordering == "key" else None
+        self.version = 1
+        self.expired = self.failed = 0  # records, since the last reset
+        self.outcomes: Counter[str] = Counter()  # records, for metrics
+        self.next_deadline = NEVER  # `tick` has nothing to do before
+
+    @property
+    def sets(self) -> tuple[Ranges[Any], ...]:
+        return self.available, self.blocked, self.locked, self.backing_off, self.archiving
+
+    @property
+    def start_offset(self) -> Offset:
+        return min([ranges.firsts[0] for ranges in self.sets if ranges.size], default=self.end_offset)
+
+    @property
+    def unfinished(self) -> int:
+        """Offsets below `end_offset`."""
+        return sum([ranges.size for ranges in self.sets])
+
+    @property
+    def limit_reached(self) -> str | None:
+        """The setting that keeps new records from being delivered."""
+        if self.locked.size >= self.config.share_partition_max_record_locks:
+            return LOCKS_MAX
+        waiting = self.blocked.size + self.backing_off.size + self.archiving.size
+        return WAITING_MAX if waiting >= self.config.share_partition_max_waiting_records else None
+
+    # --- acquiring
+
+    def walk(self, demand: Demand) -> Walk:
+        return Walk(demand, self._next_offset(demand, 0))
+
+    def skip(self, walk: Walk, end: Offset) -> None:
+        """The log has nothing to deliver from the offset of the walk to `end`: markers, aborted or deleted records."""
+        assert walk.offset is not None and walk.offset < end, (walk.offset, end)
+        self._drop(walk.offset, end)
+        self.end_offset = max(self.end_offset, end)
+        self.version += 1
+        walk.offset = self._next_offset(walk.demand, end)
+
+    def offer(self, walk: Walk, first: Offset, end: Offset, contents: Contents | None, *, now: float, wall_ms: int) -> bool:
+        """Acquire records of the batch that contains the offset of the walk. False if the member does not need the batch."""
+        offset, before = walk.offset, len(walk.acquired)
+        assert offset is not None and first <= offset < end, (first, offset, end)
+        self.version += 1
+        if offset == self.end_offset:
+            self.end_offset = min(end, offset + SLICE_RECORDS_MAX)
+            self.available.add(offset, self.end_offset, 0)
+        elif self.end_offset < end and self.end_offset - offset < SLICE_RECORDS_MAX and self.limit_reached is None:
+            self.available.add(self.end_offset, new_end := min(end, offset + SLICE_RECORDS_MAX), 0)
+            self.end_offset = new_end
+        if contents is not None:
+            self._sift(offset, first, contents, wall_ms)
+        is_whole = self._acquire(walk, self.available.within(offset, end), first, end, contents, now)
+        walk.offset = self._next_offset(walk.demand, end) if is_whole else None
+        return len(walk.acquired) > before
+
+    def _next_offset(self, demand: Demand, least: Offset) -> Offset | None:
+        if self._room(demand) <= 0:
+            return None
+        if (offset := self.available.first_from(least)) is not None:
+            return offset
+        return self.end_offset if self.end_offset >= least and self.limit_reached is None else None
+
+    def _room(self, demand: Demand) -> int:
+        return min(demand.records, self.config.share_partition_max_record_locks - self.locked.size)
+
+    def _sift(self, offset: Offset, base: Offset, contents: Contents, wall_ms: int) -> None:
+        """Finish the available offsets of a batch that have no record, or an expired one."""
+        for first, end in contents.holes:
+            self._drop(max(first, offset), end)
+        if contents.first_expiry_ms > wall_ms:
+            return
+        # If an expired record is finished, the next one of its key becomes available, and may have expired, too.
+        while (found := self.available.first_from(offset)) is not None and found < base + len(contents.keys):
+            (first, offset, count), *_ = self.available.within(found, base + len(contents.keys))
+            for span in spans_of([one for one in range(first, offset) if contents.expiries_ms[one - base] <= wall_ms]):
+                self.available.take(*span)
+                self._fail(*span, Failure(count, Cause.EXPIRED))
+
+    def _acquire(
+        self,
+        walk: Walk,
+        ranges: list[tuple[Offset, Offset, int]],
+        base: Offset,
+        batch_end: Offset,
+        contents: Contents | None,
+        now: float,
+    ) -> bool:
+        """False if it has stopped before the end of the ranges."""
+        demand, config = walk.demand, self.config
+        room = self._room(demand) if demand.is_exact else SLICE_RECORDS_MAX
+        until = now + config.share_record_lock_duration_ms / 1000
+        self.next_deadline = min(self.next_deadline, until)
+        for first, end, delivered in ranges:
+            count = min(delivered, config.share_delivery_count_limit - 1)  # a fail-over alone does not end a record
+            isolated = _isolated(count, config.share_delivery_count_limit, batch_end - base) if count > 1 else None
+            if room <= 0 or (isolated is not None and demand.has_records):
+                return False
+            spans, reached = self._take_free(first, end, delivered, min(room, isolated or room), base, contents)
+            lock = Lock(count + 1, demand.member_id, now, until)
+            for low, high in spans:
+                self.locked.add(low, high, lock)
+                walk.acquired.append((low, high, count + 1))
+                room -= high - low
+                demand.records -= high - low
+                demand.has_records = True
+            if spans and isolated is not None:
+                demand.records = room = 0
+            if reached < end:
+                return False
+        return True
+
+    def _take_free(
+        self, first: Offset, end: Offset, count: int, room: int, base: Offset, contents: Contents | None
+    ) -> tuple[list[Span], Offset]:
+        """Take up to `room` available records whose keys are free. Also returns the offset up to which it has looked."""
+        if self.order is None or contents is None:
+            end = min(end, first + room)
+            self.available.take(first, end)
+            return [(first, end)], end
+        free, waiting = self.order.divide(first, contents.keys[first - base : end - base], room)
+        end = first + len(free) + len(waiting)
+        self.available.take(first, end)
+        for span in spans_of(waiting):
+            self.blocked.add(*span, count)
+        return spans_of(free), end
+
+    def learn_keys(self, base: Offset, contents: Contents) -> None:
+        """After loading, before the first walk: a batch with records that back off or are archiving. They hold their keys."""
+        assert self.order is not None
+        end = base + len(contents.keys)
+        for first, high, _ in [*self.backing_off.within(base, end), *self.archiving.within(base, end)]:
+            for offset in range(first, high):
+                self.order.hold(offset, contents.keys[offset - base])
+
+    # --- acknowledging
+
+    def acknowledge(self, member_id: str, acknowledgments: Sequence[Acknowledgment], now: float) -> None:
+        """All or none. Raises INVALID_REQUEST or INVALID_RECORD_STATE."""
+        start_offset = self.start_offset
+        for first, end, kind in acknowledgments:
+            self._check(member_id, max(first, start_offset), end, kind)
+        for first, end, kind in acknowledgments:
+            for low, high, lock in self.locked.take(first, end):
+                self._end_lock(low, high, lock, kind, now)
+
+    def _check(self, member_id: str, first: Offset, end: Offset, kind: Kind) -> None:
+        """Offsets below the start offset are not checked, as in Kafka: a client may repeat an acknowledgment."""
+        if end > self.end_offset:
+            raise ClusterError(ErrorCode.invalid_request, f"offset {end - 1} has not been delivered")
+        if kind is Kind.RENEW and not self.config.share_renew_acknowledge_enable:
+            raise ClusterError(ErrorCode.invalid_record_state, "share.renew.acknowledge.enable is false for this group")
+        for low, high, lock in self.locked.within(first, end):
+            if lock.member_id != member_id or (low > first and kind is not Kind.GAP):
+                raise _not_held(first if low > first else low)
+            first = high
+        if first < end and kind is not Kind.GAP:
+            raise _not_held(first)
+
+    def _end_lock(self, first: Offset, end: Offset, lock: Lock, kind: Kind, now: float) -> None:
+        if kind is Kind.RENEW:
+            until = now + self.config.share_record_lock_duration_ms / 1000
+            self.locked.add(first, end, lock._replace(since=now, until=until))
+            self.next_deadline = min(self.next_deadline, until)
+            self.outcomes["renewed"] += end - first
+            return
+        self.version += 1
+        if kind is Kind.RELEASE:
+            self.outcomes["released"] += end - first
+            self._return(first, end, lock.deliveries, now=now, pause_s=self._backoff_s(lock.deliveries))
+        elif kind is Kind.REJECT:
+            self._fail(first, end, Failure(lock.deliveries, Cause.REJECTED))
+        else:
+            self.outcomes["accepted" if kind is Kind.ACCEPT else "gap"] += end - first
+            self._finish(first, end)
+
+    def _backoff_s(self, deliveries: int) -> float:
+        config = self.config
+        most_ms = max(config.share_backoff_ms, config.share_backoff_max_ms)
+        return min(config.share_backoff_ms << min(deliveries - 1, DOUBLINGS_MAX), most_ms) / 1000
+
+    def release_all(self, member_id: str, now: float) -> None:
+        """The session of the member has ended."""
+        self._unlock([one for one in self.locked if one[2].member_id == member_id], "abandoned", now)
+
+    def expire_locks(self, now: float, *, due_by: float) -> None:
+        self._unlock([one for one in self.locked if one[2].until <= due_by], "timed_out", now)
+
+    def _unlock(self, locks: list[tuple[Offset, Offset, Lock]], outcome: str, now: float) -> None:
+        for first, end, lock in locks:
+            self.version += 1
+            self.outcomes[outcome] += end - first
+            self.locked.take(first, end)
+            self._return(first, end, lock.deliveries, now=now, pause_s=0.0)
+
+    def _return(self, first: Offset, end: Offset, deliveries: int, *, now: float, pause_s: float) -> None:
+        if deliveries >= self.config.share_delivery_count_limit:
+            self._fail(first, end, Failure(deliveries, Cause.EXHAUSTED))
+        elif pause_s > 0:
+            self.pause(first, end, Pause(deliveries, now + pause_s))
+        else:
+            self.available.add(first, end, deliveries)
+
+    def pause(self, first: Offset, end: Offset, pause: Pause) -> None:
+        self.backing_off.add(first, end, pause)
+        self.next_deadline = min(self.next_deadline, pause.until)
+
+    # --- finishing
+
+    def _fail(self, first: Offset, end: Offset, failure: Failure) -> None:
+        config, is_expired = self.config, failure.cause is Cause.EXPIRED
+        self.outcomes[failure.cause.name.lower()] += end - first
+        if is_expired:
+            self.expired += end - first
+        else:
+            self.failed += end - first
+        if config.errors_deadletterqueue_topic_name and (not is_expired or config.errors_deadletterqueue_expired_enable):
+            self.archiving.add(first, end, failure)
+        else:
+            self._finish(first, end)
+
+    def on_archived(self, first: Offset, end: Offset) -> None:
+        """The dead letters of these records are committed."""
+        self.version += 1
+        for low, high, _ in self.archiving.take(first, end):
+            self._finish(low, high)
+
+    def _drop(self, first: Offset, end: Offset) -> None:
+        while dropped := self.available.take(first, end):  # each may unblock the next of its key
+            for low, high, _ in dropped:
+                self._finish(low, high)
+
+    def _finish(self, first: Offset, end: Offset) -> None:
+        if self.order is not None and (successors := self.order.finish(first, end)):
+            successors.sort()
+            for span in spans_of(successors):
+                for low, high, count in self.blocked.take(*span):
+                    self.available.add(low, high, count)
+
+    # --- time
+
+    def tick(self, now: float) -> None:
+        """End the locks and the back-offs that are over."""
+        self.expire_locks(now, due_by=now)
+        for first, end, pause in [one for one in self.backing_off if one[2].until <= now]:
+            self.backing_off.take(first, end)
+            self.available.add(first, end, pause.deliveries)
+        timed: list[Lock | Pause] = [*self.locked.values, *self.backing_off.values]
+        self.next_deadline = min([one.until for one in timed], default=NEVER)
+
+    def cut(self, end_offset: Offset) -> None:
+        """After loading: the log has lost the records from here on, and others may have their offsets."""
+        for ranges in self.sets:
+            ranges.take(end_offset, INFINITY)
+        self.end_offset = min(self.end_offset, end_offset)
+
+
+def _isolated(deliveries: int, limit: int, batch_records: int) -> int | None:
+    """How many records with so many failed deliveries go out together, apart from all others; None if they are not suspect.
+
+    A record that crashes its consumer must not use up the deliveries of its neighbours. The rule is Kafka's.
+    """
+    suspect_from = max(2, (limit + 1) // 2)
+    if deliveries < suspect_from:
+        return None
+    return 1 if deliveries == limit - 1 else max(1, batch_records >> (deliveries - suspect_from + 1))
+
+
+def _not_held(offset: Offset) -> ClusterError:
+    message = f"this member does not hold offset {offset}: its lock has expired, or the record was acknowledged before"
+    return ClusterError(ErrorCode.invalid_record_state, message)

@@ -1,0 +1,62 @@
+"""Kafka's assignor `simple`: even first, then sticky. If there are more members than partitions, members share them.
+
+Topics with the same subscribers are assigned together. Each of their partitions gets the same number of members, so that all
+are read equally fast.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Mapping
+from heapq import heapify, heappop, heappush
+from uuid import UUID
+
+from .records import Place
+
+NAME = "simple"
+
+
+def assign(
+    subscriptions: Mapping[str, Collection[UUID]], partition_counts: Mapping[UUID, int], held: Mapping[str, Collection[Place]]
+) -> dict[str, list[Place]]:
+    """The sorted partitions of each member. `held` is the assignment so far."""
+    by_subscribers: defaultdict[tuple[str, ...], list[Place]] = defaultdict(list)
+    for topic_id, count in sorted(partition_counts.items()):
+        if members := tuple(sorted(member for member, topics in subscriptions.items() if topic_id in topics)):
+            by_subscribers[members] += [(topic_id, index) for index in range(count)]
+    assigned: dict[str, list[Place]] = {member: [] for member in subscriptions}
+    for members, places in by_subscribers.items():
+        for place, readers in _spread(members, places, held).items():
+            for member in readers:
+                assigned[member].append(place)
+    return {member: sorted(places) for member, places in assigned.items()}
+
+
+def _spread(members: tuple[str, ...], places: list[Place], held: Mapping[str, Collection[Place]]) -> dict[Place, list[str]]:
+    readers: dict[Place, list[str]] = {place: [] for place in places}
+    sharing = -(-len(members) // len(places))
+    least, extras = divmod(sharing * len(places), len(members))
+    loads = dict.fromkeys(members, 0)
+    for member in members:
+        for place in sorted(held.get(member, ())):
+            is_extra = loads[member] == least
+            if place in readers and len(readers[place]) < sharing and (loads[member] < least or (is_extra and extras)):
+                readers[place].append(member)
+                loads[member] += 1
+                extras -= is_extra
+    _fill(readers, loads, sharing)
+    return readers
+
+
+def _fill(readers: dict[Place, list[str]], loads: dict[str, int], sharing: int) -> None:
+    """Give each vacancy to the member with the fewest partitions that does not have this one."""
+    queue = [(load, member) for member, load in loads.items()]
+    heapify(queue)
+    for chosen in readers.values():
+        seen = []
+        while len(chosen) < sharing:
+            load, member = heappop(queue)
+            if member not in chosen:
+                chosen.append(member)
+                load += 1
+            seen.append((load, member))
+        for item in seen:
+            heappush(queue, item)

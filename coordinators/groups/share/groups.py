@@ -1,0 +1,234 @@
+"""The members of share groups.
+
+    heartbeat   check -> log the subscription -> assign, if members or topics have changed -> answer
+
+A partition needs no revocation, because several members may read it: the leader's locks keep them apart. So a member gets its
+new assignment with its next heartbeat. Codes, and the order in which a request is checked, are Apache Kafka's.
+"""
+
+from itertools import groupby
+from operator import itemgetter
+from typing import NoReturn
+from uuid import UUID
+
+from quorumlog.metadata.configs.group import check_has_share_groups
+from quorumlog.proto import shares_pb2 as pb
+from quorumlog.wire import requests
+from quorumlog.wire.errors import ClusterError, ErrorCode
+
+from ...results import Body, Request
+from ...timers import Key
+from ..context import Context
+from . import assignor
+from .group import SHARE, ShareGroup, not_found, places_of
+from .records import Place, ShareGroupEpoch, ShareMember, ShareRecord
+
+JOIN_EPOCH, LEAVE_EPOCH = 0, -1
+MEMBER_ID_CHARACTERS_MAX = 255  # it is kept with each lock
+SUBSCRIPTION_BYTES_MAX = 256 << 10  # leaves room in a record for the assignment
+
+
+class ShareGroups:
+    """Owned by the shard."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._log = context.journal.log
+
+    # --- records
+
+    def replay(self, record: ShareRecord) -> None:
+        groups = self._context.groups
+        group = groups.get(record.group_id)
+        if isinstance(record, ShareGroupEpoch) and record.value is None:
+            if isinstance(group, ShareGroup):
+                del groups[record.group_id]
+        elif isinstance(group, ShareGroup):
+            group.replay(record)
+        elif record.value is not None:  # after a compaction, any record may be the first
+            group = groups[record.group_id] = ShareGroup(record.group_id)
+            group.replay(record)
+
+    def on_loaded(self, now: float) -> None:
+        for group in share_groups_in(self._context):
+            for member_id in sorted(group.members):
+                self._begin_session(group, member_id, now)
+
+    # --- ShareGroupHeartbeat
+
+    def heartbeat(self, request: Request[requests.ShareGroupHeartbeat], now: float) -> None:
+        message = request.message
+        check_has_share_groups(self._context.image, ErrorCode.unsupported_version)
+        _check_request(message)
+        group = self._group_for(message)
+        known = group.members.get(message.member_id)
+        self._check_member(group, known, message)
+        if message.member_epoch == LEAVE_EPOCH:
+            self._remove(group, message.member_id)
+            self._context.journal.reply(
+                request.waiter,
+                {"member_id": message.member_id, "member_epoch": LEAVE_EPOCH, "heartbeat_interval_ms": 0, "assignment": None},
+            )
+            return
+        member = _sent(known or pb.Member(), request)
+        if member != known:
+            self._log(ShareMember(group.group_id, message.member_id, member))
+        group = share_group(self._context, group.group_id)
+        self._assign(group, forced=known is None or known.topic_names != member.topic_names)
+        self._begin_session(group, message.member_id, now)
+        self._context.journal.reply(request.waiter, self._answer(group, message))
+
+    def _group_for(self, message: requests.ShareGroupHeartbeat) -> ShareGroup:
+        if message.member_epoch == JOIN_EPOCH and message.group_id not in self._context.groups:
+            return ShareGroup(message.group_id)
+        return share_group(self._context, message.group_id)
+
+    def _check_member(self, group: ShareGroup, known: pb.Member | None, message: requests.ShareGroupHeartbeat) -> None:
+        epoch, size_max = message.member_epoch, self._context.config_of(group.group_id).group_share_max_size
+        if known is None and epoch != JOIN_EPOCH:
+            raise ClusterError(ErrorCode.unknown_member_id, f"Member {message.member_id} is not a member of {group.group_id}.")
+        if known is None and len(group.members) >= size_max:
+            reason = f"The share group has reached its maximum capacity of {size_max} members."
+            raise ClusterError(ErrorCode.group_max_size_reached, reason)
+        if known is not None and epoch not in (LEAVE_EPOCH, JOIN_EPOCH, known.epoch, known.previous_epoch):
+            reason = f"The member has epoch {epoch}, and the coordinator knows {known.epoch}. The member must rejoin."
+            raise ClusterError(ErrorCode.fenced_member_epoch, reason)
+
+    def _assign(self, group: ShareGroup, *, forced: bool) -> None:
+        """Begin a new epoch if the members have changed (`forced`), or the topics that they read."""
+        topics = self._context.image.topics
+        read = [topics[name] for name in group.subscribed_topics() if name in topics]
+        counts = {topic.topic_id: len(topic.partitions) for topic in read}
+        if not forced and counts == group.assigned_topics:
+            return
+        group.assigned_topics = counts
+        subscriptions = {
+            member_id: {topics[name].topic_id for name in member.topic_names if name in topics}
+            for member_id, member in group.members.items()
+        }
+        held = {member_id: places_of(member) for member_id, member in group.members.items()}
+        changed = {one: places for one, places in assignor.assign(subscriptions, counts, held).items() if places != held[one]}
+        if forced or changed:
+            # First: if only a part of the records is committed, members must still be sent what has changed.
+            self._log(ShareGroupEpoch(group.group_id, pb.Group(epoch=group.epoch + 1)))
+        for member_id, places in sorted(changed.items()):
+            self._log(ShareMember(group.group_id, member_id, _with_assignment(group.members[member_id], places)))
+
+    def _answer(self, group: ShareGroup, message: requests.ShareGroupHeartbeat) -> Body:
+        member = group.members[message.member_id]
+        if member.epoch != group.epoch:
+            member = _copy(member)
+            # The epoch that it has sent is the one that it keeps if this response is lost.
+            member.previous_epoch, member.epoch = message.member_epoch, group.epoch
+            self._log(ShareMember(group.group_id, message.member_id, member))
+        body: Body = {
+            "member_id": message.member_id,
+            "member_epoch": member.epoch,
+            "heartbeat_interval_ms": self._context.config_of(group.group_id).share.share_heartbeat_interval_ms,
+            "assignment": None,
+        }
+        if message.member_epoch != member.epoch or message.subscribed_topic_names is not None:
+            topics = [{"topic_id": UUID(bytes=one.topic_id), "partitions": list(one.partitions)} for one in member.assignment]
+            body["assignment"] = {"topic_partitions": topics}
+        return body
+
+    # --- leaving
+
+    def _begin_session(self, group: ShareGroup, member_id: str, now: float) -> None:
+        timeout_ms = self._context.config_of(group.group_id).share.share_session_timeout_ms
+        self._context.timers.set((SHARE, group.group_id, member_id), now + timeout_ms / 1000)
+
+    def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
+        """A member has been silent for too long."""
+        _, group_id, member_id = map(str, key)
+        self._remove(share_group(self._context, group_id), member_id)
+
+    def _remove(self, group: ShareGroup, member_id: str) -> None:
+        self._context.timers.cancel((SHARE, group.group_id, member_id))
+        self._log(ShareMember(group.group_id, member_id, None))
+        self._assign(group, forced=True)
+
+    # --- describing
+
+    def describe(self, group_id: str) -> Body:
+        """A group of ShareGroupDescribe. Raises GROUP_ID_NOT_FOUND."""
+        group = share_group(self._context, group_id)
+        return {
+            "group_id": group_id,
+            "group_state": group.state_name,
+            "group_epoch": group.epoch,
+            "assignment_epoch": group.epoch,
+            "assignor_name": assignor.NAME,
+            "members": [self._described(member_id, member) for member_id, member in sorted(group.members.items())],
+        }
+
+    def _described(self, member_id: str, member: pb.Member) -> Body:
+        topics = [
+            {"topic_id": topic_id, "topic_name": name, "partitions": list(one.partitions)}
+            for one in member.assignment
+            if (name := self._context.image.topic_names.get(topic_id := UUID(bytes=one.topic_id))) is not None
+        ]
+        return {
+            "member_id": member_id,
+            "rack_id": member.rack_id if member.HasField("rack_id") else None,
+            "member_epoch": member.epoch,
+            "client_id": member.client_id,
+            "client_host": member.client_host,
+            "subscribed_topic_names": list(member.topic_names),
+            "assignment": {"topic_partitions": topics},
+        }
+
+
+def share_group(context: Context, group_id: str) -> ShareGroup:
+    """Raises GROUP_ID_NOT_FOUND."""
+    group = context.groups.get(group_id)
+    if not isinstance(group, ShareGroup):
+        raise not_found(group_id)
+    return group
+
+
+def share_groups_in(context: Context) -> list[ShareGroup]:
+    return sorted((one for one in context.groups.values() if isinstance(one, ShareGroup)), key=lambda one: one.group_id)
+
+
+def _check_request(message: requests.ShareGroupHeartbeat) -> None:
+    for name, value in (("MemberId", message.member_id), ("GroupId", message.group_id), ("RackId", message.rack_id)):
+        if value is not None and not value.strip():
+            _refuse(f"{name} can't be empty.")
+    if len(message.member_id) > MEMBER_ID_CHARACTERS_MAX:
+        _refuse(f"MemberId has more than {MEMBER_ID_CHARACTERS_MAX} characters.")
+    if message.member_epoch == JOIN_EPOCH and not message.subscribed_topic_names:
+        _refuse("SubscribedTopicNames must be set in first request.")
+    if message.member_epoch < LEAVE_EPOCH:
+        _refuse(f"MemberEpoch is {message.member_epoch}, but must be greater than or equal to -1.")
+    if sum(len(name.encode()) + 3 for name in message.subscribed_topic_names or ()) > SUBSCRIPTION_BYTES_MAX:
+        _refuse(f"SubscribedTopicNames has more than {SUBSCRIPTION_BYTES_MAX} bytes.")
+
+
+def _refuse(reason: str) -> NoReturn:
+    raise ClusterError(ErrorCode.invalid_request, reason)
+
+
+def _sent(known: pb.Member, request: Request[requests.ShareGroupHeartbeat]) -> pb.Member:
+    """What a member has said before, with what it says now; null is as before."""
+    member, message = _copy(known), request.message
+    member.client_id, member.client_host = request.client_id, request.client_host
+    if message.rack_id is not None:
+        member.rack_id = message.rack_id
+    if message.subscribed_topic_names is not None:
+        member.topic_names[:] = sorted(set(message.subscribed_topic_names))
+    return member
+
+
+def _with_assignment(known: pb.Member, places: list[Place]) -> pb.Member:
+    member = _copy(known)
+    del member.assignment[:]
+    for topic_id, of_topic in groupby(places, itemgetter(0)):
+        member.assignment.add(topic_id=topic_id.bytes, partitions=[index for _, index in of_topic])
+    return member
+
+
+def _copy(member: pb.Member) -> pb.Member:
+    copy = pb.Member()
+    copy.CopyFrom(member)
+    return copy

@@ -1,0 +1,170 @@
+"""The stored positions of share groups. The leaders of the partitions decide on them, and the coordinator keeps them.
+
+A leader draws a lease when it loads a position, and only the holder of the newest lease can store. A deposed leader, or one whose
+position was reset, therefore cannot answer a member: each response waits until its state is stored.
+"""
+
+from dataclasses import dataclass
+from uuid import UUID
+
+from quorumlog.metadata.configs.group import check_has_share_groups
+from quorumlog.proto import shares_pb2 as pb
+from quorumlog.wire import requests
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import NO_TOPIC_ID
+
+from ...results import Body, Request, Waiter
+from ...timers import Key
+from ..context import Context
+from .group import ShareGroup
+from .groups import share_group, share_groups_in
+from .records import Place, ShareGroupEpoch, SharePosition
+
+LETTERS = "letters"
+RESUME_S = 10.0  # after which a leader is reminded of dead letters; a new one does not know of them
+KEY_BYTES = 64  # of a record, beside the group id
+
+
+@dataclass(frozen=True, slots=True)
+class ResumeLetters:
+    """An effect: the leader of this partition shall load the position, which has dead letters to write."""
+
+    group_id: str
+    place: Place
+
+
+class Positions:
+    """Owned by the shard."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._journal = context.journal
+
+    def on_loaded(self, now: float) -> None:
+        self.drop_deleted_topics()
+        for group in share_groups_in(self._context):
+            for place in sorted(group.positions):
+                self._watch_letters(group, place, now)
+
+    # --- requests of leaders
+
+    def keep(self, message: pb.PositionRequests, waiter: Waiter, now: float) -> None:
+        answers = pb.PositionAnswers()
+        for request in message.requests:
+            answer, place = answers.answers.add(), (UUID(bytes=request.topic_id), request.partition)
+            try:
+                group = share_group(self._context, message.group_id)
+                if request.version:
+                    self._store(group, place, request)
+                else:
+                    self._lease(group, place, request, answer)
+                self._watch_letters(group, place, now)
+            except ClusterError as error:
+                answer.error_code, answer.error_message = error.code, error.message
+        self._journal.reply(waiter, {"answers": answers})
+
+    def _lease(
+        self, group: ShareGroup, place: Place, request: pb.PositionRequests.Request, answer: pb.PositionAnswers.Answer
+    ) -> None:
+        image = self._context.image
+        topic = image.topics.get(image.topic_names.get(place[0], ""))
+        if topic is None or (state := topic.partitions.get(place[1])) is None:
+            raise ClusterError(ErrorCode.unknown_topic_or_partition, "the coordinator does not know this partition")
+        held = group.positions.get(place) or pb.Position(partition_count=len(topic.partitions))
+        if request.leader_epoch < max(state.leader_epoch, held.progress.leader_epoch):
+            raise ClusterError(ErrorCode.fenced_leader_epoch, f"leader epoch {request.leader_epoch} is over")
+        progress = held.progress if held.HasField("progress") else None
+        if progress is not None:
+            answer.progress.CopyFrom(progress)
+        else:
+            answer.is_added = any(
+                one[0] == place[0] and 0 < of.partition_count <= place[1] for one, of in group.positions.items()
+            )
+        if held.lease != request.lease:
+            position = pb.Position(lease=request.lease, partition_count=held.partition_count, progress=progress)
+            self._journal.log(SharePosition(group.group_id, place, position))
+
+    def _store(self, group: ShareGroup, place: Place, request: pb.PositionRequests.Request) -> None:
+        held = group.positions.get(place)
+        if held is None or held.lease != request.lease:
+            raise ClusterError(ErrorCode.fenced_state_epoch, "the position was reset, or another leader has loaded it")
+        if request.version <= held.version or not request.HasField("progress"):
+            return
+        position = pb.Position(
+            lease=held.lease, version=request.version, partition_count=held.partition_count, progress=request.progress
+        )
+        if (size := position.ByteSize() + len(group.group_id.encode()) + KEY_BYTES) > self._context.record_bytes_max:
+            raise ClusterError(ErrorCode.message_too_large, f"the position has {size} bytes, more than its topic allows")
+        self._journal.log(SharePosition(group.group_id, place, position))
+
+    def _watch_letters(self, group: ShareGroup, place: Place, now: float) -> None:
+        if group.positions[place].progress.archiving.firsts:
+            self._context.timers.set((LETTERS, group.group_id, place), now + RESUME_S)
+
+    def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
+        group = self._context.groups.get(str(key[1]))
+        place: Place = key[2]  # type: ignore[assignment]
+        if isinstance(group, ShareGroup) and place in group.positions and group.positions[place].progress.archiving.firsts:
+            self._journal.effect(ResumeLetters(group.group_id, place))
+            self._watch_letters(group, place, now)
+
+    # --- requests of operators
+
+    def read(self, group_id: str) -> dict[Place, pb.Progress | None]:
+        """Also the partitions that members read, and of which nothing is stored yet. Raises GROUP_ID_NOT_FOUND."""
+        group, topics = share_group(self._context, group_id), self._context.image.topics
+        read = [topics[name] for name in sorted(group.subscribed_topics()) if name in topics]
+        found: dict[Place, pb.Progress | None] = {(topic.topic_id, index): None for topic in read for index in topic.partitions}
+        return found | {place: one.progress if one.HasField("progress") else None for place, one in group.positions.items()}
+
+    def alter(self, request: Request[requests.AlterShareGroupOffsets]) -> None:
+        """Creates a missing group. Delivery counts, and dead letters that are not written yet, are forgotten."""
+        message = request.message
+        check_has_share_groups(self._context.image, ErrorCode.unsupported_version)
+        if message.group_id not in self._context.groups:
+            self._journal.log(ShareGroupEpoch(message.group_id, pb.Group()))
+        group = self._empty(message.group_id)
+        self._journal.reply(request.waiter, {"responses": [self._altered(group, topic) for topic in message.topics]})
+
+    def _altered(self, group: ShareGroup, wanted: requests.AlterShareGroupOffsetsTopic) -> Body:
+        topic = self._context.image.topics.get(wanted.topic_name)
+        partitions: list[Body] = []
+        for item in wanted.partitions:
+            answer: Body = {"partition_index": item.partition_index}
+            if topic is None or item.partition_index not in topic.partitions:
+                answer |= {"error_code": ErrorCode.unknown_topic_or_partition, "error_message": "there is no such partition"}
+            elif item.start_offset < -1:
+                answer |= {"error_code": ErrorCode.invalid_request, "error_message": f"the offset is {item.start_offset}"}
+            else:  # -1: by share.auto.offset.reset
+                start = pb.Progress(start_offset=item.start_offset, end_offset=item.start_offset, leader_epoch=-1)
+                position = pb.Position(partition_count=len(topic.partitions), progress=None if item.start_offset < 0 else start)
+                self._journal.log(SharePosition(group.group_id, (topic.topic_id, item.partition_index), position))
+            partitions.append(answer)
+        return {"topic_name": wanted.topic_name, "topic_id": topic.topic_id if topic else NO_TOPIC_ID, "partitions": partitions}
+
+    def delete(self, request: Request[requests.DeleteShareGroupOffsets]) -> None:
+        group = self._empty(request.message.group_id)
+        responses: list[Body] = []
+        for name in dict.fromkeys(one.topic_name for one in request.message.topics):
+            topic = self._context.image.topics.get(name)
+            places = sorted(place for place in group.positions if topic is not None and place[0] == topic.topic_id)
+            for place in places:
+                self._journal.log(SharePosition(group.group_id, place, None))
+            answer: Body = {"topic_name": name, "topic_id": topic.topic_id if topic else NO_TOPIC_ID}
+            if not places:
+                reason = "there is no such topic" if topic is None else "There is no offset information to delete."
+                answer |= {"error_code": ErrorCode.unknown_topic_or_partition, "error_message": reason}
+            responses.append(answer)
+        self._journal.reply(request.waiter, {"responses": responses})
+
+    def _empty(self, group_id: str) -> ShareGroup:
+        group = share_group(self._context, group_id)
+        if group.members:
+            raise ClusterError(ErrorCode.non_empty_group, f"share group {group_id} has {len(group.members)} members")
+        return group
+
+    def drop_deleted_topics(self) -> None:
+        known = self._context.image.topic_names
+        for group in share_groups_in(self._context):
+            for place in sorted(place for place in group.positions if place[0] not in known):
+                self._journal.log(SharePosition(group.group_id, place, None))

@@ -1,0 +1,91 @@
+"""The records of share groups in `__consumer_offsets`. Kafka has other ones; its tools skip these.
+
+    key    1000  ShareGroupEpoch    int16 type | text group
+           1001  ShareMember        int16 type | text group | text member id
+           1002  SharePosition      int16 type | text group | uuid topic id | int32 partition
+
+Numbers are big-endian, and `text` is an int16 length and UTF-8. A value is an int16 version, always 0, and a message of
+`proto/shares.proto`. A value of None is a tombstone. A message is not changed once it is in a record.
+"""
+
+from dataclasses import dataclass
+from struct import Struct
+from typing import TypeVar
+from uuid import UUID
+
+from google.protobuf import message
+
+from quorumlog.metadata.records import CorruptRecord
+from quorumlog.proto import shares_pb2 as pb
+from quorumlog.wire.cursor import Cursor, DecodeError
+from quorumlog.wire.encoding import INT16, text
+
+GROUP_TYPE, MEMBER_TYPE, POSITION_TYPE = SHARE_KEY_TYPES = (1000, 1001, 1002)
+VERSION = INT16.pack(0)
+PLACE = Struct(">16si")
+
+M = TypeVar("M", bound=message.Message)
+Place = tuple[UUID, int]  # topic id and partition
+
+
+@dataclass(frozen=True, slots=True)
+class ShareGroupEpoch:
+    group_id: str
+    value: pb.Group | None
+
+
+@dataclass(frozen=True, slots=True)
+class ShareMember:
+    group_id: str
+    member_id: str
+    value: pb.Member | None
+
+
+@dataclass(frozen=True, slots=True)
+class SharePosition:
+    group_id: str
+    place: Place
+    value: pb.Position | None
+
+
+ShareRecord = ShareGroupEpoch | ShareMember | SharePosition
+
+
+def encode_key(record: ShareRecord) -> bytes:
+    group = text(record.group_id, flexible=False)
+    if isinstance(record, SharePosition):
+        return INT16.pack(POSITION_TYPE) + group + PLACE.pack(record.place[0].bytes, record.place[1])
+    if isinstance(record, ShareMember):
+        return INT16.pack(MEMBER_TYPE) + group + text(record.member_id, flexible=False)
+    return INT16.pack(GROUP_TYPE) + group
+
+
+def encode_value(record: ShareRecord) -> bytes | None:
+    return None if record.value is None else VERSION + record.value.SerializeToString()
+
+
+def decode(key_type: int, key: bytes, value: bytes | None) -> ShareRecord:
+    """Raises CorruptRecord."""
+    try:
+        cursor = Cursor(key, INT16.size)
+        group_id = cursor.required_text(flexible=False, name="group")
+        record: ShareRecord
+        if key_type == POSITION_TYPE:
+            topic_id, partition = PLACE.unpack_from(key, cursor.take(PLACE.size, "partition"))
+            record = SharePosition(group_id, (UUID(bytes=topic_id), partition), _parsed(pb.Position, value))
+        elif key_type == MEMBER_TYPE:
+            record = ShareMember(group_id, cursor.required_text(flexible=False, name="member id"), _parsed(pb.Member, value))
+        else:
+            record = ShareGroupEpoch(group_id, _parsed(pb.Group, value))
+        cursor.finish()
+    except (DecodeError, message.DecodeError) as error:
+        raise CorruptRecord(f"share group record of type {key_type} with key {key[:100]!r}: {error}") from None
+    return record
+
+
+def _parsed(kind: type[M], value: bytes | None) -> M | None:
+    if value is None:
+        return None
+    if not value.startswith(VERSION):
+        raise DecodeError(f"its version is {value[:2].hex()}, and this node reads version 0")
+    return kind.FromString(value[len(VERSION) :])

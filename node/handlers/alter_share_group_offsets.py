@@ -1,0 +1,38 @@
+# AlterShareGroupOffsets, v0
+"""Sets the start offsets of a share group without members. Creates the group if it is missing."""
+
+from collections.abc import Awaitable
+
+from quorumlog.coordinators.groups.shard import GroupShard
+from quorumlog.coordinators.results import Result, Waiter
+from quorumlog.wire import requests, responses
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.errors import ClusterError
+
+from ..kafka.api import Api, Call
+from ..kafka.permissions import READ, READ_GROUP, TOPIC, needs
+from ..kafka.services import CoordinatorServices
+from .shared.groups import answered, check_group_id, request_of
+
+
+def handle_alter_share_group_offsets(
+    services: CoordinatorServices, call: Call[requests.AlterShareGroupOffsets]
+) -> responses.AlterShareGroupOffsets | Awaitable[responses.AlterShareGroupOffsets]:
+    def alter(shard: GroupShard, waiter: Waiter) -> Result:
+        check_group_id(call.message.group_id)
+        return shard.alter_positions(request_of(call, waiter))
+
+    return answered(services.groups.submit(call.message.group_id, alter), _refused)
+
+
+def _refused(error: ClusterError) -> responses.AlterShareGroupOffsets:
+    return {"error_code": error.code, "error_message": error.message}
+
+
+API = Api(
+    key=ApiKey.ALTER_SHARE_GROUP_OFFSETS,
+    versions=range(1),
+    handle=handle_alter_share_group_offsets,
+    permissions=(READ_GROUP, needs(READ, TOPIC, "topics.topic_name")),
+    audited=True,
+)

@@ -1,0 +1,38 @@
+# DeleteShareGroupOffsets, v0
+"""Deletes the positions of a share group without members in some topics."""
+
+from collections.abc import Awaitable
+
+from quorumlog.coordinators.groups.shard import GroupShard
+from quorumlog.coordinators.results import Result, Waiter
+from quorumlog.wire import requests, responses
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.errors import ClusterError
+
+from ..kafka.api import Api, Call
+from ..kafka.permissions import DELETE, GROUP, READ, TOPIC, needs
+from ..kafka.services import CoordinatorServices
+from .shared.groups import answered, check_group_id, request_of
+
+
+def handle_delete_share_group_offsets(
+    services: CoordinatorServices, call: Call[requests.DeleteShareGroupOffsets]
+) -> responses.DeleteShareGroupOffsets | Awaitable[responses.DeleteShareGroupOffsets]:
+    def delete(shard: GroupShard, waiter: Waiter) -> Result:
+        check_group_id(call.message.group_id)
+        return shard.delete_positions(request_of(call, waiter))
+
+    return answered(services.groups.submit(call.message.group_id, delete), _refused)
+
+
+def _refused(error: ClusterError) -> responses.DeleteShareGroupOffsets:
+    return {"error_code": error.code, "error_message": error.message}
+
+
+API = Api(
+    key=ApiKey.DELETE_SHARE_GROUP_OFFSETS,
+    versions=range(1),
+    handle=handle_delete_share_group_offsets,
+    permissions=(needs(DELETE, GROUP, "group_id"), needs(READ, TOPIC, "topics.topic_name")),
+    audited=True,
+)

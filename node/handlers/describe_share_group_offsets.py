@@ -1,0 +1,78 @@
+# DescribeShareGroupOffsets, v0 to v1
+# v1: lag (KIP-1226)
+"""Returns the start offsets of share groups, and their lag. Both are -1 where a group has not begun to read."""
+
+from quorumlog.wire import requests, responses
+from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import NO_TOPIC_ID, TopicPartition
+
+from ..kafka.api import Api, Call
+from ..kafka.authorization import not_permitted
+from ..kafka.permissions import DESCRIBE, GROUP, TOPIC, Permission, needs
+from ..kafka.request_parts import parts
+from ..kafka.services import ShareServices
+from ..sharing.inspections import Inspected
+from .shared.authorized_operations import may_describe
+from .shared.groups import check_group_id
+
+Requested = Call[requests.DescribeShareGroupOffsets]
+NOT_BEGUN = Inspected(None, None)
+
+
+async def handle_describe_share_group_offsets(services: ShareServices, call: Requested) -> responses.DescribeShareGroupOffsets:
+    groups = {group.group_id: group for group in call.message.groups}
+    return {"groups": [await _group(services, call, group) for group in groups.values()]}
+
+
+async def _group(
+    services: ShareServices, call: Requested, group: requests.DescribeShareGroupOffsetsGroup
+) -> responses.DescribeShareGroupOffsetsGroup:
+    try:
+        check_group_id(group.group_id)
+        found = await services.inspections.inspect(group.group_id)
+    except ClusterError as error:
+        if error.code is not ErrorCode.group_id_not_found:  # a missing group has no offsets, as in Kafka
+            return {"group_id": group.group_id, "error_code": error.code, "error_message": error.message}
+        found = {}
+    wanted: dict[str, list[int]] = {}
+    for topic in group.topics or ():
+        wanted.setdefault(topic.topic_name, []).extend(topic.partitions)
+    for tp in found if group.topics is None else ():
+        if may_describe(services, call, ResourceType.TOPIC, tp.topic):
+            wanted.setdefault(tp.topic, []).append(tp.partition)
+    return {"group_id": group.group_id, "topics": [_topic(services, call, *item, found) for item in wanted.items()]}
+
+
+def _topic(
+    services: ShareServices, call: Requested, name: str, indexes: list[int], found: dict[TopicPartition, Inspected]
+) -> responses.DescribeShareGroupOffsetsGroupTopic:
+    if services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name):
+        error = not_permitted(call.client, Operation.DESCRIBE, ResourceType.TOPIC)
+        refusal: responses.DescribeShareGroupOffsetsGroupTopicPartition = {
+            "error_code": error.code,
+            "error_message": error.message,
+        }
+        return {"topic_name": name, "partitions": [_partition(index, NOT_BEGUN) | refusal for index in indexes]}
+    topic = services.image.topics.get(name)
+    return {
+        "topic_name": name,
+        "topic_id": NO_TOPIC_ID if topic is None else topic.topic_id,
+        "partitions": [_partition(index, found.get(TopicPartition(name, index), NOT_BEGUN)) for index in indexes],
+    }
+
+
+def _partition(index: int, inspected: Inspected) -> responses.DescribeShareGroupOffsetsGroupTopicPartition:
+    progress = inspected.progress
+    start_offset, epoch = (-1, 0) if progress is None else (progress.start_offset, max(0, progress.leader_epoch))
+    return {"partition_index": index, "start_offset": start_offset, "leader_epoch": epoch, "lag": inspected.lag}
+
+
+API = Api(
+    key=ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
+    versions=range(2),
+    handle=handle_describe_share_group_offsets,
+    permissions=(needs(DESCRIBE, GROUP, "groups.group_id"), Permission(DESCRIBE, TOPIC, by_handler=True)),
+    parts=parts("groups", "groups"),
+)

@@ -1,0 +1,46 @@
+# ShareAcknowledge, v1 to v2
+# v2: renewal of locks (KIP-1222)
+"""Accepts, releases, rejects or renews records that a member of a share group holds. The response waits until that is stored."""
+
+from collections.abc import Awaitable
+
+from quorumlog.metadata.configs.group import check_has_share_groups
+from quorumlog.wire import requests
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.errors import ClusterError, ErrorCode
+
+from ..kafka.api import Api, Call
+from ..kafka.permissions import READ, READ_GROUP, TOPIC, needs
+from ..kafka.services import ShareServices
+from ..sharing.sessions import FINAL_EPOCH, INITIAL_EPOCH
+from .shared.sharing import Fields, Outcomes, acknowledge, all_stored, error_of, refused, response_of
+
+
+def handle_share_acknowledge(services: ShareServices, call: Call[requests.ShareAcknowledge]) -> Fields | Awaitable[Fields]:
+    message, sessions = call.message, services.shares.sessions
+    try:
+        check_has_share_groups(services.image, ErrorCode.unsupported_version)
+        if message.share_session_epoch == INITIAL_EPOCH:
+            raise ClusterError(ErrorCode.invalid_share_session_epoch, "only ShareFetch opens a share session")
+        session = sessions.step(message.group_id, message.member_id, message.share_session_epoch, call.client)
+    except ClusterError as error:
+        return refused(error)
+    outcomes = acknowledge(services, call, session, is_fetch=False)
+    if message.share_session_epoch == FINAL_EPOCH:
+        sessions.close(session)
+    return _answer(services, call, session.group_id, outcomes)
+
+
+async def _answer(services: ShareServices, call: Call[requests.ShareAcknowledge], group_id: str, outcomes: Outcomes) -> Fields:
+    await all_stored(outcomes.values())
+    errors = {place: error for place, outcome in outcomes.items() if (error := error_of(outcome)) is not None}
+    named = [(topic.topic_id, item.partition_index) for topic in call.message.topics for item in topic.partitions]
+    return response_of(services, call, group_id, {one: refused(errors[one]) if one in errors else {} for one in named}, errors)
+
+
+API = Api(
+    key=ApiKey.SHARE_ACKNOWLEDGE,
+    versions=range(1, 3),
+    handle=handle_share_acknowledge,
+    permissions=(READ_GROUP, needs(READ, TOPIC, "topics.topic_id", by_handler=True)),
+)

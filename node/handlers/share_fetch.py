@@ -1,0 +1,205 @@
+# ShareFetch, v1 to v2
+# v2: record_limit (KIP-1206), renewal of locks (KIP-1222)
+"""Applies a member's acknowledgments, and locks records for it. Whole batches are returned, with the offsets that it has got.
+
+acknowledge -> take from each partition, waiting until there is something -> both are stored, with one write -> response
+"""
+
+import asyncio
+from collections.abc import Awaitable
+
+from quorumlog.coordinators.deliveries.deliveries import Demand
+from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.host.sleep import sleep
+from quorumlog.metadata.access.quotas import CONSUMER_BYTE_RATE
+from quorumlog.metadata.configs.group import check_has_share_groups
+from quorumlog.partitions.log.residence import Brought
+from quorumlog.partitions.results import Elsewhere
+from quorumlog.wire import requests
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.errors import ClusterError, ErrorCode
+
+from ..kafka.api import Api, Call
+from ..kafka.permissions import READ, READ_GROUP, TOPIC, needs
+from ..kafka.services import ShareServices
+from ..sharing.reading import Taken
+from ..sharing.sessions import FINAL_EPOCH, INITIAL_EPOCH, ShareSession
+from ..sharing.share_partition import SharePartition, Stored
+from ..tasks import wait_at_most
+from .shared.sharing import Fields, Outcomes, acknowledge, all_stored, error_of, led_partition, refused, response_of
+
+WAIT_MAX_S = 300.0
+COLD_ROUNDS_MAX = 8  # after the client's time is over
+RECORDS_MAX = 100_000  # of one response
+BATCH_OPTIMIZED, RECORD_LIMIT = 0, 1
+NO_RECORDS: Fields = {"acknowledge_error_code": 0, "acknowledge_error_message": None, "records": b"", "acquired_records": ()}
+
+
+def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch]) -> Fields | Awaitable[Fields]:
+    message, shares = call.message, services.shares
+    try:
+        check_has_share_groups(services.image, ErrorCode.unsupported_version)
+        _check(message)
+        session = shares.sessions.step(message.group_id, message.member_id, message.share_session_epoch, call.client)
+        added = session.change(
+            [(topic.topic_id, item.partition_index) for topic in message.topics for item in topic.partitions],
+            [(topic.topic_id, index) for topic in message.forgotten_topics_data for index in topic.partitions],
+        )
+    except ClusterError as error:
+        return refused(error)
+    shares.check_leases(session.group_id, added)
+    fetch = ShareFetch(services, call, session, acknowledge(services, call, session, is_fetch=True))
+    if message.share_session_epoch == FINAL_EPOCH:
+        shares.sessions.close(session)
+    fetch.attempt(is_last=message.max_wait_ms <= 0)  # before the acknowledgments are sent to the coordinator
+    return fetch.answer()
+
+
+def _check(message: requests.ShareFetch) -> None:
+    if message.is_renew_ack and (message.max_wait_ms or message.min_bytes or message.max_bytes or message.max_records):
+        raise ClusterError(ErrorCode.invalid_request, "with IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords must be 0")
+    if message.share_acquire_mode not in (BATCH_OPTIMIZED, RECORD_LIMIT):
+        raise ClusterError(ErrorCode.invalid_request, f"acquire mode {message.share_acquire_mode} is unknown")
+    if message.share_session_epoch == INITIAL_EPOCH and any(
+        item.acknowledgement_batches for topic in message.topics for item in topic.partitions
+    ):
+        raise ClusterError(ErrorCode.invalid_request, "a request that opens a share session cannot have acknowledgments")
+
+
+class ShareFetch:
+    """Lives while one request is handled."""
+
+    def __init__(
+        self, services: ShareServices, call: Call[requests.ShareFetch], session: ShareSession, acknowledged: Outcomes
+    ) -> None:
+        message = call.message
+        self._services, self._call, self._session = services, call, session
+        self._acknowledged = acknowledged
+        self._demand = Demand(
+            session.member_id, min(message.max_records, RECORDS_MAX), message.share_acquire_mode == RECORD_LIMIT
+        )
+        self._bytes_max = services.throttling.fetch_bytes_max(call, min(message.max_bytes, services.config.fetch_bytes_max))
+        self._brought = Brought()
+        self._shares: dict[Place, SharePartition] = {}
+        self._taken: dict[Place, tuple[Taken, Stored]] = {}
+        self._errors: dict[Place, ClusterError] = {}
+        self._elsewhere: list[Elsewhere] = []
+        self._is_interrupted = False
+
+    @property
+    def _is_done(self) -> bool:
+        wants_records = self._session.is_open and self._demand.records > 0 and self._bytes_max > 0
+        return bool(self._taken or self._errors) or not wants_records
+
+    def attempt(self, *, is_last: bool) -> None:
+        self._elsewhere, self._is_interrupted = [], False
+        if self._is_done:
+            return
+        shares = [share for place in self._session.wanted if (share := self._share(place)) is not None]
+        if self._call.message.min_bytes > 1 and not is_last and not self._has_enough(shares):
+            return
+        room = min(self._bytes_max, self._services.answer_room())
+        for share in shares:
+            room -= self._take(share, room)
+
+    def _share(self, place: Place) -> SharePartition | None:
+        try:
+            partition = led_partition(self._services, self._call, place)
+            known = self._shares.get(place)
+            if known is not None and known.dropped is not None and not known.has_served:  # its load has failed
+                raise known.dropped
+        except ClusterError as error:
+            self._errors[place] = error.bare()
+            return None
+        share = self._shares[place] = self._services.shares.load(self._session.group_id, partition)
+        return share
+
+    def _has_enough(self, shares: list[SharePartition]) -> bool:
+        ready = sum(share.reader.bytes_ready(share.deliveries, self._demand) for share in shares if share.deliveries is not None)
+        return ready >= min(self._call.message.min_bytes, self._bytes_max)
+
+    def _take(self, share: SharePartition, room: int) -> int:
+        """Returns the bytes that it has taken."""
+        try:
+            taken = share.take(self._demand, room, self._brought)
+        except ClusterError as error:
+            self._errors[share.place] = error.bare()
+            self._services.replicas.effects.perform(share.partition)  # the read may have found damage
+            return 0
+        if taken is None:
+            return 0
+        if taken.ranges:
+            self._taken[share.place] = taken, share.stored()
+            self._session.on_served(share.place)
+        elif taken.elsewhere is not None:
+            self._elsewhere.append(taken.elsewhere)
+        self._is_interrupted |= taken.is_interrupted
+        return taken.size
+
+    async def answer(self) -> Fields:
+        if not self._is_done:
+            await self._wait()
+        await all_stored([*self._acknowledged.values(), *(stored for _, stored in self._taken.values())])
+        return self._response()
+
+    async def _wait(self) -> None:
+        now, progress, late_rounds = asyncio.get_running_loop().time, asyncio.Event(), 0
+        deadline = now() + min(WAIT_MAX_S, self._call.message.max_wait_ms / 1000)
+        self._services.shares.subscribe(self._session, progress.set)
+        progress.set()  # something may have changed since the first attempt
+        try:
+            while not self._is_done and late_rounds < COLD_ROUNDS_MAX:
+                if self._elsewhere:
+                    late_rounds += now() >= deadline
+                    if not await self._services.cold_reads.bring(self._elsewhere, self._brought):
+                        return
+                elif now() >= deadline:
+                    return
+                elif self._is_interrupted:
+                    await sleep(0)
+                else:
+                    await wait_at_most(progress, deadline - now())
+                progress.clear()
+                self.attempt(is_last=now() >= deadline)
+        finally:
+            self._services.shares.unsubscribe(self._session, progress.set)
+
+    def _response(self) -> Fields:
+        is_full = self._call.message.share_session_epoch == INITIAL_EPOCH
+        partitions: dict[Place, Fields] = {place: {} for place in (self._session.wanted if is_full else ())}
+        errors = dict(self._errors)
+        for place, outcome in self._acknowledged.items():
+            partitions[place] = {}
+            if (error := error_of(outcome)) is not None:
+                partitions[place] = {"acknowledge_error_code": error.code, "acknowledge_error_message": error.message}
+                errors.setdefault(place, error)
+        for place, error in self._errors.items():
+            # Members end at a code that they do not expect for a partition.
+            code = ErrorCode.not_leader_or_follower if error.code is ErrorCode.request_timed_out else error.code
+            partitions.setdefault(place, {}).update(error_code=code, error_message=error.message)
+        for place, (taken, stored) in self._taken.items():
+            if stored.result() is None:
+                partitions.setdefault(place, {}).update(self._records(place, taken))
+        partitions = {place: NO_RECORDS | fields for place, fields in partitions.items()}
+        return response_of(self._services, self._call, self._session.group_id, partitions, errors)
+
+    def _records(self, place: Place, taken: Taken) -> Fields:
+        services = self._services
+        services.traffic.bytes_out[self._shares[place].partition.tp.topic] += taken.size
+        if services.throttling.is_on:
+            services.throttling.charge(CONSUMER_BYTE_RATE, self._call, taken.size)
+        acquired: list[Fields] = []
+        for first, end, count in taken.ranges:
+            if acquired and acquired[-1]["last_offset"] + 1 == first and acquired[-1]["delivery_count"] == count:
+                acquired[-1]["last_offset"] = end - 1
+            else:
+                acquired.append({"first_offset": first, "last_offset": end - 1, "delivery_count": count})
+        return {"records": b"".join(taken.batches), "acquired_records": acquired}
+
+
+API = Api(
+    key=ApiKey.SHARE_FETCH,
+    versions=range(1, 3),
+    handle=handle_share_fetch,
+    permissions=(READ_GROUP, needs(READ, TOPIC, "topics.topic_id", by_handler=True)),
+)

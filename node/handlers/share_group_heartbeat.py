@@ -1,0 +1,41 @@
+# ShareGroupHeartbeat, v1
+"""A member of a share group joins, gets its partitions, and leaves."""
+
+from collections.abc import Awaitable
+
+from quorumlog.coordinators.groups.shard import GroupShard
+from quorumlog.coordinators.results import Result, Waiter
+from quorumlog.wire import requests, responses
+from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.errors import ClusterError
+
+from ..kafka.api import Api, Call
+from ..kafka.authorization import not_permitted
+from ..kafka.permissions import DESCRIBE, READ_GROUP, TOPIC, needs
+from ..kafka.services import CoordinatorServices
+from .shared.groups import answered, request_of
+
+
+def handle_share_group_heartbeat(
+    services: CoordinatorServices, call: Call[requests.ShareGroupHeartbeat]
+) -> responses.ShareGroupHeartbeat | Awaitable[responses.ShareGroupHeartbeat]:
+    def heartbeat(shard: GroupShard, waiter: Waiter) -> Result:
+        return shard.share_heartbeat(request_of(call, waiter), services.clock.now())
+
+    names = call.message.subscribed_topic_names or ()
+    if any(services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name) for name in names):
+        return _refused(not_permitted(call.client, Operation.DESCRIBE, ResourceType.TOPIC))
+    return answered(services.groups.submit(call.message.group_id, heartbeat), _refused)
+
+
+def _refused(error: ClusterError) -> responses.ShareGroupHeartbeat:
+    return {"error_code": error.code, "error_message": error.message}
+
+
+API = Api(
+    key=ApiKey.SHARE_GROUP_HEARTBEAT,
+    versions=range(1, 2),
+    handle=handle_share_group_heartbeat,
+    permissions=(READ_GROUP, needs(DESCRIBE, TOPIC, "subscribed_topic_names", by_handler=True)),
+)

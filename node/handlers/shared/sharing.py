@@ -1,0 +1,100 @@
+"""What ShareFetch and ShareAcknowledge have in common: partitions by id, acknowledgments, and the wait until they are stored."""
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from typing import Any
+from uuid import UUID
+
+from quorumlog.coordinators.deliveries.acknowledgments import AcknowledgmentBatch, acknowledgments_in
+from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.partitions.partition import Partition
+from quorumlog.wire import requests
+from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from ...kafka.api import Call
+from ...kafka.authorization import not_permitted
+from ...kafka.services import ShareServices
+from ...sharing.sessions import ShareSession
+from ...sharing.share_partition import Stored, not_loaded
+from .leader_hints import endpoints_of, leader_hint
+
+ShareCall = Call[requests.ShareFetch] | Call[requests.ShareAcknowledge]
+Outcomes = dict[Place, Stored | ClusterError]
+Fields = dict[str, Any]
+NO_HINT = {"leader_id": -1, "leader_epoch": -1}
+
+
+def led_partition(services: ShareServices, call: ShareCall, place: Place) -> Partition:
+    """Raises ClusterError unless this node leads the partition, and the client may read it."""
+    image, authorizer = services.image, services.authorizer
+    if (topic := image.topic_names.get(place[0])) is None:
+        raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {place[0]}")
+    if authorizer.is_enforced and authorizer.refuses(call.client, Operation.READ, ResourceType.TOPIC, topic):
+        raise not_permitted(call.client, Operation.READ, ResourceType.TOPIC)
+    partition = services.replicas.get(TopicPartition(topic, place[1]), image)
+    partition.status.check_leads(-1)
+    return partition
+
+
+def acknowledge(services: ShareServices, call: ShareCall, session: ShareSession, *, is_fetch: bool) -> Outcomes:
+    """Apply the acknowledgments of each partition that has any. ShareFetch also names partitions without, to read them."""
+    batches: dict[Place, list[AcknowledgmentBatch]] = {}
+    for topic in call.message.topics:
+        for item in topic.partitions:
+            if item.acknowledgement_batches or not is_fetch:
+                batches.setdefault((topic.topic_id, item.partition_index), []).extend(item.acknowledgement_batches)
+    outcomes: Outcomes = {}
+    for place, of_partition in batches.items():
+        try:
+            partition = led_partition(services, call, place)
+            acknowledgments = acknowledgments_in(of_partition, may_renew=call.message.is_renew_ack)
+            if not acknowledgments:
+                continue
+            if (share := services.shares.find(session.group_id, place)) is None:
+                raise not_loaded(partition)
+            share.acknowledge(session.member_id, acknowledgments)
+            outcomes[place] = share.stored()
+        except ClusterError as error:
+            outcomes[place] = error.bare()
+    return outcomes
+
+
+async def all_stored(outcomes: Iterable[Stored | ClusterError]) -> None:
+    """A share partition ends each wait in time. Other requests share its futures, so they must not be cancelled."""
+    for outcome in outcomes:
+        if not isinstance(outcome, ClusterError) and not outcome.done():
+            await asyncio.shield(outcome)
+
+
+def error_of(outcome: Stored | ClusterError) -> ClusterError | None:
+    return outcome if isinstance(outcome, ClusterError) else outcome.result()
+
+
+def response_of(
+    services: ShareServices,
+    call: ShareCall,
+    group_id: str,
+    partitions: Mapping[Place, Fields],
+    errors: Mapping[Place, ClusterError],
+) -> Fields:
+    """Partitions whose error sends the client to another node get their leader (KIP-951)."""
+    image, topics, hints = services.image, dict[UUID, list[Fields]](), []
+    for place, fields in partitions.items():
+        if (error := errors.get(place)) is not None:
+            hint = leader_hint(image, TopicPartition(image.topic_names.get(place[0], ""), place[1]), error.code)
+            if hint is not None:
+                hints.append(hint)
+                fields["current_leader"] = {"leader_id": hint.leader_id, "leader_epoch": hint.leader_epoch}
+        topics.setdefault(place[0], []).append({"partition_index": place[1], "current_leader": NO_HINT} | fields)
+    endpoints = endpoints_of(image, call.client.listener, hints) if hints else ()
+    return {
+        "acquisition_lock_timeout_ms": services.shares.config_of(group_id).share_record_lock_duration_ms,
+        "responses": [{"topic_id": topic_id, "partitions": items} for topic_id, items in topics.items()],
+        "node_endpoints": [{"node_id": one.node_id, "host": one.host, "port": one.port, "rack": one.rack} for one in endpoints],
+    }
+
+
+def refused(error: ClusterError) -> Fields:
+    return {"error_code": error.code, "error_message": error.message}

@@ -1,0 +1,100 @@
+"""Share sessions: one for each member on each node. A session ends with its connection, and the member's locks end with it."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+
+from quorumlog.coordinators.groups.share.groups import MEMBER_ID_CHARACTERS_MAX
+from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.security.client import Client
+from quorumlog.wire.errors import ClusterError, ErrorCode
+
+INITIAL_EPOCH, FINAL_EPOCH = 0, -1
+EPOCH_MAX = 2**31 - 1
+PARTITIONS_MAX = 20_000  # of one session
+
+
+@dataclass(slots=True, eq=False)
+class ShareSession:
+    group_id: str
+    member_id: str
+    client: Client
+    epoch: int = 1  # of the next request
+    is_open: bool = True
+    wanted: dict[Place, None] = field(default_factory=dict)  # in the order in which they are read next
+    used: dict[Place, None] = field(default_factory=dict)  # where the member may hold locks
+
+    def change(self, added: Iterable[Place], forgotten: Iterable[Place]) -> list[Place]:
+        """Returns the partitions that are new. Raises INVALID_REQUEST if there would be too many."""
+        new = dict.fromkeys([place for place in added if place not in self.wanted])
+        if len(self.wanted) + len(new) > PARTITIONS_MAX:
+            raise ClusterError(ErrorCode.invalid_request, f"a share session can have {PARTITIONS_MAX} partitions")
+        self.wanted |= new
+        for place in forgotten:
+            self.wanted.pop(place, None)
+        return list(new)
+
+    def on_served(self, place: Place) -> None:
+        """The other partitions come first from now on, so that a busy one starves none."""
+        self.used[place] = None
+        self.wanted[place] = self.wanted.pop(place, None)
+
+
+class ShareSessions:
+    """Owned by `Shares`."""
+
+    def __init__(self, sessions_max: int, on_closed: Callable[[ShareSession], None]) -> None:
+        self._sessions_max = sessions_max
+        self._on_closed = on_closed
+        self._sessions: dict[tuple[str, str], ShareSession] = {}
+        self._of_clients: dict[Client, dict[ShareSession, None]] = {}
+
+    def __len__(self) -> int:
+        return len(self._sessions)
+
+    def step(self, group_id: str | None, member_id: str | None, epoch: int, client: Client) -> ShareSession:
+        """The session of a request. After one with the final epoch, the caller closes it. Raises ClusterError."""
+        if not group_id or not member_id or len(member_id) > MEMBER_ID_CHARACTERS_MAX:
+            reason = f"the request needs a group id, and a member id of at most {MEMBER_ID_CHARACTERS_MAX} characters"
+            raise ClusterError(ErrorCode.invalid_request, reason)
+        session = self._sessions.get((group_id, member_id))
+        if epoch == INITIAL_EPOCH:
+            return self._open(ShareSession(group_id, member_id, client), session)
+        if session is None:
+            raise ClusterError(ErrorCode.share_session_not_found, f"member {member_id} has no share session on this node")
+        if epoch not in (session.epoch, FINAL_EPOCH):
+            raise ClusterError(ErrorCode.invalid_share_session_epoch, f"the epoch is {epoch}; expected is {session.epoch}")
+        session.epoch = session.epoch % EPOCH_MAX + 1
+        if session.client is not client:
+            self._remove(session)
+            session.client = client
+            self._add(session)
+        return session
+
+    def _open(self, session: ShareSession, replaced: ShareSession | None) -> ShareSession:
+        if replaced is not None:  # the member keeps its locks
+            self._remove(replaced)
+            replaced.is_open, session.used = False, replaced.used
+        elif len(self._sessions) >= self._sessions_max:
+            reason = f"this node has {self._sessions_max} share sessions (group.share.max.share.sessions)"
+            raise ClusterError(ErrorCode.share_session_limit_reached, reason)
+        self._add(session)
+        return session
+
+    def close(self, session: ShareSession) -> None:
+        if session.is_open:
+            session.is_open = False
+            self._remove(session)
+            self._on_closed(session)
+
+    def on_disconnected(self, client: Client) -> None:
+        for session in list(self._of_clients.get(client, ())):
+            self.close(session)
+
+    def _add(self, session: ShareSession) -> None:
+        self._sessions[session.group_id, session.member_id] = session
+        self._of_clients.setdefault(session.client, {})[session] = None
+
+    def _remove(self, session: ShareSession) -> None:
+        del self._sessions[session.group_id, session.member_id], self._of_clients[session.client][session]
+        if not self._of_clients[session.client]:
+            del self._of_clients[session.client]

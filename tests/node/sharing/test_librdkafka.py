@@ -1,0 +1,53 @@
+"""confluent-kafka's ShareConsumer against a cluster in memory."""
+
+import time
+from collections import Counter
+from contextlib import closing
+
+import pytest
+from confluent_kafka import AcknowledgeType, Producer, ShareConsumer
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+
+from quorumlog.testing import Cluster
+
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
+
+
+def configure(cluster, group, settings):
+    entries = [ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET) for name, value in settings.items()]
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
+    (future,) = admin.incremental_alter_configs([ConfigResource("group", group, incremental_configs=entries)]).values()
+    future.result(30)
+
+
+def test_records_are_accepted_retried_and_rejected_across_a_fail_over():
+    with Cluster() as cluster:
+        cluster.create_topic("jobs", partitions=3)
+        cluster.create_topic("dlq.jobs", configs={"errors.deadletterqueue.group.enable": "true"})
+        letters = {"errors.deadletterqueue.topic.name": "dlq.jobs", "errors.deadletterqueue.copy.record.enable": "true"}
+        configure(cluster, "workers", {"share.auto.offset.reset": "earliest", "share.backoff.ms": "10", **letters})
+        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "compression.type": "lz4"})
+        for number in range(300):
+            producer.produce("jobs", str(number), partition=number % 3, headers={"own": "header"})
+        assert producer.flush(30) == 0
+        config = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": "workers", "share.acknowledgement.mode": "explicit"}
+        accepted, deliveries, deadline, is_killed = set(), Counter(), time.monotonic() + 60, False
+        with closing(ShareConsumer(config | {"fetch.wait.max.ms": 20})) as consumer:
+            consumer.subscribe(["jobs"])
+            while len(accepted) < 298 or len({letter.value for letter in cluster.records("dlq.jobs")}) < 2:
+                assert time.monotonic() < deadline, (len(accepted), deliveries[7], deliveries[8])
+                for message in consumer.poll(0.1):
+                    number = int(message.value())
+                    deliveries[number] = message.delivery_count()
+                    verdict = {7: AcknowledgeType.REJECT, 8: AcknowledgeType.RELEASE}.get(number, AcknowledgeType.ACCEPT)
+                    consumer.acknowledge(message, verdict)
+                    if verdict == AcknowledgeType.ACCEPT:
+                        accepted.add(number)
+                consumer.commit_sync(10)
+                if deliveries[8] and not is_killed:
+                    cluster.kill(cluster.leader("jobs", 2))
+                    is_killed = True
+        found = {letter.value: dict(letter.headers) for letter in cluster.records("dlq.jobs")}
+        assert sorted(found) == [b"7", b"8"]
+        assert (found[b"8"]["own"], found[b"8"]["__dlq.errors.delivery.count"]) == (b"header", b"5")
+        assert {deliveries[number] for number in range(2, 300, 3) if number != 8} == {1}  # acknowledged before the kill
