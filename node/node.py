@@ -13,6 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from uuid import UUID
 
+from quorumlog.host.objects import ObjectStore
 from quorumlog.host.ports import Clock, Disk, KVStore, Peers, Volume, Worker
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.broker import broker_value
@@ -93,6 +94,7 @@ from .sharing.inspections import Inspections
 from .sharing.positions import PositionKeeper
 from .sharing.shares import Shares
 from .tasks import Tasks, beside
+from .tiering.tiering import Tiering
 
 logger = logging.getLogger(__name__)
 
@@ -123,6 +125,7 @@ class Host:
     make_cleaner: Callable[[], Cleaner] | None = None  # None: the node compacts on its own loop
     volume: Callable[[], Volume] = Volume  # where the data are
     levels: Levels = SUPPORTED  # fewer of a node that the simulator takes for an older one
+    object_store: ObjectStore | None = None  # that of `remote_storage_url`
 
     def new_uuid(self) -> UUID:
         return UUID(int=self.rng.getrandbits(128), version=4)
@@ -157,6 +160,7 @@ class Node:
         self.replicas = self._make_replicas()
         self.compactor = self._make_compactor()
         self.scrubber = self._make_scrubber()
+        self.tiering = None if host.object_store is None else self._make_tiering(host.object_store)
         self.session = self._make_session(identity)
         self.readiness = Readiness(config.node_id, self.session, lambda: self.cluster.image)
         self.isr_updates = self._make_isr_updates()
@@ -286,6 +290,22 @@ class Node:
             bytes_per_s=config.scrub_mb_per_s * 1e6,
         )
 
+    def _make_tiering(self, store: ObjectStore) -> Tiering:
+        host = self.host
+        return Tiering(
+            self.config,
+            store,
+            self.replicas,
+            self.cluster,
+            self.controller_client,
+            clock=host.clock,
+            disk=host.disk,
+            make_worker=host.make_worker,
+            new_uuid=host.new_uuid,
+            is_controller=lambda: self.controller is not None and self.controller.is_active,
+            on_fatal=self._on_fatal,
+        )
+
     def _make_session(self, identity: StorageIdentity) -> BrokerSession:
         config, storage_id = self.config, UUID(identity.storage_id)
         return BrokerSession(
@@ -327,6 +347,7 @@ class Node:
             failure_detector=self.failure_detector,
             replicas=self.replicas,
             scrubber=self.scrubber,
+            tiering=self.tiering,
             isr_updates=self.isr_updates,
             controller=self.controller_client,
             spread=ImageSpread(config.node_id, self.cluster, self.peers),
@@ -432,6 +453,8 @@ class Node:
             self._tasks.spawn(self._provider_keys.keep_fresh(), "provider keys")
         self.compactor.start()
         self.scrubber.start()
+        if self.tiering is not None:
+            self.tiering.start()
 
     async def stop(self) -> None:
         """A clean end: hand over, answer what can be answered, sync, checkpoint."""
@@ -442,6 +465,8 @@ class Node:
         await self._finish_audit()  # what clients did in the meantime
         for worker in self._workers.values():
             worker.close()
+        if self.tiering is not None:
+            await self.tiering.close()
         await self.isr_updates.close()
         await self.follower_side.close()
         await self.session.close()

@@ -16,6 +16,8 @@ from quorumlog.host.disk import RealDisk
 from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.host.loop import run as run_loop
 from quorumlog.host.malloc import tune_malloc
+from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.objects import ObjectStore, ObjectStoreError
 from quorumlog.host.peer_identity import Refused
 from quorumlog.host.ports import StorageError
 from quorumlog.host.store import RocksStore
@@ -75,7 +77,7 @@ async def _run(config: NodeConfig, started: float) -> int:
                 asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, certificates.refresh)
             async with beside(certificates.watch(), "watch certificates"):
                 await _serve(config, disk, store, identity, certificates, stop, started)
-    except (StorageError, StorageRefused, Fatal, ConfigError, Refused, OSError, ValueError) as error:
+    except (StorageError, StorageRefused, Fatal, ConfigError, Refused, ObjectStoreError, OSError, ValueError) as error:
         logger.error("%s", error)
         return EXIT_REFUSED
     return 0
@@ -92,12 +94,13 @@ async def _serve(
 ) -> None:
     peers = _make_peers(config, certificates)
     node: Node | None = None
+    objects = open_object_store(config.remote_storage_url) if config.remote_storage_url else None
     credentials = None if certificates.of_node is None else certificates.of_node.value
     own_peers = GrpcPeers(cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials)
     second_node = SecondNodeCheck(config, own_peers)
     try:
         await second_node.check()
-        node = Node(config, _make_host(disk, store, peers), on_fatal=_stop_at_once)
+        node = Node(config, _make_host(disk, store, peers, objects), on_fatal=_stop_at_once)
         second_node.serve(peers, node.cluster)
         ignored_rules, is_open = IgnoredRules(config, store, identity.generation), asyncio.Event()
         node.cluster.subscribe(ignored_rules.on_image)
@@ -140,6 +143,8 @@ async def _serve(
         raise
     finally:
         await peers.stop(grace_s=0.5)
+        if objects is not None:
+            objects.close()
     if refusal is not None:
         raise ConfigError(refusal)
 
@@ -173,7 +178,7 @@ def _make_schema_routes(node: Node, is_open: asyncio.Event) -> SchemaRoutes:
     )
 
 
-def _make_host(disk: RealDisk, store: RocksStore, peers: GrpcPeers) -> Host:
+def _make_host(disk: RealDisk, store: RocksStore, peers: GrpcPeers, objects: ObjectStore | None) -> Host:
     return Host(
         SystemClock(),
         disk,
@@ -184,6 +189,7 @@ def _make_host(disk: RealDisk, store: RocksStore, peers: GrpcPeers) -> Host:
         make_driver=QuorumThread,
         make_cleaner=lambda: ProcessCleaner(disk.root, ThreadWorker("compacting process")),
         volume=disk.volume,
+        object_store=objects,
     )
 
 

@@ -5,8 +5,9 @@ Each state has one owner, and only the methods in that file change it:
     status      role, leader, damage                                status.py
     replica     in-sync set, high watermark, followers' offsets     replication/replica.py
     log         segments, offsets, the topic's settings             log/log.py
+    tier        what is in the object store                         remote/tier.py
 
-The parts get what they need of these three, and do not know each other:
+The parts get what they need of these four, and do not know each other:
 
     appender    inspects and appends batches on the leader          appending.py
     reader      reads records and offsets                           reading.py
@@ -25,7 +26,7 @@ from uuid import UUID
 
 from quorumlog.host.ports import Disk, KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
-from quorumlog.metadata.image import PartitionState
+from quorumlog.metadata.image import PartitionState, RemoteLog
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicPartition
 
 from .appending import Appender
@@ -40,6 +41,8 @@ from .log.retention import is_expired, retained_from
 from .log.unsaved import Unsaved
 from .producers.states import ProducerState
 from .reading import Reader
+from .remote.retention import is_locally_expired, local_start
+from .remote.tier import Tier
 from .replication.following import Follower
 from .replication.leading import Leader
 from .replication.replica import ReplicaCore
@@ -78,9 +81,10 @@ class Partition:
             waits_for_sync=settings.fsync,
         )
         self.status = status = Status(self.tp, replica, damage)
+        self.tier = tier = Tier(log)
         self.appender = Appender(status, log, replica, settings)
-        self.reader = Reader(status, log, replica, settings)
-        self.leader = Leader(status, log, replica)
+        self.reader = Reader(status, log, replica, settings, tier)
+        self.leader = Leader(status, log, replica, tier)
         self.follower = Follower(status, log, replica)
         self.flushes = Flushes(status, log, replica, settings)
         self.compaction = Compaction(status, log, replica, settings)
@@ -158,6 +162,16 @@ class Partition:
         return self.log.last_stable_offset(self.replica.high_watermark)
 
     @property
+    def kept_from(self) -> Offset:
+        """The records from here on must stay on the disk: they are not committed, or delayed records wait there."""
+        return self.log.derived.history.entries.kept_from(self.replica.high_watermark)
+
+    @property
+    def replicated_from(self) -> Offset:
+        """The records from here on are on each in-sync replica. A new one may have skipped those in the object store."""
+        return max(self.log.start_offset, self.tier.end_offset)
+
+    @property
     def flushed_offset(self) -> Offset:
         """The end of what this replica has synced, or merely written if `fsync` is off."""
         return self.replica.flushed_offset
@@ -168,7 +182,8 @@ class Partition:
 
     @property
     def log_start_offset(self) -> Offset:
-        return self.log.start_offset
+        """The first offset that can be read, perhaps only from the object store."""
+        return self.tier.start_offset
 
     @property
     def config(self) -> TopicConfig:
@@ -241,8 +256,15 @@ class Partition:
             return
         if role is Role.LEADER:
             self.follower.end_doubt()
+            self._continue_remote_log()
         self.appender.verifications.clear()
         status.begin_epoch(state, now)
+
+    def apply_remote(self, remote: RemoteLog | None) -> None:
+        """Take over what the metadata says of the remote log. Call it before `apply_state`."""
+        self.tier.record(remote)
+        if remote is not None and self.role is Role.LEADER and self.damage is None:
+            self.log.raise_start(min(remote.start_offset, self.replica.high_watermark))
 
     def apply_config(self, config: TopicConfig) -> None:
         """Apply new settings. The high watermark may advance."""
@@ -258,6 +280,8 @@ class Partition:
         self.log.producers.expire(wall_ms)
         if self.dedup is not None:
             self.dedup.ids.expire(wall_ms)
+        if self.config.remote_storage_enable:
+            return self._apply_local_retention(wall_ms)
         if not self.config.is_deleting:
             return self.log.raise_start(self.log.start_offset)  # segments below the log start are deleted with every policy
         self._roll_if_expired(wall_ms)
@@ -282,6 +306,27 @@ class Partition:
         self.log.close()
 
     # --- inside
+
+    def _continue_remote_log(self) -> None:
+        """A new leader whose log lacks records of the remote one begins at its end: after an unclean election, or a restore."""
+        if self.damage is None and self.tier.recorded is not None and not self.tier.is_continued:
+            self.log.reset(self.tier.recorded.end_offset)
+            self.replica.on_reset(self.log.end_offset)
+
+    def _apply_local_retention(self, wall_ms: int) -> int:
+        """The leader deletes what is in the object store, and the followers get its local start. node/tiering does the rest."""
+        log, active, offset = self.log, self.log.active, self.log.start_offset
+        if self.role is Role.LEADER:
+            uploaded_to = min(self.tier.upload_offset, self.kept_from)
+            if active.size > 0 and active.next_offset <= uploaded_to and is_locally_expired(active, self.config, wall_ms):
+                log.roll(wall_ms)
+            elif self.config.is_deleting:
+                self._roll_if_expired(wall_ms)
+            deleted_to = min(self.tier.start_offset, self.replica.high_watermark)
+            offset = max(offset, deleted_to, local_start(log.segments, self.config, uploaded_to=uploaded_to, wall_ms=wall_ms))
+        if log.active.size > 0 and log.active.base_offset < offset:  # replicas roll at different offsets
+            log.roll(wall_ms)
+        return log.raise_start(offset)
 
     def _roll_if_expired(self, wall_ms: int) -> None:
         """Let time retention reach the active segment too, once all of it is committed."""

@@ -14,6 +14,8 @@ from .log.residence import Brought
 from .log.scan import DamagedBatch
 from .log.timestamps import SegmentsChanged, Steps, TimedOffset, TimeSearch, at_once
 from .producers.aborted import AbortedTransaction
+from .remote.reading import TieredTimeSearch, read_remote
+from .remote.tier import Tier
 from .replication.replica import ReplicaCore
 from .results import Batches, Diverging, Elsewhere, ReadResult, Role
 from .settings import PartitionSettings
@@ -25,8 +27,8 @@ T = TypeVar("T")
 class Reader:
     """Owned by its partition."""
 
-    def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings) -> None:
-        self._status, self._log, self._replica, self._settings = status, log, replica, settings
+    def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings, tier: Tier) -> None:
+        self._status, self._log, self._replica, self._settings, self._tier = status, log, replica, settings, tier
 
     def read(
         self,
@@ -44,7 +46,7 @@ class Reader:
 
         With `last_fetched_epoch`, a reader whose log diverged from this one learns where (KIP-595). With `from_follower`, an
         in-sync replica that does not lead answers as well (KIP-392). With `brought` it does not wait for the disk: the
-        result can say that the records are `elsewhere`. Raises ClusterError.
+        result can say that the records are `elsewhere`. It never waits for the object store. Raises ClusterError.
         """
         status, log = self._status, self._log
         if from_follower and status.role is Role.FOLLOWER:
@@ -56,16 +58,20 @@ class Reader:
                 status.check_sound()
                 if (diverging := log.divergence(last_fetched_epoch, offset)) is not None:
                     return self._result([], 0, offset, diverging)
-        if not log.start_offset <= offset <= log.end_offset:
+        start_offset = log.start_offset if up_to_end or self._tier.recorded is None else self._tier.start_offset
+        if not start_offset <= offset <= log.end_offset:
             raise ClusterError(
                 ErrorCode.offset_out_of_range,
-                f"{status.tp}: offset {offset}, the log has {log.start_offset} to {log.end_offset}",
+                f"{status.tp}: offset {offset}, the log has {start_offset} to {log.end_offset}",
             )
         limit = log.end_offset if up_to_end else self._readable_end(isolation_committed)
         if max_bytes <= 0 or offset >= limit:
             if up_to_end and offset >= limit:
                 status.check_sound()
             return self._result([], 0, offset, None)
+        if offset < log.start_offset:
+            found, aborted = read_remote(self._tier, log, offset, limit=limit, max_bytes=max_bytes, brought=brought)
+            return self._result_of(found, aborted if isolation_committed else ())
         try:
             place = self._missing_aborts(offset, brought) if brought and isolation_committed else None
             found = (
@@ -74,9 +80,7 @@ class Reader:
         except DamagedBatch as bad:
             raise status.note_damage(bad) from bad
         aborted = self.aborted_between(offset, found.next_offset) if isolation_committed and found.size else ()
-        result = self._result(found.buffers, found.size, found.next_offset, None, aborted)
-        result.elsewhere = found.elsewhere
-        return result
+        return self._result_of(found, aborted)
 
     def watermarks(self) -> ReadResult:
         """The watermarks, without records."""
@@ -103,7 +107,7 @@ class Reader:
 
     def search_max_time(self, *, isolation_committed: bool = False) -> Steps[TimedOffset]:
         """The committed record with the greatest timestamp; (-1, -1) if there is none."""
-        return self._search(TimeSearch.greatest, isolation_committed)
+        return self._search(lambda search: search.greatest(), isolation_committed)
 
     def offset_for_timestamp(self, timestamp_ms: int, *, isolation_committed: bool = False) -> TimedOffset | None:
         """`search_time` in this thread."""
@@ -115,7 +119,9 @@ class Reader:
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch:
         """The leader epoch of the record at this offset; the present one if nothing was written there yet."""
-        epoch = self._log.epochs.epoch_at(offset)
+        epoch, manifest = self._log.epochs.epoch_at(offset), self._tier.manifest
+        if epoch < 0 and offset < self._log.start_offset:  # -1 until the manifest is loaded: clients then validate nothing
+            return -1 if manifest is None else manifest.epoch_at(offset)
         return epoch if epoch >= 0 else self._replica.leader_epoch
 
     # --- inside
@@ -125,8 +131,9 @@ class Reader:
         check()
         while True:
             limit, bytes_max = self._readable_end(isolation_committed), self._settings.decompressed_bytes_max
+            search = partial(TieredTimeSearch, self._tier) if self._tier.start_offset < self._log.start_offset else TimeSearch
             try:
-                return (yield from find(TimeSearch(self._log, limit=limit, decompressed_bytes_max=bytes_max, check=check)))
+                return (yield from find(search(self._log, limit=limit, decompressed_bytes_max=bytes_max, check=check)))
             except SegmentsChanged:
                 continue
             except DamagedBatch as bad:
@@ -157,10 +164,18 @@ class Reader:
                 ErrorCode.not_leader_or_follower,
                 f"{status.tp}: node {status.node_id} is not in sync with its leader, node {status.leader_id}",
             )
+        if offset < self._log.start_offset and (self._settings.has_object_store or self._tier.recorded is not None):
+            # Also without a remote log: the leader's local start may arrive before the metadata that allows it.
+            raise ClusterError(ErrorCode.not_leader_or_follower, f"{status.tp}: only the leader reads from the object store")
         if offset > self._log.end_offset:  # the leader may have it: no reason for the consumer to reset its offset
             raise ClusterError(
                 ErrorCode.offset_not_available, f"{status.tp}: offset {offset}, this follower has {self._log.end_offset}"
             )
+
+    def _result_of(self, found: Batches, aborted: tuple[AbortedTransaction, ...]) -> ReadResult:
+        result = self._result(found.buffers, found.size, found.next_offset, None, aborted)
+        result.elsewhere = found.elsewhere
+        return result
 
     def _result(
         self,
@@ -172,4 +187,5 @@ class Reader:
     ) -> ReadResult:
         high_watermark = self._replica.high_watermark
         stable = self._log.last_stable_offset(high_watermark)
-        return ReadResult(buffers, size, next_offset, high_watermark, stable, self._log.start_offset, diverging, aborted)
+        start_offset = self._log.start_offset if self._tier.recorded is None else self._tier.start_offset
+        return ReadResult(buffers, size, next_offset, high_watermark, stable, start_offset, diverging, aborted)

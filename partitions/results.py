@@ -1,6 +1,6 @@
 """The requests to a partition, and its results."""
 
-from collections.abc import Callable, Hashable
+from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import NamedTuple
@@ -56,6 +56,12 @@ class Elsewhere(NamedTuple):
     name: Hashable
     size: int  # bytes of records
     bring: Callable[[], None]  # blocking, for another thread
+    arrival: Callable[[], Awaitable[object]] | None = None  # they come from the object store: it ends when to read again
+
+    @classmethod
+    def arriving(cls, name: Hashable, arrival: Callable[[], Awaitable[object]]) -> "Elsewhere":
+        """The download has begun, and needs no thread. At its end the readers of the partition are woken, too."""
+        return cls(name, 0, lambda: None, arrival)
 
 
 @dataclass(slots=True)

@@ -12,6 +12,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import fields
 from typing import Any
 
+from quorumlog.host.object_urls import parse_object_url
+from quorumlog.host.objects import ObjectStoreError
 from quorumlog.host.peer_identity import is_loopback
 from quorumlog.host.ports import MESSAGE_BYTES_MAX
 from quorumlog.host.text import TextError, located, meant_path, parse_toml, read_text
@@ -37,6 +39,7 @@ SEPARATORS = {  # of the settings that can be written as lists
     "oauth_scope": " ",
 }
 EXACT = ("cluster_id", "delegation_token_secret")  # stored data depends on each of their characters
+REMOTE_OBJECT_BYTES_MAX = 64 << 20  # an object is one request, and is in memory as a whole
 
 
 def load_config(
@@ -146,6 +149,7 @@ def _check_together(config: NodeConfig) -> None:
         raise ConfigError(f"otlp_endpoint is {config.otlp_endpoint!r}; expected http://HOST:PORT or https://HOST:PORT")
     _ = config.access_policy  # raises ConfigError
     _check_audit_topic(config.audit_topic)
+    _check_remote_storage(config)
     if 0 < len(config.delegation_token_secret) < SECRET_LENGTH_MIN:
         raise ConfigError(f"delegation_token_secret is shorter than {SECRET_LENGTH_MIN}; `openssl rand -base64 32` makes one")
     if OAUTHBEARER in config.sasl_mechanism_names:
@@ -164,6 +168,16 @@ def _check_together(config: NodeConfig) -> None:
             f"session_timeout_ms is {config.session_timeout_ms}; it must be at least twice heartbeat_interval_ms, "
             f"which is {config.heartbeat_interval_ms}"
         )
+
+
+def _check_remote_storage(config: NodeConfig) -> None:
+    if config.remote_object_bytes > REMOTE_OBJECT_BYTES_MAX:
+        raise ConfigError(f"remote_object_bytes is {config.remote_object_bytes}; the most is {REMOTE_OBJECT_BYTES_MAX}")
+    if config.remote_storage_url:
+        try:
+            parse_object_url(config.remote_storage_url)
+        except ObjectStoreError as error:
+            raise ConfigError(f"remote_storage_url: {error}") from None
 
 
 def _check_audit_topic(name: str) -> None:

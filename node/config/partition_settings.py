@@ -11,6 +11,7 @@ def partition_settings(config: NodeConfig) -> PartitionSettings:
         checkpoint_interval_bytes=config.checkpoint_interval_bytes,
         fsync=config.flush_policy == "fsync",
         caches_followers=config.follower_page_cache == "keep",
+        has_object_store=bool(config.remote_storage_url),
         handled_at_once_max=config.partitions_handled_at_once_max,
         opened_at_once_max=config.partitions_opened_at_once_max,
     )

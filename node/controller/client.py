@@ -51,13 +51,17 @@ class ControllerClient:
 
         Raises ClusterError: the controller's refusal, or REQUEST_TIMED_OUT if no controller was found in time.
         """
+        return (await self.answer(request, timeout_s=timeout_s)).reply
+
+    async def answer(self, request: Request, *, timeout_s: float) -> Answer:
+        """As `request`, with the index of the image that the reply speaks of. This node's image may be late after all."""
         try:
             async with asyncio.timeout(timeout_s):
                 answer = await self._send(request)
         except TimeoutError:
             raise ClusterError(ErrorCode.request_timed_out, f"no active controller answered within {timeout_s:.1f} s") from None
         await self._cluster.wait_until(lambda image: image.index >= answer.index, min(timeout_s, 2.0))
-        return answer.reply
+        return answer
 
     async def _send(self, request: Request) -> Answer:
         data = encode_request(request)

@@ -5,6 +5,8 @@
 The response waits until the whole in-sync set has the new start on its disks, up to the client's timeout. Then the deleted
 records do not return, whichever node leads next or loses power. After REQUEST_TIMED_OUT the deletion may still take effect, and
 the client may repeat it. Delayed records that wait are moved to the end of the log first.
+
+Of a tiered topic, the controller first records the new start. The objects are deleted later, so this needs no object store.
 """
 
 import asyncio
@@ -13,6 +15,7 @@ from contextlib import suppress
 from quorumlog.metadata.configs.protection import check_unprotected
 from quorumlog.metadata.configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.internal_topics import is_internal
+from quorumlog.metadata.requests import TrimRemote
 from quorumlog.partitions.appending import HIGH_WATERMARK
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire import requests, responses
@@ -49,6 +52,8 @@ class Deletion:
             partition.status.check_leads()
             _check_policy(services, self.tp)
             await self._release_delayed(services, partition, deadline)
+            if partition.config.remote_storage_enable:
+                self._offset = await _trim_remote(services, partition, self._offset, deadline)
             self._offset = partition.appender.delete_records(self._offset)
         except ClusterError as error:
             self._error_code = error.code
@@ -72,8 +77,9 @@ class Deletion:
         if self._partition.role is not Role.LEADER:
             self._partition, self._error_code, self._low_watermark = None, ErrorCode.not_leader_or_follower, NO_OFFSET
             return True
-        self._low_watermark = self._partition.leader.low_watermark
-        if self._low_watermark < self._offset:
+        low_watermark = self._partition.leader.low_watermark  # of the local logs
+        self._low_watermark = min(low_watermark, self._partition.log_start_offset)
+        if low_watermark < self._offset:
             return False
         self._partition, self._error_code = None, ErrorCode.none
         return True
@@ -93,6 +99,21 @@ async def handle_delete_records(services: RecordServices, call: Call[requests.De
         await deletion.begin(services, deadline)
     await _all_over(services, [deletion for deletion in deletions if not deletion.is_over()], deadline)
     return {"topics": [{"name": name, "partitions": [one.answer() for one in of_topic]} for name, of_topic in topics]}
+
+
+async def _trim_remote(services: RecordServices, partition: Partition, offset: int, deadline: float) -> int:
+    """Returns the offset before which the records are deleted. Raises ClusterError."""
+    offset = partition.high_watermark if offset == HIGH_WATERMARK else offset
+    if not 0 <= offset <= partition.high_watermark:
+        raise ClusterError(ErrorCode.offset_out_of_range, f"{partition.tp}: the high watermark is {partition.high_watermark}")
+    if offset > partition.kept_from:
+        return offset  # delayed records wait there, so the local deletion is refused
+    if offset > partition.log_start_offset or (offset > 0 and partition.tier.recorded is None):
+        request = TrimRemote(partition.topic_id, partition.tp.partition, partition.leader_epoch, offset)
+        await services.controller.request(request, timeout_s=deadline - asyncio.get_running_loop().time())
+        if partition.tier.recorded is None or partition.tier.recorded.start_offset < offset:
+            raise ClusterError(ErrorCode.request_timed_out, f"{partition.tp}: this node has not received the new start yet")
+    return offset
 
 
 async def _all_over(services: RecordServices, pending: list[Deletion], deadline: float) -> None:

@@ -2,7 +2,8 @@
 # v4: isolation level    v5: log start offset    v7: sessions    v9: leader epoch of the client    v11: rack
 # v12: flexible, truncation detection (KIP-595)    v13: topic ids    v15: replica state as a tag    v16: leader hints (KIP-951)
 """Returns stored batches, unchanged. If there is not enough data, waits for more, up to the client's timeout. Records that are
-not in memory are brought there by another thread, and read afterwards.
+not in memory are brought there by another thread, and read afterwards. Records from the object store are awaited like new
+ones, so that they do not delay the other partitions of the request.
 
 A request with a session (KIP-227) reads only those of its partitions that may have changed, and returns only changes.
 """
@@ -256,7 +257,7 @@ class Fetch:
         read = Read(item, self._tp(item))
         try:
             read.result = self._read_partition(read, limit if attempt.size or attempt.elsewhere else max(1, limit))
-            if (place := read.result.elsewhere) is not None:
+            if (place := read.result.elsewhere) is not None and place.arrival is None:
                 attempt.elsewhere[read.tp] = place
                 attempt.room -= place.size
                 attempt.has_unread |= not read.size

@@ -14,6 +14,7 @@ from functools import partial
 
 from quorumlog.partitions.log.timestamps import Steps, TimedOffset
 from quorumlog.partitions.partition import Partition, Role
+from quorumlog.partitions.results import Elsewhere
 from quorumlog.wire import requests, responses
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -46,7 +47,7 @@ def handle_list_offsets(
 
 
 async def _run_steps(
-    services: RecordServices, steps: Steps[responses.ListOffsets], step: Callable[[], object]
+    services: RecordServices, steps: Steps[responses.ListOffsets], step: Callable[[], object] | Elsewhere
 ) -> responses.ListOffsets:
     now, cold_reads = asyncio.get_running_loop().time, services.cold_reads
     deadline, is_admitted = now() + SEARCH_MAX_S, False
@@ -60,9 +61,10 @@ async def _run_steps(
                     if not is_admitted:
                         await stack.enter_async_context(cold_reads.searches)
                         is_admitted = True
-                    resume = partial(steps.send, await cold_reads.run(partial(in_short_turns, step)))
+                    work = step if isinstance(step, Elsewhere) else partial(in_short_turns, step)
+                    resume = partial(steps.send, await cold_reads.run(work))
             except TimeoutError:
-                resume = partial(steps.throw, ClusterError(ErrorCode.request_timed_out, "the disk has not delivered in time"))
+                resume = partial(steps.throw, ClusterError(ErrorCode.request_timed_out, "the records were not read in time"))
             try:
                 step = resume()
             except StopIteration as end:
@@ -129,11 +131,15 @@ def _find(partition: Partition, timestamp: int, committed_only: bool) -> Steps[r
         return {"offset": offset, "leader_epoch": partition.leader_epoch}
     if timestamp in (EARLIEST, EARLIEST_LOCAL):
         offset = partition.log_start_offset if timestamp == EARLIEST else partition.log.local_start_offset
+        offset = max(offset, partition.log_start_offset)
         return {"offset": offset, "leader_epoch": partition.reader.epoch_at(offset)}
     if timestamp == MAX_TIMESTAMP:
         return _answered(partition, (yield from partition.reader.search_max_time(isolation_committed=committed_only)))
-    if timestamp in (LATEST_TIERED, EARLIEST_PENDING):  # there is no tiered storage
-        return {}
+    if timestamp in (LATEST_TIERED, EARLIEST_PENDING):
+        if not partition.config.remote_storage_enable:
+            return {}
+        offset = partition.tier.end_offset - 1 if timestamp == LATEST_TIERED else partition.tier.upload_offset
+        return {"offset": offset, "leader_epoch": partition.reader.epoch_at(offset)} if offset >= 0 else {}
     found = yield from partition.reader.search_time(timestamp, isolation_committed=committed_only)
     return {} if found is None else _answered(partition, found)
 

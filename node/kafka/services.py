@@ -32,6 +32,7 @@ from ..replication.replicas import Replicas
 from ..replication.scrubber import Scrubber
 from ..sharing.inspections import Inspections
 from ..sharing.shares import Shares
+from ..tiering.tiering import Tiering
 from .authentication import Authenticator
 from .client_metrics import ClientMetrics
 from .fetch_sessions import FetchSessions
@@ -72,6 +73,8 @@ class RecordServices(Basics):
     fetch_sessions: FetchSessions
     cold_reads: ColdReads
     traffic: Traffic
+    controller: ControllerClient
+    tiering: Tiering | None = None  # None if the node has no object store
     answer_room: Callable[[], int]  # bytes that a response may have now, so that all fit into memory
 
 

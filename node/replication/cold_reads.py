@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Generic, TypeVar
+from typing import Generic, TypeVar, cast
 
 from quorumlog.host.ports import Worker
 from quorumlog.partitions.log.residence import Brought
@@ -26,17 +26,19 @@ class ColdReads:
         self.searches = asyncio.Semaphore(SEARCHES_MAX)  # by time; each may keep a file open between its steps
 
     async def bring(self, places: Iterable[Elsewhere], brought: Brought) -> bool:
-        """False if the disk has not delivered all of them in time."""
+        """False if the disk, or the object store, has not delivered all of them in time."""
         with suppress(TimeoutError):
             async with asyncio.timeout(WAIT_MAX_S):
                 for place in places:
-                    await self.run(place.bring)
+                    await self.run(place)
                     brought.note(place)
                 return True
         return False
 
-    async def run(self, work: Callable[[], T]) -> T:
-        """The result of blocking work. The caller limits the time."""
+    async def run(self, work: Callable[[], T] | Elsewhere) -> T:
+        """The result of blocking work, or of a step of a search that waits for an object. The caller limits the time."""
+        if isinstance(work, Elsewhere):
+            return cast(T, await (self.run(work.bring) if work.arrival is None else work.arrival()))
         if self._turns is None:
             return work()
         await self._turns.acquire()

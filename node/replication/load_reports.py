@@ -40,7 +40,7 @@ class LogGrowth:
         """Bytes per second, from the number of new records and the average size of a record in the log."""
         seconds = now - self.at
         if seconds >= MEASURED_S:
-            records = max(1, partition.log_end_offset - partition.log_start_offset)
+            records = max(1, partition.log_end_offset - partition.log.start_offset)
             new_records = max(0, partition.log_end_offset - self.end_offset)
             self.bytes_per_s = round(new_records * partition.size / records / seconds)
             self.end_offset, self.at = partition.log_end_offset, now

@@ -9,7 +9,7 @@ from quorumlog.host.ports import Clock, Disk, KVStore, Worker, WriteBatch
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.image import Image, PartitionState
-from quorumlog.metadata.records import ConfigRecord, PartitionChange, PartitionRecord, Record, RemoveTopic
+from quorumlog.metadata.records import ConfigRecord, PartitionChange, PartitionRecord, Record, RemoteRecord, RemoveTopic
 from quorumlog.partitions.keys import Keys, stored_partitions
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY, parse_directory_name
 from quorumlog.partitions.log.unsaved import Unsaved
@@ -141,7 +141,9 @@ class Replicas:
             match record:
                 case PartitionRecord(state=state):
                     keys.add((state.topic_id, state.partition))
-                case PartitionChange(topic_id=topic_id, partition=partition):
+                case (
+                    PartitionChange(topic_id=topic_id, partition=partition) | RemoteRecord(topic_id=topic_id, partition=partition)
+                ):
                     keys.add((topic_id, partition))
                 case RemoveTopic(topic_id=topic_id):
                     removed.add(topic_id)
@@ -171,6 +173,9 @@ class Replicas:
         summary.log(cause)
 
     def _apply_state(self, partition: Partition, state: PartitionState, summary: Summary) -> None:
+        assert self.image is not None
+        if self.image.remotes or partition.tier.recorded is not None:
+            partition.apply_remote(self.image.remote(state.topic_id, state.partition))
         partition.apply_state(state, self._clock.now())
         progress = self.effects.perform(partition)
         if progress.role_before is not None:
@@ -316,8 +321,9 @@ class Replicas:
             self._report_forgotten(partition)
             self.effects.perform(partition)
             if removed:
+                what = "local log" if partition.config.remote_storage_enable else "log"
                 logger.info(
-                    "%s: %d segments passed retention, log starts at %d", partition.tp, removed, partition.log_start_offset
+                    "%s: %d segments passed retention, %s starts at %d", partition.tp, removed, what, partition.log.start_offset
                 )
 
     def _report_forgotten(self, partition: Partition) -> None:

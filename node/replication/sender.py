@@ -413,7 +413,7 @@ class ReplicaSender:
         self._replicas.effects.perform(partition)
         section = message.sections.add(handle=following.handle, leader_epoch=following.leader_epoch)
         if error.code is ErrorCode.offset_out_of_range:  # retention has deleted what a slow follower still needs
-            section.reset_offset = partition.log_start_offset
+            section.reset_offset = partition.log.start_offset
         else:
             logger.warning("cannot send %s to node %d: %s", partition.tp, self.follower, error)
             section.error_code = error.code

@@ -5,6 +5,7 @@ An epoch is recorded with its first batch, so the history can be rebuilt from th
 
 import sys
 from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from quorumlog.host.ports import KVStore, WriteBatch
@@ -38,6 +39,14 @@ class LeaderEpochs:
         for key, value in store.scan(keys.epoch(0), keys.end_of(b"e")):
             history.epochs.append(keys.number_of(key))
             history.starts.append(EPOCH.unpack(value)[0])
+        history._set_latest()
+        return history
+
+    @classmethod
+    def of(cls, keys: Keys, starts: Sequence[tuple[LeaderEpoch, Offset]]) -> "LeaderEpochs":
+        """Those of an object in the remote log."""
+        history = cls(keys)
+        history.epochs, history.starts = [epoch for epoch, _ in starts], [offset for _, offset in starts]
         history._set_latest()
         return history
 

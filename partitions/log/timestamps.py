@@ -12,13 +12,14 @@ from quorumlog.wire.batches import BatchError
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.record import iterate_records
 
+from ..results import Elsewhere
 from .index import IndexEntry
 from .log import Log
 from .scan import DamagedBatch, Found, read_bytes, walk
 from .segment import Segment
 
 T = TypeVar("T")
-Steps = Generator[Callable[[], Any], Any, T]
+Steps = Generator[Callable[[], Any] | Elsewhere, Any, T]  # an `Elsewhere` is awaited
 
 
 class TimedOffset(NamedTuple):
@@ -41,7 +42,9 @@ def at_once(steps: Steps[T]) -> T:
     with closing(steps):
         try:
             while True:
-                result = steps.send(result)()
+                step = steps.send(result)
+                assert not isinstance(step, Elsewhere), "only a node reads from the object store"
+                result = step()
         except StopIteration as end:
             found: T = end.value
             return found

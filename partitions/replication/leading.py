@@ -4,6 +4,8 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset
 
 from ..log.log import Log
+from ..remote.retention import keeps_only_a_tail
+from ..remote.tier import Tier
 from ..results import Diverging, EarlierProducers, OutOfRange, Position
 from ..status import Status
 from .replica import ReplicaCore
@@ -12,8 +14,8 @@ from .replica import ReplicaCore
 class Leader:
     """Owned by its partition."""
 
-    def __init__(self, status: Status, log: Log, replica: ReplicaCore) -> None:
-        self._status, self._log, self._replica = status, log, replica
+    def __init__(self, status: Status, log: Log, replica: ReplicaCore, tier: Tier) -> None:
+        self._status, self._log, self._replica, self._tier = status, log, replica, tier
 
     @property
     def low_watermark(self) -> Offset:
@@ -36,7 +38,9 @@ class Leader:
                 ErrorCode.invalid_request, f"{status.tp}: flushed to {position.flushed_offset} of {position.fetch_offset}"
             )
         if position.fetch_offset < log.local_start_offset:
-            return OutOfRange(log.local_start_offset)
+            return OutOfRange(self._start_of_new_replica(follower))
+        if position.fetch_offset == 0 and (offset := self._start_of_new_replica(follower)):
+            return OutOfRange(offset)
         diverging = log.divergence(position.last_epoch, position.fetch_offset) or self._misplaced(position)  # rule 1
         if diverging is not None:
             return diverging
@@ -61,6 +65,12 @@ class Leader:
     def isr_wanted(self, now: float) -> tuple[NodeId, ...] | None:
         """The in-sync set to propose to the controller; None if the present one is right, or a proposal is under way."""
         return self._replica.isr_wanted(now, log_start_offset=self._log.start_offset) if self._status.damage is None else None
+
+    def _start_of_new_replica(self, follower: NodeId) -> Offset:
+        """It need not copy what is in the object store (KIP-1023)."""
+        skips = follower not in self._replica.effective_isr and keeps_only_a_tail(self._log.config)
+        kept_from = self._log.derived.history.entries.kept_from(self._replica.high_watermark)
+        return max(self._log.local_start_offset, min(self._tier.end_offset, kept_from) if skips else 0)
 
     def _misplaced(self, position: Position) -> Diverging | None:
         """Detect a follower whose last epoch begins later in this log. Its epoch field is damaged; no CRC covers that field."""

@@ -30,7 +30,7 @@ class ClosestReplica:
         """The node to read from instead of this leader; None to stay."""
         if self._racks.get(partition.node_id) == self._rack:
             return None
-        if not partition.log_start_offset <= wanted.fetch_offset <= partition.high_watermark:
+        if not partition.replicated_from <= wanted.fetch_offset <= partition.high_watermark:
             return None  # which then returns it itself
         replicas = partition.replica.read_replicas(wanted.fetch_offset)
         return next((node for node in replicas if self._racks.get(node) == self._rack), None)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from quorumlog.metadata.configs.setting import ConfigDescription
-from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.partition import Partition, Role
 
 from ...kafka.services import RecordServices
 from .states import list_state
@@ -39,7 +39,27 @@ def _scrub(services: RecordServices, partition: Partition) -> dict[str, Any]:
     }
 
 
+def _remote(services: RecordServices, partition: Partition) -> dict[str, Any]:
+    tier, tiering = partition.tier, services.tiering
+    led = None if tiering is None else tiering.led.get(partition)
+    error = None if tiering is None or led is None else tiering.health.error_of(led) or tiering.health.error_of(tiering.bucket)
+    if tiering is None and partition.config.remote_storage_enable:
+        error = f"node {partition.node_id} has no remote_storage_url"
+    return {
+        "is_leader": partition.role is Role.LEADER,
+        "start_offset": partition.log_start_offset,
+        "local_start_offset": max(partition.log.local_start_offset, partition.log_start_offset),
+        "remote_end_offset": tier.end_offset,
+        "local_bytes": partition.size,
+        "remote_bytes": 0 if tier.recorded is None else tier.recorded.size,
+        "lag_bytes": 0 if led is None else led.lag_bytes,
+        "lag_ms": 0 if led is None else round(1000 * led.lag_s(services.clock.now())),
+        "error": error,
+    }
+
+
 STATES: dict[str, Callable[[RecordServices, Partition], dict[str, Any]]] = {
     "quorumlog.compaction.state": _compaction,
+    "quorumlog.remote.state": _remote,
     "quorumlog.scrub.state": _scrub,
 }

@@ -17,7 +17,7 @@ class FakeLeader:
     """On node 1, with records 10 to 19; node 4 has all of them, node 2 not the last."""
 
     node_id = 1
-    log_start_offset = 10
+    replicated_from = 10
     high_watermark = 19
 
     @property

@@ -31,6 +31,7 @@ class FakePartition:
     log_start_offset = local_start_offset = 0
     high_watermark = last_stable_offset = 5
     knows_committed = False
+    config = SimpleNamespace(remote_storage_enable=False)
 
     @property
     def reader(self) -> "FakePartition":

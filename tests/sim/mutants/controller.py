@@ -100,7 +100,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.metadata.machine:records_that_make",
-                "44b3ee0383a3",
+                "6275bc39e172",
                 ("if image.next_producer_id:", "if image.next_producer_id < 0:"),
             ),
         ),

@@ -167,7 +167,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.partition:Partition.apply_state",
-                "0fdcb0ef2050",
+                "b81db14300e2",
                 (
                     "    status.begin_epoch(state, now)\n",
                     "    status.begin_epoch(state, now)\n"
@@ -177,7 +177,7 @@ REPLICATION: tuple[Mutant, ...] = (
             ),
             edit(
                 "quorumlog.partitions.replication.leading:Leader.on_position",
-                "2fb5ecc2aa59",
+                "0b16d7024002",
                 ("log.divergence(position.last_epoch, position.fetch_offset) or self._misplaced(position)", "None"),
             ),
         ),
@@ -191,7 +191,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.replication.leading:Leader.on_position",
-                "2fb5ecc2aa59",
+                "0b16d7024002",
                 ("log.divergence(position.last_epoch, position.fetch_offset) or self._misplaced(position)", "None"),
             ),
         ),

@@ -266,7 +266,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.replication.leading:Leader.on_position",
-                "2fb5ecc2aa59",
+                "0b16d7024002",
                 (" or self._misplaced(position)", ""),
             ),
         ),

@@ -1,0 +1,121 @@
+"""The cluster's prefix in the object store. A node writes and deletes there only while it sees the cluster's claim.
+
+    no bucket in the image -> the controller records a random id -> writes owners/ID, if the prefix is unused -> records that
+
+This refuses a second cluster on the same prefix, and a node whose URL names another store than that of the others.
+"""
+
+import asyncio
+import json
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from typing import TypeVar
+from uuid import UUID
+
+from quorumlog.host.objects import NoSuchObject, ObjectStore, ObjectStoreError
+from quorumlog.host.sleep import sleep
+from quorumlog.metadata.features import TIERS
+from quorumlog.metadata.image import Bucket as Claim
+from quorumlog.metadata.requests import ClaimBucket
+from quorumlog.partitions.remote.layout import MANIFESTS, OWNERS, TOPICS, owner_key
+from quorumlog.wire.errors import ClusterError
+
+from ..controller.client import ControllerClient
+from ..controller.cluster_view import ClusterView
+from .health import Health
+
+T = TypeVar("T")
+CONTROLLER_TIMEOUT_S = 10.0
+CHECKS_BETWEEN = 30  # intervals until a claim that was seen is checked again
+REQUESTS_AT_ONCE = 16
+
+
+class Refused(Exception):
+    """The prefix is not this cluster's."""
+
+
+class Bucket:
+    """Owned by the node's tiering, which runs `watch`."""
+
+    def __init__(
+        self,
+        store: ObjectStore,
+        cluster: ClusterView,
+        controller: ControllerClient,
+        health: Health,
+        *,
+        is_controller: Callable[[], bool],
+        new_uuid: Callable[[], UUID],
+    ) -> None:
+        self.store = store
+        self._cluster, self._controller, self._health = cluster, controller, health
+        self._is_controller, self._new_uuid = is_controller, new_uuid
+        self._seen: Claim | None = None
+        self.is_refused = False
+
+    @property
+    def is_ours(self) -> bool:
+        """It stays true while the store cannot be reached."""
+        return self._seen is not None and self._seen == self._cluster.image.bucket
+
+    async def watch(self, interval_s: float) -> None:
+        while True:
+            try:
+                await self._check()
+                self.is_refused = False
+                self._health.on_end(self)
+            except Refused as error:
+                self._seen, self.is_refused = None, True
+                self._health.on_failure(self, error)
+            except ObjectStoreError as error:
+                self._health.on_failure(self, error)
+            except ClusterError:  # there is no controller
+                pass
+            is_settled = self.is_ours and self._health.error_of(self) is None
+            await sleep(interval_s * CHECKS_BETWEEN if is_settled else interval_s)
+
+    async def delete(self, keys: Sequence[str]) -> None:
+        """Manifests are deleted first, and in their order. Raises ObjectStoreError."""
+        for key in keys:
+            if MANIFESTS in key:
+                await self.store.delete(key)
+        await each(self.store.delete, [key for key in keys if MANIFESTS not in key])
+
+    async def _check(self) -> None:
+        if self._cluster.image.level < TIERS:
+            return
+        if self._cluster.image.bucket is None and self._is_controller():
+            await self._record(Claim(self._new_uuid(), is_claimed=False))
+        if (claim := self._cluster.image.bucket) is None:
+            return
+        own, url = owner_key(claim.bucket_id), self.store.url
+        if others := [found.key for found in await self.store.list(OWNERS) if found.key != own]:
+            raise Refused(f"another cluster uses {url}, as {others[0]} shows: give each cluster a prefix of its own")
+        if not claim.is_claimed:
+            await self._claim(claim)
+            return
+        try:
+            await self.store.size(own)
+        except NoSuchObject:
+            raise Refused(f"{url} lacks {own}, so it is not this cluster's store: check remote_storage_url") from None
+        self._seen = claim
+
+    async def _claim(self, claim: Claim) -> None:
+        if await self.store.folders(TOPICS) and self._cluster.image.bucket == claim:
+            raise Refused(f"{self.store.url} has the records of another cluster: give each cluster a prefix of its own")
+        if self._is_controller():
+            await self.store.put(owner_key(claim.bucket_id), json.dumps({"cluster_id": self._cluster.image.cluster_id}).encode())
+            await self._record(Claim(claim.bucket_id, is_claimed=True))
+
+    async def _record(self, claim: Claim) -> None:
+        await self._controller.request(ClaimBucket(claim), timeout_s=CONTROLLER_TIMEOUT_S)
+
+
+async def each(call: Callable[..., Awaitable[T]], items: Iterable[object]) -> list[T]:
+    """The results of some requests at a time. If one fails, its error is raised when the others of its group have ended."""
+    waiting, results = list(items), list[T]()
+    for at in range(0, len(waiting), REQUESTS_AT_ONCE):
+        for result in await asyncio.gather(*map(call, waiting[at : at + REQUESTS_AT_ONCE]), return_exceptions=True):
+            if isinstance(result, BaseException):
+                raise result
+            results.append(result)
+    return results

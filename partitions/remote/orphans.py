@@ -1,0 +1,48 @@
+"""Decides which objects belong to no log, and never will. No I/O.
+
+A listing only proposes candidates. An old or incomplete one delays a deletion, and causes no wrong one.
+"""
+
+from collections.abc import Iterable
+from uuid import UUID
+
+from quorumlog.metadata.image import Image
+
+from .layout import MANIFESTS, ObjectKey, parse_key, partition_directory
+from .manifest import Manifest
+
+
+def unlisted(keys: Iterable[str], recorded: Manifest) -> list[str]:
+    """The objects of a partition that are older than a recorded manifest, and not in it.
+
+    Each later manifest adds only objects with greater stamps, so this is also right for a former leader.
+    """
+    names = set(recorded.names())
+    return _in_order(key for key in map(parse_key, keys) if key and key.stamp < recorded.stamp and key.name not in names)
+
+
+def abandoned(keys: Iterable[str], image: Image) -> list[str]:
+    """The objects of deleted topics, and those of earlier leader epochs of a partition that has no manifest.
+
+    The image must contain each topic that was created before the keys were written, or before their topics were listed.
+    """
+    return _in_order(key for key in map(parse_key, keys) if key and _is_abandoned(key, image))
+
+
+def _is_abandoned(key: ObjectKey, image: Image) -> bool:
+    topic = image.topic_names.get(key.topic_id)
+    if topic is None:
+        return True
+    state = image.partition(topic, key.partition)
+    return state is not None and key.stamp.leader_epoch < state.leader_epoch and not has_manifest(image, *key[:2])
+
+
+def has_manifest(image: Image, topic_id: UUID, partition: int) -> bool:
+    remote = image.remote(topic_id, partition)
+    return remote is not None and remote.manifest_epoch >= 0
+
+
+def _in_order(keys: Iterable[ObjectKey]) -> list[str]:
+    """Manifests first, the oldest of them first: the newest one that is left always has its objects."""
+    ordered = sorted(keys, key=lambda key: (not key.name.startswith(MANIFESTS), key.stamp))
+    return [partition_directory(key.topic_id, key.partition) + key.name for key in ordered]

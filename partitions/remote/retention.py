@@ -1,0 +1,86 @@
+"""Retention of a tiered partition: where the whole log should start, and where its local part. No I/O."""
+
+from collections.abc import Iterator, Sequence
+
+from quorumlog.metadata.configs.topic import TopicConfig
+from quorumlog.wire.ids import Offset
+
+from ..log.segment import Segment
+from .manifest import Manifest
+
+AS_TOTAL = -2
+
+
+def local_limits(config: TopicConfig) -> tuple[int, int]:
+    """Of age in ms, and of bytes; -1: none."""
+    total_ms, total_bytes = (config.retention_ms, config.retention_bytes) if config.is_deleting else (-1, -1)
+    return (
+        total_ms if config.local_retention_ms == AS_TOTAL else config.local_retention_ms,
+        total_bytes if config.local_retention_bytes == AS_TOTAL else config.local_retention_bytes,
+    )
+
+
+def keeps_only_a_tail(config: TopicConfig) -> bool:
+    """Whether a new replica may skip all that is in the store (KIP-1023). It derives the event ids from the records."""
+    has_own_limit = config.local_retention_ms >= 0 or config.local_retention_bytes >= 0
+    return has_own_limit and not config.remote_log_copy_disable and not config.quorumlog_dedup_window_ms
+
+
+def is_locally_expired(segment: Segment, config: TopicConfig, wall_ms: int) -> bool:
+    """Timestamps in the future do not keep a segment on the disk (KAFKA-20609)."""
+    limit_ms = local_limits(config)[0]
+    return limit_ms >= 0 and wall_ms - min(segment.newest_ms, segment.written_ms) > limit_ms
+
+
+def local_start(segments: Sequence[Segment], config: TopicConfig, *, uploaded_to: Offset, wall_ms: int) -> Offset:
+    """The offset at which the local segments that stay begin. Only what is in the store is deleted."""
+    limit_bytes = local_limits(config)[1]
+    excess = sum(segment.size for segment in segments) - limit_bytes if limit_bytes >= 0 else 0
+    offset = segments[0].base_offset
+    for segment in segments[:-1]:
+        has_event_ids = config.quorumlog_dedup_window_ms > max(0, wall_ms - segment.written_ms)
+        if segment.next_offset > uploaded_to or has_event_ids:
+            break
+        if not (excess >= segment.size > 0 or is_locally_expired(segment, config, wall_ms)):
+            break
+        excess -= segment.size
+        offset = segment.next_offset
+    return offset
+
+
+def total_start(
+    manifest: Manifest,
+    segments: Sequence[Segment],
+    config: TopicConfig,
+    *,
+    waiting_bytes: int,
+    high_watermark: Offset,
+    wall_ms: int,
+) -> Offset:
+    """The offset at which the records that stay begin. `waiting_bytes` are those of the local log after the manifest's end.
+
+    Each offset counts once: in the store if the recorded manifest has it, and otherwise in the local log.
+    """
+    offset = manifest.start_offset
+    if not config.is_deleting:
+        return offset
+    excess = manifest.size + waiting_bytes - config.retention_bytes if config.retention_bytes >= 0 else 0
+    for end_offset, size, newest_ms in _pieces(manifest, segments, waiting_bytes):
+        is_expired = 0 <= config.retention_ms < wall_ms - newest_ms
+        if end_offset > high_watermark or not (is_expired or excess >= size > 0):
+            break
+        excess -= size
+        offset = end_offset
+    return offset
+
+
+def _pieces(manifest: Manifest, segments: Sequence[Segment], waiting_bytes: int) -> Iterator[tuple[Offset, int, int]]:
+    """End offset, bytes and newest time of what can be deleted, in order: the objects, and then the closed segments."""
+    for remote in manifest.segments:
+        yield remote.end_offset, remote.size, remote.newest_ms
+    waiting = [segment for segment in segments if segment.next_offset > manifest.end_offset]
+    uploaded_bytes = sum(segment.size for segment in waiting) - waiting_bytes  # of the first one
+    for segment in waiting:
+        if segment is not segments[-1]:
+            yield segment.next_offset, max(1, segment.size - uploaded_bytes), segment.newest_ms
+        uploaded_bytes = 0

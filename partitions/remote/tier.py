@@ -1,0 +1,107 @@
+"""What a replica knows of its remote log, and how that joins the local one.
+
+    log start          local start        remote end         log end
+        |-- only in the store --|-- in both --|-- only local --|
+
+`Log` knows only the local part: its start offset is the local start, which is replicated like any other. The log start of a
+tiered partition is in the metadata.
+"""
+
+from dataclasses import dataclass
+from typing import Protocol
+
+from quorumlog.metadata.image import RemoteLog
+from quorumlog.wire.ids import Offset
+
+from ..log.log import Log
+from ..log.segment import Segment
+from ..results import Elsewhere
+from .manifest import Manifest, RemoteSegment
+from .segment_object import Contents
+
+
+@dataclass(frozen=True, slots=True)
+class Cached:
+    """An object on this node's disk."""
+
+    file: Segment  # its batches
+    contents: Contents
+
+
+class Source(Protocol):
+    """Brings a leader's objects to its node. No call waits."""
+
+    def manifest(self) -> Elsewhere:
+        """Load the manifest into the tier."""
+        ...
+
+    def find(self, manifest: Manifest, position: int, *, continues: bool) -> Cached | Elsewhere:
+        """The object of `manifest.segments[position]`. `continues`: the reader will need the next ones, too."""
+        ...
+
+    def release(self, segment: RemoteSegment, *, is_damaged: bool = False) -> None:
+        """A reader has reached the end of the object, or found its copy damaged."""
+        ...
+
+
+class Tier:
+    """Owned by its partition."""
+
+    __slots__ = ("_log", "manifest", "recorded", "source")
+
+    def __init__(self, log: Log) -> None:
+        self._log = log
+        self.recorded: RemoteLog | None = None  # in the metadata
+        # While this node leads a tiered topic, and has an object store:
+        self.source: Source | None = None
+        self.manifest: Manifest | None = None  # once it is loaded; it may be older than the recorded one
+
+    def record(self, recorded: RemoteLog | None) -> None:
+        self.recorded = recorded
+
+    def attach(self, source: Source | None) -> None:
+        """A leader epoch begins or ends."""
+        self.source, self.manifest = source, None
+
+    def on_manifest(self, manifest: Manifest) -> None:
+        self.manifest = manifest
+
+    @property
+    def start_offset(self) -> Offset:
+        """The first offset that can be read, here or in the store."""
+        recorded, local = self.recorded, self._log.start_offset
+        # After a gap the remote records do not count: retention had deleted later ones before they were uploaded.
+        return local if recorded is None or recorded.end_offset < local else recorded.start_offset
+
+    @property
+    def end_offset(self) -> Offset:
+        """The end of the records in the store; -1 if it has none."""
+        recorded = self.recorded
+        return recorded.end_offset if recorded is not None and self.start_offset < recorded.end_offset else -1
+
+    @property
+    def upload_offset(self) -> Offset:
+        """The first offset that is neither in the store nor deleted."""
+        return max(self._log.start_offset, 0 if self.recorded is None else self.recorded.end_offset)
+
+    @property
+    def is_continued(self) -> bool:
+        """Whether the local log reaches the end of the remote one, and agrees with it. A complete replica's always does."""
+        recorded, log = self.recorded, self._log
+        if recorded is None or recorded.end_offset <= log.start_offset:
+            return True
+        if log.end_offset < recorded.end_offset:
+            return False
+        return not recorded.has_records or log.epochs.epoch_at(recorded.end_offset - 1) == recorded.last_epoch
+
+    def local_bytes_from(self, offset: Offset) -> int:
+        """The bytes of the local batches from `offset` on. It may be too low by the interval of the index, never too high."""
+        log, size = self._log, 0
+        for segment in reversed(log.segments):
+            if segment.next_offset <= offset:
+                break
+            size += segment.size
+            if segment.base_offset < offset:
+                entry = log.index.floor(segment.base_offset, offset)
+                size -= min(segment.size, entry.position + (0 if entry.offset == offset else log.index.interval_bytes))
+        return size

@@ -1,0 +1,113 @@
+"""The controller's decisions about tiered storage."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumlog.metadata.controller import Controller, ControllerConfig
+from quorumlog.metadata.image import Bucket, RemoteLog
+from quorumlog.metadata.machine import dump_image, load_image
+from quorumlog.metadata.records import ResourceKind
+from quorumlog.metadata.requests import (
+    AlterConfigs,
+    ClaimBucket,
+    ConfigChange,
+    ConfigOperation,
+    DeleteTopics,
+    Direction,
+    ExtendRemote,
+    ResourceChanges,
+    TopicReference,
+    TrimRemote,
+    UpdateLevel,
+)
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from tests.metadata.given import TOPIC_ID, image_of, state, uuid
+
+WITH_STORE = {"remote.log.storage.system.enable": "true"}
+TIERED = {"remote.storage.enable": "true"}
+FIRST, SECOND = RemoteLog(0, 10, 4, 100, 4, 1), RemoteLog(0, 20, 4, 200, 4, 2)
+
+
+def controller_of(configs: dict[str, str] = TIERED, *, level: int = 3, defaults: dict[str, str] = WITH_STORE) -> Controller:
+    image = replace(image_of(partitions=[state((1, 2, 3), leader_epoch=4)], topic_configs=configs), level=level)
+    return Controller(image, now=0.0, config=ControllerConfig(broker_defaults=defaults), new_uuid=lambda: uuid(9))
+
+
+def alteration(topic: str, configs: dict[str, str]) -> AlterConfigs:
+    changes = tuple(ConfigChange(key, ConfigOperation.SET, value) for key, value in configs.items())
+    return AlterConfigs((ResourceChanges(ResourceKind.TOPIC, topic, changes),))
+
+
+def extend(controller: Controller, remote: RemoteLog, after: RemoteLog | None = None, *, epoch: int = 4) -> RemoteLog | None:
+    controller.decide(ExtendRemote(TOPIC_ID, 0, epoch, *(after or RemoteLog()).manifest, remote), 0.0)
+    return controller.image.remote(TOPIC_ID, 0)
+
+
+def test_a_former_leader_records_nothing() -> None:
+    controller = controller_of()
+    for request in (ExtendRemote(TOPIC_ID, 0, 3, -1, -1, FIRST), TrimRemote(TOPIC_ID, 0, 3, 5)):
+        with pytest.raises(ClusterError, match="sent in leader epoch 3, held is 4"):
+            controller.decide(request, 0.0)
+    assert not controller.image.remotes
+
+
+def test_a_manifest_must_continue_the_recorded_one() -> None:
+    controller = controller_of()
+    assert extend(controller, FIRST) == extend(controller, FIRST) == FIRST
+    with pytest.raises(ClusterError, match="does not continue"):
+        extend(controller, SECOND)
+    assert extend(controller, SECOND, FIRST) == SECOND
+
+
+@pytest.mark.parametrize(("offset", "end"), [(5, 10), (15, 15)])
+def test_records_that_were_deleted_during_their_upload_do_not_return(offset: int, end: int) -> None:
+    controller = controller_of()
+    controller.decide(TrimRemote(TOPIC_ID, 0, 4, offset), 0.0)
+    assert extend(controller, FIRST) == replace(FIRST, start_offset=offset, end_offset=end)
+
+
+@pytest.mark.parametrize(
+    ("configs", "reason"),
+    [
+        ({"cleanup.policy": "compact,delete"}, "cannot be compacted"),
+        ({"local.retention.ms": "-1"}, "local.retention.ms is -1, which keeps more than retention.ms, 604800000"),
+        ({"retention.bytes": "5", "local.retention.bytes": "6"}, "keeps more than retention.bytes"),
+        ({"local.retention.ms": "5", "remote.log.copy.disable": "true"}, "must be -2 or equal to retention.ms"),
+        ({"remote.storage.enable": "false"}, "needs remote.log.delete.on.disable=true"),
+    ],
+)
+def test_settings_are_refused_as_in_kafka(configs: dict[str, str], reason: str) -> None:
+    (result,) = controller_of().decide(alteration("events", configs), 0.0).reply.resources
+    assert result.error_code == ErrorCode.invalid_config
+    assert reason in result.error_message
+
+
+@pytest.mark.parametrize(("cluster", "reason"), [({"level": 2}, "needs level 3"), ({"defaults": {}}, "set remote_storage_url")])
+def test_it_needs_the_level_and_a_store(cluster: dict, reason: str) -> None:
+    (result,) = controller_of({}, **cluster).decide(alteration("events", TIERED), 0.0).reply.resources
+    assert reason in result.error_message
+
+
+def test_switching_it_off_forgets_the_remote_log_and_ends_the_leader_epoch() -> None:
+    controller = controller_of()
+    extend(controller, FIRST)
+    controller.decide(alteration("events", {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}), 0.0)
+    assert not controller.image.remotes
+    assert controller.image.partition("events", 0).leader_epoch == 5
+
+
+def test_a_snapshot_keeps_it_and_a_deletion_of_the_topic_does_not() -> None:
+    controller = controller_of()
+    extend(controller, FIRST)
+    for bucket in (Bucket(uuid(1), False), Bucket(uuid(2), True), Bucket(uuid(1), True), Bucket(uuid(1), False)):
+        controller.decide(ClaimBucket(bucket), 0.0)
+    assert controller.image.bucket == Bucket(uuid(1), True)
+    assert load_image(dump_image(controller.image)) == controller.image
+    controller.decide(DeleteTopics((TopicReference(None, TOPIC_ID),)), 0.0)
+    assert not controller.image.remotes
+
+
+def test_the_level_stays_while_a_topic_is_tiered() -> None:
+    with pytest.raises(ClusterError, match="switch it off for the topic events"):
+        controller_of().decide(UpdateLevel(2, Direction.UNSAFE_DOWNGRADE), 0.0)
