@@ -12,6 +12,7 @@
 #   QUORUMLOG_IMAGE          the image (default quorumlog:local, built from this directory)
 #
 # docker-compose --profile monitoring up -d    adds Prometheus (127.0.0.1:9090) and Grafana (127.0.0.1:3000), see deploy/monitoring/
+# docker-compose --env-file deploy/tiered.env --profile tiered up -d    adds SeaweedFS for tiered storage, see docs/tiered-storage.md
 
 x-image: &image
   image: ${QUORUMLOG_IMAGE:-quorumlog:local}
@@ -26,6 +27,9 @@ x-environment: &environment
   QUORUMLOG_PEER_LISTEN: 0.0.0.0:9192
   QUORUMLOG_HTTP_LISTEN: 0.0.0.0:9292
   QUORUMLOG_REPLACED_DISK: ${QUORUMLOG_REPLACED_DISK:-}
+  QUORUMLOG_REMOTE_STORAGE_URL: ${QUORUMLOG_REMOTE_STORAGE_URL:-}
+  AWS_ACCESS_KEY_ID: ${QUORUMLOG_S3_KEY_ID:-}
+  AWS_SECRET_ACCESS_KEY: ${QUORUMLOG_S3_SECRET:-}
 
 x-node: &node
   <<: *image
@@ -102,6 +106,24 @@ services:
       certs:
         condition: service_completed_successfully
 
+  seaweedfs: # an S3 server with the bucket "logs", in this compose network only
+    image: chrislusf/seaweedfs:4.18
+    profiles: [tiered]
+    restart: unless-stopped
+    init: true
+    entrypoint: ["sh", "-c"]
+    command:
+      - |
+        (until echo s3.bucket.list | weed shell -master=127.0.0.1:9333 | grep -qw logs; do
+          echo s3.bucket.create -name logs | weed shell -master=127.0.0.1:9333; sleep 1
+        done) &
+        exec weed server -s3 -dir=/data -ip=127.0.0.1 -ip.bind=127.0.0.1 -s3.ip.bind=0.0.0.0 -s3.port.iceberg=0 \
+          -master.peers=none -master.volumeSizeLimitMB=1024 -volume.max=0
+    environment:
+      AWS_ACCESS_KEY_ID: ${QUORUMLOG_S3_KEY_ID:-}
+      AWS_SECRET_ACCESS_KEY: ${QUORUMLOG_S3_SECRET:-}
+    volumes: ["seaweedfs:/data"]
+
   prometheus:
     image: prom/prometheus:v3.5.0
     profiles: [monitoring]
@@ -130,6 +152,7 @@ volumes:
   certs:
   console:
   prometheus:
+  seaweedfs:
   node-1:
   node-2:
   node-3:
