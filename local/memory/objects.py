@@ -18,6 +18,7 @@ from quorumlog.host.objects import (
     check_range,
 )
 from quorumlog.host.ports import Buffer
+from quorumlog.host.sleep import sleep
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,9 +136,9 @@ class MemoryObjects:
         faults = self.faults
         delay_s = faults.delay_s + (self._rng.uniform(0, faults.jitter_s) if faults.jitter_s else 0)
         if delay_s >= self._timeout_s or self._happens(faults.hanging):
-            await asyncio.sleep(self._timeout_s)
+            await sleep(self._timeout_s)
             raise self._error(action, key, f"no response within {self._timeout_s:g} s")
-        await asyncio.sleep(delay_s)
+        await sleep(delay_s)
         if self._happens(faults.failing):
             raise self._error(action, key, "the store is unavailable")
 

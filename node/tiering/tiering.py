@@ -19,6 +19,7 @@ from ..replication.cold_reads import ColdReads
 from ..replication.effects import Listener
 from ..replication.replicas import Replicas
 from ..tasks import Tasks
+from .backups import Backups
 from .bucket import Bucket
 from .cache import Cache
 from .health import Health
@@ -56,6 +57,8 @@ class Tiering(Listener):
         self.bucket = Bucket(store, cluster, controller, health, is_controller=is_controller, new_uuid=new_uuid)
         self.cache = cache = Cache(store, disk, downloads, tasks, health, bytes_max=config.remote_cache_bytes)
         self._sweeper = Sweeper(self.bucket, cluster, controller, health, is_controller)
+        interval_s = config.remote_upload_interval_ms / 1000
+        self._backups = Backups(self.bucket, health, cluster, replicas, clock, is_controller=is_controller, interval_s=interval_s)
         loads = asyncio.Semaphore(LOADS_MAX)
         self._shared = Shared(config, clock, tasks, replicas, controller, self.bucket, cache, health, uploads, loads, count())
         self.led: dict[Partition, LedLog] = {}
@@ -71,6 +74,8 @@ class Tiering(Listener):
         self._tasks.spawn(self.bucket.watch(check_s), "claim of the object store")
         self._tasks.spawn(self._sweeper.run(check_interval_s=check_s, sweep_interval_s=sweep_s), "orphans")
         self._tasks.spawn(self._run(check_s), "uploads")
+        self._tasks.spawn(self._backups.save_metadata(), "back-ups of the metadata")
+        self._tasks.spawn(self._backups.save_partitions(), "back-ups of compacted topics")
 
     async def close(self) -> None:
         self._is_closed = True
@@ -112,6 +117,7 @@ class Tiering(Listener):
             self._follow(partition)
 
     def _follow(self, partition: Partition) -> None:
+        self._backups.on_change()
         is_wanted = partition.config.remote_storage_enable and partition.role is Role.LEADER and not self._is_closed
         log = self.led.get(partition)
         if log is not None and not (is_wanted and log.leader_epoch == partition.leader_epoch):

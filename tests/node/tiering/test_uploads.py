@@ -124,7 +124,7 @@ async def test_the_objects_of_deleted_and_switched_off_topics_are_deleted_and_no
     again = await stage.topic("deleted")
     expected = sorted(["topics/notes.txt", "backups/x", *stage.keys("owners/"), *stage.keys(kept.topic_id.hex)])
     await stage.settle()
-    assert stage.keys("") == expected
+    assert [key for key in stage.keys("") if not key.startswith("metadata/")] == expected
     assert switched.log_start_offset == switched.log.start_offset > 0
     assert (again.log_end_offset, again.tier.recorded) == (0, None)
 

@@ -1,0 +1,244 @@
+"""Writes to the bucket what a restore needs beside the tiered logs: the metadata, and the compacted topics.
+
+    the active controller   Backups._save_image -> put; then it deletes older snapshots, and back-ups of deleted topics
+    each leader             Backups._save_partition -> Reader.read -> put pieces -> put the list -> delete what it replaces
+
+A leader adds what is new to its last back-up. It begins again from the log's start in each leader epoch, and when compaction has
+made the last one outdated. partitions/remote/backup.py has the keys and formats.
+"""
+
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from itertools import count
+
+from quorumlog.host.objects import ObjectStoreError
+from quorumlog.host.ports import Buffer, Clock
+from quorumlog.host.sleep import sleep
+from quorumlog.metadata.image import Image
+from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
+from quorumlog.metadata.machine import dump_image
+from quorumlog.partitions.log.residence import Brought
+from quorumlog.partitions.partition import Partition, Role
+from quorumlog.partitions.remote.backup import (
+    BACKUPS,
+    LIST,
+    METADATA,
+    METADATA_MAGIC,
+    PIECE,
+    PIECE_MAGIC,
+    BackupKey,
+    MetadataKey,
+    PartitionBackup,
+    Piece,
+    backup_folder,
+    parse_backup_key,
+    parse_metadata_key,
+)
+from quorumlog.partitions.remote.layout import Stamp
+from quorumlog.partitions.remote.sealed import crc_of, sealed
+from quorumlog.wire.batches import iterate_headers
+from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.ids import LeaderEpoch, Offset
+
+from ..controller.cluster_view import ClusterView
+from ..replication.replicas import Replicas
+from .bucket import Bucket
+from .health import Health
+
+logger = logging.getLogger(__name__)
+
+PIECE_BYTES = 8 << 20
+READ_BYTES = 1 << 20  # between two turns of the event loop
+SMALL_PIECE_BYTES = 256 << 10  # a smaller last piece is written again with the new batches, so that pieces stay few
+SLACK_BYTES = 64 << 10
+REWRITE_MS = 24 * 3600 * 1000  # the bucket keeps a compacted record for at most so long
+CHECK_S, RETRY_S, INTERVAL_MIN_S = 1.0, 5.0, 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class Saved:
+    """A leader's last back-up."""
+
+    leader_epoch: LeaderEpoch
+    backup: PartitionBackup
+    begun_ms: int  # when its first piece was read
+    compacted_ms: int  # the log's last compaction before that
+    request_met: int  # an operator who requests a compaction wants the old records gone from the bucket, too
+
+
+class Backups:
+    """Owned by the node's tiering, which runs `save_metadata` and `save_partitions`."""
+
+    def __init__(
+        self,
+        bucket: Bucket,
+        health: Health,
+        cluster: ClusterView,
+        replicas: Replicas,
+        clock: Clock,
+        *,
+        is_controller: Callable[[], bool],
+        interval_s: float,
+    ) -> None:
+        self._bucket, self._cluster, self._replicas, self._clock = bucket, cluster, replicas, clock
+        self._is_controller = is_controller
+        self._interval_s = max(interval_s, INTERVAL_MIN_S)
+        self._sequences = count()
+        self._saved: dict[Partition, Saved] = {}
+        self._saved_image: Image | None = None
+        self._health = health
+        self._has_new_leaders = False
+
+    async def save_metadata(self) -> None:
+        """Topics, settings and users are saved at once. Leaders and in-sync sets change too often for that."""
+        due_at = 0.0
+        while True:
+            await sleep(min(CHECK_S, self._interval_s))
+            image, before = self._cluster.image, self._saved_image
+            if not (self._bucket.is_ours and self._is_controller()) or image is before:
+                self._health.on_end(METADATA)
+            elif before is None or self._clock.now() >= due_at or _configured(image) != _configured(before):
+                try:
+                    await self._save_image(image)
+                    self._health.on_end(METADATA)
+                except ObjectStoreError as error:
+                    self._health.on_failure(METADATA, error)
+                due_at = self._clock.now() + self._interval_s
+
+    async def save_partitions(self) -> None:
+        """What fails is tried again in the next round, and does not hold up the rest."""
+        due_at = 0.0
+        while True:
+            await sleep(min(CHECK_S, self._interval_s))
+            is_due, failure = self._clock.now() >= due_at, None
+            if not self._bucket.is_ours or not (is_due or self._has_new_leaders):
+                continue
+            self._has_new_leaders = False
+            due_at = self._clock.now() + self._interval_s if is_due else due_at
+            leaders = [one for one in self._replicas.by_id.values() if one.role is Role.LEADER and _needs_backup(one)]
+            self._saved = {one: self._saved[one] for one in leaders if one in self._saved}
+            for partition in leaders:
+                try:
+                    if self._bucket.is_ours and (is_due or partition not in self._saved):
+                        await self._save_partition(partition)
+                except ObjectStoreError as error:
+                    self._health.on_failure(BACKUPS, failure := error)
+                except ClusterError as error:  # the partition has another leader now, or retention was quicker
+                    logger.debug("a back-up was interrupted: %s", error)
+            if failure is not None:
+                due_at = min(due_at, self._clock.now() + RETRY_S)
+            elif is_due:
+                self._health.on_end(BACKUPS)
+
+    def on_change(self) -> None:
+        """Roles or settings have changed. A restore counts a compacted partition without any back-up as damaged."""
+        self._has_new_leaders = True
+
+    # --- metadata
+
+    async def _save_image(self, image: Image) -> None:
+        store = self._bucket.store
+        key = MetadataKey(image.index, self._clock.wall_ms())
+        data = await self._replicas.cold_reads.run(lambda: sealed([dump_image(image)], METADATA_MAGIC))
+        await store.put(str(key), data)
+        for one in await store.list(METADATA):
+            if (older := parse_metadata_key(one.key)) is not None and older < key:
+                await store.delete(one.key)
+        known = {topic_id.hex for topic_id in image.topic_names}
+        for folder in await store.folders(BACKUPS):
+            if folder not in known:
+                await self._delete(BACKUPS + folder, lambda old: old.image_index <= image.index)
+        self._saved_image = image
+
+    # --- partitions
+
+    async def _save_partition(self, partition: Partition) -> None:
+        if partition.role is not Role.LEADER:
+            return
+        saved = self._saved.get(partition)
+        if saved is None or saved.leader_epoch != partition.leader_epoch or self._is_outdated(saved, partition):
+            saved = self._blank(partition)
+        elif (saved.backup.start_offset, saved.backup.end_offset) == (partition.log_start_offset, partition.high_watermark):
+            self._saved[partition] = replace(saved, backup=replace(saved.backup, written_ms=self._clock.wall_ms()))
+            return
+        backup = await self._extended(saved, partition)
+        key = self._key(partition, saved.leader_epoch, LIST)
+        await self._bucket.store.put(str(key), backup.encode())
+        kept = {piece.key for piece in backup.pieces}
+        self._saved[partition] = replace(saved, backup=backup)
+        await self._delete(backup_folder(key.topic_id, key.partition), lambda old: old.stamp < key.stamp and str(old) not in kept)
+
+    def _blank(self, partition: Partition) -> Saved:
+        start, wall_ms = partition.log_start_offset, self._clock.wall_ms()
+        backup, compaction = PartitionBackup(start, start, wall_ms), partition.compaction
+        return Saved(partition.leader_epoch, backup, wall_ms, compaction.last_run_ms, compaction.request_met)
+
+    def _is_outdated(self, saved: Saved, partition: Partition) -> bool:
+        backup = saved.backup
+        if backup.end_offset < partition.log_start_offset or self._may_miss_deletions(backup, partition):
+            return True
+        is_old = self._clock.wall_ms() - saved.begun_ms > REWRITE_MS and partition.compaction.last_run_ms != saved.compacted_ms
+        return is_old or saved.request_met != partition.compaction.request_met or backup.size > 2 * partition.size + SLACK_BYTES
+
+    def _may_miss_deletions(self, backup: PartitionBackup, partition: Partition) -> bool:
+        """Whether compaction may have removed a tombstone or a marker that belongs to records in the back-up."""
+        has_passed = bool(backup.pieces) and partition.log.compaction.cleaned_to > backup.end_offset
+        return has_passed and self._clock.wall_ms() - backup.written_ms >= partition.config.delete_retention_ms // 2
+
+    async def _extended(self, saved: Saved, partition: Partition) -> PartitionBackup:
+        """With all committed batches. Raises ClusterError."""
+        pieces = [piece for piece in saved.backup.pieces if piece.end_offset > partition.log_start_offset]
+        offset = saved.backup.end_offset
+        is_uncompacted = bool(pieces) and pieces[-1].base_offset >= partition.log.compaction.cleaned_to
+        if is_uncompacted and pieces[-1].size < SMALL_PIECE_BYTES:
+            offset = max(pieces.pop().base_offset, partition.log_start_offset)
+        end, wall_ms = partition.high_watermark, self._clock.wall_ms()
+        # A compaction meanwhile may remove a record because of a later one: the back-up must then reach that one, too.
+        while offset < end:
+            buffers, end_offset = await self._read(partition, saved.leader_epoch, offset)
+            if not buffers:
+                break
+            end = max(end, min(partition.log.compaction.cleaned_to, partition.high_watermark))
+            data, key = sealed(buffers, PIECE_MAGIC), str(self._key(partition, saved.leader_epoch, PIECE))
+            newest = max(header.newest_timestamp for buffer in buffers for _, header in iterate_headers(buffer))
+            await self._bucket.store.put(key, data)
+            pieces.append(Piece(key, offset, end_offset, sum(map(len, buffers)), crc_of(data), newest))
+            offset = end_offset
+        return PartitionBackup(min(partition.log_start_offset, offset), offset, wall_ms, tuple(pieces))
+
+    async def _read(self, partition: Partition, leader_epoch: LeaderEpoch, offset: Offset) -> tuple[list[Buffer], Offset]:
+        """The batches of one piece, and their end."""
+        buffers: list[Buffer] = []
+        size, brought = 0, Brought()
+        while size < PIECE_BYTES:
+            found = partition.reader.read(offset, max_bytes=READ_BYTES, current_leader_epoch=leader_epoch, brought=brought)
+            buffers += found.buffers
+            size, offset = size + found.size, found.next_offset
+            if found.elsewhere is not None:
+                if not await self._replicas.cold_reads.bring([found.elsewhere], brought):
+                    raise ObjectStoreError(f"the disk has not delivered offset {offset} of {partition.tp} in time")
+            elif not found.size or offset >= found.high_watermark:
+                break
+            await sleep(0)
+        return buffers, offset
+
+    def _key(self, partition: Partition, leader_epoch: LeaderEpoch, kind: str) -> BackupKey:
+        stamp = Stamp(leader_epoch, next(self._sequences))
+        return BackupKey(partition.topic_id, partition.tp.partition, stamp, self._cluster.image.index, kind)
+
+    async def _delete(self, folder: str, is_obsolete: Callable[[BackupKey], bool]) -> None:
+        """Lists first, so that none is left that names a deleted piece."""
+        keys = filter(None, (parse_backup_key(one.key) for one in await self._bucket.store.list(folder)))
+        for key in sorted(filter(is_obsolete, keys), key=lambda key: key.kind != LIST):
+            await self._bucket.store.delete(str(key))
+
+
+def _needs_backup(partition: Partition) -> bool:
+    """A restore aborts all open transactions, so it needs nothing of their coordinators."""
+    return partition.is_compacted and partition.tp.topic != TRANSACTIONS_TOPIC and partition.damage is None
+
+
+def _configured(image: Image) -> tuple[int, ...]:
+    """A part that has not changed is the same object."""
+    return tuple(map(id, (image.topic_names, image.topic_configs, image.broker_configs, image.group_configs, image.access)))

@@ -1,0 +1,101 @@
+"""What a cluster writes to its bucket beside tiered logs, so that it can be restored from the bucket alone. No I/O.
+
+    metadata/INDEX-WRITTEN                                    a snapshot of the metadata (metadata/machine.py), sealed
+    backups/TOPIC-ID/PARTITION/EPOCH-SEQUENCE-INDEX.piece     record batches, byte for byte as in the log, sealed
+    backups/TOPIC-ID/PARTITION/EPOCH-SEQUENCE-INDEX.list      the pieces of one back-up of the partition: JSON, sealed
+
+Compacted topics cannot be tiered, so their leaders write back-ups. As in layout.py, no key is written twice, the list with the
+greatest stamp is complete, and a leader deletes only objects with a smaller stamp than that of its own list. INDEX is that of the
+writer's metadata: if later metadata lacks the topic, it was deleted.
+"""
+
+import json
+import re
+from dataclasses import dataclass
+from typing import NamedTuple
+from uuid import UUID
+
+from quorumlog.host.ports import Buffer
+from quorumlog.wire.ids import Offset
+
+from .layout import Stamp
+from .sealed import CorruptObject, opened, sealed
+
+METADATA, BACKUPS = "metadata/", "backups/"
+METADATA_MAGIC, PIECE_MAGIC, LIST_MAGIC = b"QLI1", b"QLB1", b"QLL1"
+PIECE, LIST = "piece", "list"
+_METADATA_KEY = re.compile(r"metadata/([0-9]{20})-([0-9]{15})")
+_KEY = re.compile(r"backups/([0-9a-f]{32})/([0-9]{1,10})/([0-9]{10})-([0-9]{12})-([0-9]{1,20})\.(piece|list)")
+
+
+class MetadataKey(NamedTuple):
+    """The greatest one is the newest."""
+
+    image_index: int
+    written_ms: int
+
+    def __str__(self) -> str:
+        return f"{METADATA}{self.image_index:020d}-{self.written_ms:015d}"
+
+
+class BackupKey(NamedTuple):
+    topic_id: UUID
+    partition: int
+    stamp: Stamp
+    image_index: int
+    kind: str
+
+    def __str__(self) -> str:
+        return f"{backup_folder(self.topic_id, self.partition)}{self.stamp}-{self.image_index}.{self.kind}"
+
+
+class Piece(NamedTuple):
+    """One object with the batches from `base_offset` to below `end_offset`."""
+
+    key: str
+    base_offset: Offset
+    end_offset: Offset
+    size: int  # bytes of batches
+    crc: int  # of its seal
+    max_timestamp: int
+
+
+@dataclass(frozen=True, slots=True)
+class PartitionBackup:
+    """What the partition had committed at `written_ms`. The first piece may begin below `start_offset`."""
+
+    start_offset: Offset
+    end_offset: Offset
+    written_ms: int
+    pieces: tuple[Piece, ...] = ()
+
+    @property
+    def size(self) -> int:
+        return sum(piece.size for piece in self.pieces)
+
+    def encode(self) -> bytes:
+        return sealed([json.dumps([self.start_offset, self.end_offset, self.written_ms, self.pieces]).encode()], LIST_MAGIC)
+
+
+def decode_backup(data: Buffer) -> PartitionBackup:
+    """Raises CorruptObject."""
+    try:
+        start_offset, end_offset, written_ms, pieces = json.loads(bytes(opened(data, LIST_MAGIC)))
+        return PartitionBackup(start_offset, end_offset, written_ms, tuple(map(Piece._make, pieces)))
+    except (ValueError, TypeError) as error:
+        raise CorruptObject(str(error)) from error
+
+
+def backup_folder(topic_id: UUID, partition: int) -> str:
+    return f"{BACKUPS}{topic_id.hex}/{partition}/"
+
+
+def parse_metadata_key(key: str) -> MetadataKey | None:
+    match = _METADATA_KEY.fullmatch(key)
+    return MetadataKey(int(match[1]), int(match[2])) if match else None
+
+
+def parse_backup_key(key: str) -> BackupKey | None:
+    if (match := _KEY.fullmatch(key)) is None:
+        return None
+    return BackupKey(UUID(hex=match[1]), int(match[2]), Stamp(int(match[3]), int(match[4])), int(match[5]), match[6])
