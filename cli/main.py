@@ -150,6 +150,13 @@ def run_node(arguments: tuple[str, ...]) -> None:
     become_node_program("run", *arguments)
 
 
+@quorumlog.command("restore", context_settings=PASS_ON)
+@click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
+def restore_storage(arguments: tuple[str, ...]) -> None:
+    """Make a node of a new cluster from the bucket of a lost one: --from URL --config FILE."""
+    become_node_program("restore", *arguments)
+
+
 @quorumlog.command("rebuild", context_settings=PASS_ON)
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def rebuild_storage(arguments: tuple[str, ...]) -> None:

@@ -1,5 +1,5 @@
-"""The node program: `python -m quorumlog.node format | run | rebuild | voters | log | doctor | settings | metrics`. The
-`quorumlog` command hands over to it.
+"""The node program: `python -m quorumlog.node format | restore | run | rebuild | voters | log | doctor | settings | metrics`.
+The `quorumlog` command hands over to it.
 
 A command imports its module before it begins, and none later: an upgrade may replace the files under a running node.
 """
@@ -11,7 +11,7 @@ from importlib import import_module
 import click
 
 # What a user calls these commands: `quorumlog` turns into this program, whose help must not name another one.
-USERS_NAMES = {"run": "node", "format": "format", "rebuild": "rebuild", "voters": "voters", "log": "log", "doctor": "doctor"}
+USERS_NAMES = {"run": "node"} | {name: name for name in ("format", "restore", "rebuild", "voters", "log", "doctor")}
 
 # The objects of imports and of batches are hardly ever garbage in cycles: search for cycles seldom.
 GC_THRESHOLDS = (20_000, 5, 200)
@@ -23,6 +23,7 @@ COMMANDS = {
     "log": ("storage.log_command", "log"),
     "metrics": ("commands", "metrics_command"),
     "rebuild": ("storage.commands", "rebuild_command"),
+    "restore": ("restore.command", "restore_command"),
     "run": ("commands", "run_command"),
     "settings": ("commands", "settings_command"),
     "voters": ("storage.commands", "voters_command"),

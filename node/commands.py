@@ -8,7 +8,7 @@ import click
 
 from quorumlog.raft.identity import FIRST_GENERATION
 
-from .config import ConfigError, load_config
+from .config import ConfigError, load_config, parse_settings
 from .config import page as settings_page
 from .process import run_node
 from .storage.opening import refuse
@@ -22,7 +22,7 @@ def run_command(config_file: str | None, settings: Sequence[str]) -> None:
     """Run a node until SIGTERM or SIGINT."""
     try:
         # `run_node` checks the risks again, when it knows the generation of the data directory.
-        config = load_config(file=config_file, overrides=_parse_settings(settings), generation=FIRST_GENERATION)
+        config = load_config(file=config_file, overrides=parse_settings(settings), generation=FIRST_GENERATION)
     except ConfigError as error:
         refuse(str(error))
     gc.freeze()  # what the imports have created stays, so no collection needs to search it
@@ -39,13 +39,3 @@ def settings_command() -> None:
 def metrics_command() -> None:
     """Print all metrics as docs/metrics.md has them."""
     click.echo(metrics_page.render(), nl=False)
-
-
-def _parse_settings(settings: Sequence[str]) -> dict[str, str]:
-    parsed: dict[str, str] = {}
-    for setting in settings:
-        name, equals, value = setting.partition("=")
-        if not equals:
-            raise ConfigError(f"--set {setting!r}; expected NAME=VALUE")
-        parsed[name.strip().replace("-", "_").replace(".", "_")] = value
-    return parsed

@@ -4,6 +4,7 @@ Change here: such a setting.
 """
 
 from .address import Address, ConfigError, parse_address, parse_voters
+from .arguments import parse_settings
 from .listeners import ListenerConfig, SecurityProtocol
 from .loading import ENVIRONMENT_PREFIX, load_config, sends_passwords_openly
 from .node_config import LEADER_SELECTOR, RACK_AWARE_SELECTOR, NodeConfig
@@ -19,6 +20,7 @@ __all__ = [
     "SecurityProtocol",
     "load_config",
     "parse_address",
+    "parse_settings",
     "parse_voters",
     "sends_passwords_openly",
 ]

@@ -95,7 +95,8 @@ class VoterAddresses:
     def on_image(self, old: Image, image: Image, _records: tuple[Record, ...] | None) -> None:
         if image.brokers is not old.brokers:
             self._absent = tuple(node for node, broker in image.brokers.items() if broker.fenced)
-            self._registered = {node: Address(broker.peer.host, broker.peer.port) for node, broker in image.brokers.items()}
+            peers = {node: broker.peer for node, broker in image.brokers.items() if broker.peer.host}  # none after a restore
+            self._registered = {node: Address(peer.host, peer.port) for node, peer in peers.items()}
             # Of the voters the log counts: an image from a snapshot may be older than a move, and without voters none is newer.
             self._use_best(node for node in image.brokers if node not in self._voters or node not in self._used)
 

@@ -9,7 +9,7 @@ from quorumlog.host.clock import SystemClock
 from quorumlog.host.ports import KVStore, StorageError
 from quorumlog.partitions.log.rebuild import Rebuilt, rebuild
 from quorumlog.raft.errors import Fatal, StorageRefused
-from quorumlog.raft.identity import allow_old_cluster, format_quorum, read_identity
+from quorumlog.raft.identity import RESTORE_KEY, allow_old_cluster, format_quorum, read_identity
 from quorumlog.raft.recovery import admit_disks, stored_voter
 
 from ..controller.first_users import parse_users, save_first_users
@@ -64,6 +64,8 @@ def _format(
 ) -> str:
     held = read_identity(store)
     if held is None:
+        if store.get(RESTORE_KEY) is not None:
+            raise StorageRefused(f"{data_dir} has an incomplete restore: run `quorumlog restore` again, or empty the directory")
         ids = [int(part) for part in voters.split(",") if part.strip()]
         storage_id = str(uuid4())
         if users:

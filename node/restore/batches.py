@@ -1,0 +1,110 @@
+"""The batches that a restore writes itself. No I/O."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from itertools import count
+
+from quorumlog.coordinators.groups.codec import decode_record, encode_record
+from quorumlog.coordinators.groups.consumer.records import CONSUMER_KEY_TYPES
+from quorumlog.coordinators.groups.records import GROUP_METADATA_KEY_TYPE, OFFSET_COMMIT_KEY_TYPES, OffsetCommit
+from quorumlog.coordinators.results import LogRecord
+from quorumlog.host.ports import Buffer
+from quorumlog.partitions.producers.aborted import AbortedTransaction
+from quorumlog.wire.batches import PREFIX, iterate_headers, read_header, stamped_prefix
+from quorumlog.wire.ids import LeaderEpoch, Offset
+from quorumlog.wire.records.markers import Marker, build_marker
+from quorumlog.wire.records.record import Record, build_batch
+from quorumlog.wire.records.rewriting import emptied
+
+from ..coordination.shard_log import batches_of
+
+BATCH_BYTES = 256 << 10
+Open = dict[int, list[int]]  # transactions without a marker: producer id -> first offset, producer epoch
+
+
+def note_transactions(batches: Buffer, open_ones: Open) -> LeaderEpoch:
+    """Returns the leader epoch of the last batch. Raises BatchError."""
+    leader_epoch = -1
+    for _, header in iterate_headers(batches):
+        leader_epoch = header.leader_epoch
+        if header.is_control:
+            open_ones.pop(header.producer_id, None)
+        elif header.is_transactional:
+            open_ones.setdefault(header.producer_id, [header.base_offset, header.producer_epoch])
+    return leader_epoch
+
+
+def aborts(open_ones: Open, end: Offset, leader_epoch: LeaderEpoch, wall_ms: int) -> tuple[bytes, list[AbortedTransaction]]:
+    """The markers that abort these transactions, from the offset `end` on."""
+    ordered = sorted(open_ones.items(), key=lambda item: item[1])
+    stable = [first for _, (first, _) in ordered[1:]] + [end + len(ordered)]
+    markers, aborted = [], []
+    for at, (producer_id, (first, producer_epoch)) in enumerate(ordered):
+        marker = build_marker(Marker(False, 0), producer_id=producer_id, producer_epoch=producer_epoch, wall_ms=wall_ms)
+        markers.append(placed(marker, end + at, leader_epoch))
+        aborted.append(AbortedTransaction(producer_id, first, end + at, stable[at]))
+    return b"".join(markers), aborted
+
+
+def gap(start: Offset, end: Offset, leader_epoch: LeaderEpoch) -> bytes:
+    """A batch without records in place of lost ones, such as compaction leaves. Consumers skip it."""
+    header = read_header(build_batch([Record(timestamp=-1)])).placed(start, leader_epoch)
+    return emptied(header._replace(last_offset_delta=end - start - 1))
+
+
+def placed(batch: bytes, offset: Offset, leader_epoch: LeaderEpoch) -> bytes:
+    return stamped_prefix(read_header(batch), base_offset=offset, leader_epoch=leader_epoch) + batch[PREFIX.size :]
+
+
+class GroupRecords:
+    """The last committed record of each key in a partition of `__consumer_offsets`. Give it to `replay_batches`."""
+
+    def __init__(self) -> None:
+        self._order = count()
+        self._last: dict[bytes, tuple[int, bytes | None]] = {}
+        self._pending: dict[int, dict[bytes, tuple[int, bytes | None]]] = {}
+
+    def replay(self, key: bytes, value: bytes | None) -> None:
+        self._last[key] = next(self._order), value
+
+    def replay_for(self, producer_id: int, key: bytes, value: bytes | None) -> None:
+        self._pending.setdefault(producer_id, {})[key] = next(self._order), value
+
+    def replay_end(self, producer_id: int, *, is_commit: bool) -> None:
+        for key, written in self._pending.pop(producer_id, {}).items():
+            if is_commit and written[0] > self._last.get(key, (-1,))[0]:
+                self._last[key] = written
+
+    def restored(self, ends: Mapping[tuple[str, int], Offset], wall_ms: int) -> tuple[list[LogRecord], set[str], set[str]]:
+        """The records for the new cluster, its groups, and those of them that had read beyond `ends`.
+
+        Members are left out, so that no consumer waits for their timeouts. Offsets count as committed now, or they might expire.
+        """
+        records, groups, ahead = [], set(), set()
+        for key, (_, value) in sorted(self._last.items(), key=lambda item: item[1][0]):
+            kind = int.from_bytes(key[:2], "big")
+            if value is None or kind == GROUP_METADATA_KEY_TYPE or kind in CONSUMER_KEY_TYPES:
+                continue
+            if kind not in OFFSET_COMMIT_KEY_TYPES:
+                records.append(LogRecord(key, value))
+                continue
+            commit = decode_record(key, value)
+            assert isinstance(commit, OffsetCommit) and commit.committed is not None, commit
+            if (end := ends.get((commit.topic, commit.partition))) is None:
+                continue
+            committed = replace(commit.committed, commit_timestamp_ms=wall_ms, expire_timestamp_ms=-1)
+            if committed.offset > end:
+                committed = replace(committed, offset=end, leader_epoch=-1)
+                ahead.add(commit.group_id)
+            groups.add(commit.group_id)
+            records.append(encode_record(replace(commit, committed=committed)))
+        return records, groups, ahead
+
+
+def as_log(records: list[LogRecord], leader_epoch: LeaderEpoch, wall_ms: int) -> list[bytes]:
+    """Batches from offset 0 on."""
+    batches, offset = [], 0
+    for batch in batches_of(records, wall_ms=wall_ms, bytes_max=BATCH_BYTES):
+        batches.append(placed(batch, offset, leader_epoch))
+        offset = read_header(batches[-1]).next_offset
+    return batches

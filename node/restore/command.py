@@ -1,0 +1,127 @@
+"""The command `quorumlog restore`."""
+
+import asyncio
+import json
+import os
+import sys
+import time
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import asdict
+
+import click
+
+from quorumlog.host.clock import SystemClock
+from quorumlog.host.disk import LOCK_NAME
+from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.objects import NoSuchObject, ObjectStoreError
+from quorumlog.host.ports import StorageError
+from quorumlog.raft.errors import Fatal, StorageRefused
+
+from ..config import ConfigError, NodeConfig, load_config, parse_settings
+from ..storage.opening import STORE_DIRECTORY, open_storage, refuse
+from .disk import restore_id_of
+from .plan import Refused
+from .report import Report
+from .restoration import Choice, Restoration, check_prefixes
+
+EXIT_INCOMPLETE = 3
+PROGRESS_S = 2.0
+HARMLESS = {LOCK_NAME, "lost+found"}
+
+
+def _node_ids(_context: click.Context, _option: click.Parameter, text: str) -> list[int]:
+    parts = [part.strip() for part in text.split(",") if part.strip()]
+    if not all(part.isdecimal() for part in parts):
+        raise click.BadParameter("expected are node ids, such as 1,2,3,4")
+    return list(map(int, parts))
+
+
+@click.command("restore")
+@click.option(
+    "--from", "source", required=True, metavar="URL", help="The remote_storage_url of the old cluster. It is only read."
+)
+@click.option("--config", "config_file", type=click.Path(dir_okay=False), help="The settings with which the new node will run.")
+@click.option("--set", "settings", multiple=True, metavar="NAME=VALUE", help="One setting; wins over file and environment.")
+@click.option("--nodes", default="", callback=_node_ids, metavar="IDS", help="All nodes of the new cluster. Default: its voters.")
+@click.option("--allow-deletion", is_flag=True, help="Keep a topic's retention even if it deletes restored records.")
+@click.option("--skip-damaged", is_flag=True, help="Leave a gap in the offsets where an object is missing or damaged.")
+@click.option("--dry-run", is_flag=True, help="Show what would be restored.")
+@click.option("--output", "-o", type=click.Choice(["table", "json"]), default="table", help="The format of the report.")
+def restore_command(
+    source: str,
+    config_file: str | None,
+    settings: Sequence[str],
+    nodes: Sequence[int],
+    allow_deletion: bool,
+    skip_damaged: bool,
+    dry_run: bool,
+    output: str,
+) -> None:
+    """Make a node of a new cluster from the bucket of a lost one, in place of `quorumlog format`.
+
+    Run it on each new node, then start them. They need empty data directories, a new cluster_id and a new remote_storage_url,
+    to which the objects are copied. After an interruption, the same command continues.
+
+    The exit status is 0 if everything is restored. It is 3 if the node can start, but the report names something as not
+    restored. With 1, the node cannot start.
+
+    \b
+    quorumlog restore --from s3://logs/prod --config node.toml --dry-run
+    """
+    try:
+        config = load_config(file=config_file, overrides=parse_settings(settings))
+        check_prefixes(source, config.remote_storage_url)
+        choice = Choice(nodes, allow_deletion, skip_damaged)
+        report = asyncio.run(_restore(config, source, choice, dry_run=dry_run, is_json=output == "json"))
+    except NoSuchObject as error:
+        refuse(f"{error}. If the old cluster still runs, it may have replaced the object: run the command again")
+    except ObjectStoreError as error:
+        refuse(str(error))
+    except (Refused, ConfigError, StorageError, StorageRefused, Fatal, OSError) as error:
+        refuse(str(error))
+    if output == "json":
+        click.echo(json.dumps({**asdict(report), "complete": report.is_complete, "dry_run": dry_run}, indent=2))
+    if not report.is_complete:
+        sys.exit(1 if report.damage and not skip_damaged else EXIT_INCOMPLETE)
+
+
+async def _restore(config: NodeConfig, source: str, choice: Choice, *, dry_run: bool, is_json: bool) -> Report:
+    names = set(os.listdir(config.data_dir)) - HARMLESS if os.path.lexists(config.data_dir) else set()  # noqa: ASYNC240
+    if names and STORE_DIRECTORY not in names:
+        raise Refused(f"{config.data_dir} contains {min(names)}: a restore needs an empty directory")
+    with ExitStack() as stack:
+        old, new = (stack.enter_context(closing(open_object_store(url))) for url in (source, config.remote_storage_url))
+        storage = stack.enter_context(open_storage(config.data_dir)) if names else None
+        restoration = Restoration(config, choice, old=old, new=new)
+        await restoration.prepare(storage[1] if storage else None, SystemClock().wall_ms())
+        if storage and names != {STORE_DIRECTORY} and restore_id_of(storage[1]) is None:
+            raise Refused(f"{config.data_dir} contains {min(names - {STORE_DIRECTORY})}: a restore needs an empty directory")
+        shown = list(restoration.report.lines())
+        _print(shown, is_json)
+        if not dry_run:
+            await restoration.run(*(storage or stack.enter_context(open_storage(config.data_dir, create=True))), _progress)
+            report = restoration.report
+            _print([line for line in report.lines() if line not in shown], is_json)
+            counts = f"{report.groups} groups; {report.aborted_transactions} open transactions were aborted"
+            _print([f"restored node {config.node_id} into {config.data_dir}, with {counts}"], is_json)
+        return restoration.report
+
+
+def _print(lines: Sequence[str], is_json: bool) -> None:
+    for line in lines:
+        click.echo("".join(one if one.isprintable() else ascii(one)[1:-1] for one in line), err=is_json)
+
+
+def _progress(title: str, total: int | None) -> Callable[[int], None]:
+    """Lines instead of a bar, because a restore often runs where only a log is kept."""
+    done, shown_at = 0, time.monotonic()
+
+    def advance(size: int) -> None:
+        nonlocal done, shown_at
+        done += size
+        if size and (done == total or time.monotonic() - shown_at >= PROGRESS_S):
+            shown_at = time.monotonic()
+            click.echo(f"{title}: {done / 1e6:.1f}{f' of {total / 1e6:.1f}' if total else ''} MB", err=True)
+
+    return advance

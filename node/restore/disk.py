@@ -1,0 +1,139 @@
+"""Writes one node's data directory. It is formatted last, so a node does not start on an incomplete one.
+
+b"restore/id"                       the id of the restore, and a random one for this directory
+b"restore/log/" topic id, number    the log of this compacted partition is complete; deleted at the end
+"""
+
+from collections.abc import Callable, Sequence
+from contextlib import closing, suppress
+from uuid import uuid4
+
+from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectStore
+from quorumlog.host.ports import Disk, KVStore, WriteBatch
+from quorumlog.metadata.configs.topic import effective_topic_config
+from quorumlog.metadata.image import Image
+from quorumlog.metadata.machine import dump_image
+from quorumlog.partitions.keys import Keys
+from quorumlog.partitions.log.directory import Location, directory_name
+from quorumlog.partitions.log.log import open_log
+from quorumlog.partitions.log.segment import file_name
+from quorumlog.partitions.remote.backup import PIECE_MAGIC
+from quorumlog.partitions.remote.sealed import CorruptObject, opened
+from quorumlog.raft.admitted import Admitted
+from quorumlog.raft.identity import RESTORE_KEY, format_quorum, read_identity
+from quorumlog.raft.snapshots import Snapshot, SnapshotStore
+from quorumlog.wire.batches import iterate_headers, read_header
+from quorumlog.wire.ids import NodeId, Offset, TopicPartition
+
+from ..config import NodeConfig
+from ..config.partition_settings import partition_settings
+from .plan import NODES, PIECES, Plan, Refused
+
+LOG_KEYS, LOG_KEYS_END = b"restore/log/", b"restore/log0"
+Logs = Sequence[tuple[str, int, Offset, Sequence[str]]]  # topic, partition, start offset, keys of pieces
+
+
+def restore_id_of(store: KVStore) -> str | None:
+    """Of the restore that has begun in this directory."""
+    held = store.get(RESTORE_KEY)
+    return held.decode().split()[0] if held else None
+
+
+async def check_first_directory(new: ObjectStore, node_id: NodeId, own: bytes | None) -> None:
+    """A second directory would have the storage id of the first, and the cluster would count on what only that one has."""
+    with suppress(NoSuchObject):
+        if await new.get(f"{NODES}{node_id}") != own:
+            raise Refused(
+                f"node {node_id} was already restored into another directory. To replace its disk, use `quorumlog format`. "
+                "To restore all nodes again, give them another remote_storage_url"
+            )
+
+
+class DataDirectory:
+    """The caller owns the disk and the stores. Methods raise Refused, StorageError or ObjectStoreError."""
+
+    def __init__(self, config: NodeConfig, disk: Disk, store: KVStore, new: ObjectStore, plan: Plan) -> None:
+        self._config, self._disk, self._store, self._new, self._plan = config, disk, store, new, plan
+
+    def begin(self) -> None:
+        if self._store.get(RESTORE_KEY) is None:
+            self._write(RESTORE_KEY, f"{self._plan.restore_id} {uuid4()}".encode())
+
+    async def fill(self, image: Image, logs: Logs, advance: Callable[[int], None]) -> None:
+        if read_identity(self._store) is None:
+            for topic, number, start_offset, pieces in logs:
+                state = image.topics[topic].partitions[number]
+                if self._config.node_id in state.replicas:
+                    await self._write_log(image, TopicPartition(topic, number), start_offset, pieces, advance)
+            await self._format(image)
+        batch = WriteBatch()
+        batch.delete_range(LOG_KEYS, LOG_KEYS_END)
+        self._store.write(batch)
+        if {one.key for one in await self._new.list(NODES)} >= {f"{NODES}{node}" for node in self._plan.nodes}:
+            for piece in await self._new.list(PIECES):
+                await self._new.delete(piece.key)
+
+    async def _write_log(
+        self, image: Image, tp: TopicPartition, start_offset: Offset, pieces: Sequence[str], advance: Callable[[int], None]
+    ) -> None:
+        topic_id, disk = image.topics[tp.topic].topic_id, self._disk
+        done = b"%b%b-%d" % (LOG_KEYS, topic_id.bytes, tp.partition)
+        if self._store.get(done) is not None:
+            return
+        at = Location(tp, disk, directory_name(tp, topic_id), self._store, Keys(topic_id, tp.partition))
+        batch = WriteBatch()
+        batch.delete_range(*at.keys.everything())
+        self._store.write(batch)
+        disk.delete(at.directory)
+        disk.make_directory(at.directory)
+        end = None
+        for key in pieces:
+            try:
+                batches = opened(await self._new.get(key), PIECE_MAGIC)
+            except CorruptObject as error:
+                raise Refused(f"{self._new.url}/{key} is damaged: {error}. Begin again with an empty prefix") from error
+            base = min(start_offset, read_header(batches).base_offset) if end is None else end
+            disk.write_atomic(f"{at.directory}/{file_name(base)}", bytes(batches))
+            end = max(header.next_offset for _, header in iterate_headers(batches))
+            advance(len(batches))
+        if end is None:
+            disk.write_atomic(f"{at.directory}/{file_name(start_offset)}", b"")
+        self._index(at, image, start_offset)
+        self._write(done, b"")
+
+    def _index(self, at: Location, image: Image, start_offset: Offset) -> None:
+        """Recovery derives all keys from the segments, as in `quorumlog rebuild`."""
+        config = effective_topic_config(image, at.tp.topic, self._config.broker_defaults, self._config.node_id)
+        log, _, damage = open_log(at, config, partition_settings(self._config), wall_ms=self._plan.wall_ms)
+        with closing(log):
+            if damage is not None:
+                raise Refused(f"the restored log of {at.tp} is not valid: {damage.reason}")
+            log.raise_start(start_offset)
+            batch = WriteBatch()
+            log.put_final(batch)
+            self._store.write(batch)
+
+    async def _format(self, image: Image) -> None:
+        plan, node_id = self._plan, self._config.node_id
+        storages = {voter: str(plan.storage_id(voter)) for voter in plan.voters}
+        if node_id in plan.voters:
+            SnapshotStore(self._disk).save(Snapshot(image.index, 0, dump_image(image), Admitted.of(storages)))
+        own = self._store.get(RESTORE_KEY)
+        assert own is not None, "`begin` comes first"
+        with suppress(ObjectExists):
+            await self._new.put(f"{NODES}{node_id}", own, create_only=True)
+        await check_first_directory(self._new, node_id, own)
+        format_quorum(
+            self._store,
+            cluster_id=plan.cluster_id,
+            node_id=node_id,
+            storage_id=str(plan.storage_id(node_id)),
+            voters=plan.voters,
+            storages=storages if node_id in plan.voters else None,
+        )
+
+    def _write(self, key: bytes, value: bytes) -> None:
+        batch = WriteBatch()
+        batch.put(key, value)
+        self._store.write(batch)
+        self._store.sync()

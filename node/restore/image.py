@@ -1,0 +1,100 @@
+"""The metadata of the restored cluster, made from that of the old one. No I/O."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import groupby
+from uuid import UUID
+
+from immutables import Map
+
+from quorumlog.metadata.configs.maintenance import NODE_LISTS
+from quorumlog.metadata.configs.topic import effective_topic_config
+from quorumlog.metadata.image import CLUSTER_DEFAULT, NO_LEADER, Bucket, Endpoint, Image, PartitionState
+from quorumlog.metadata.records import BrokerRecord, BucketRecord, ConfigRecord, Record, RemoteRecord, ResourceKind
+from quorumlog.metadata.remote_logs import AS_TOTAL
+from quorumlog.metadata.replay import replay_all
+from quorumlog.wire.ids import NodeId
+
+from .copying import Copied
+from .plan import Plan
+from .survey import Kind, Source, Survey
+
+PRODUCER_ID_MARGIN = 1 << 32  # ids that were given out after the last metadata in the bucket
+NOWHERE = Endpoint("", 0)  # until the node registers
+
+
+def restored_image(plan: Plan, found: Survey, partitions: Sequence[Copied]) -> Image:
+    """As after a stop of all nodes: each is fenced, and each replica is complete and eligible."""
+    old, topics = found.image, dict(found.image.topics)
+    keeps_places = set(old.brokers) == set(plan.nodes)
+    for place, source in enumerate(found.sources):
+        topic, state = topics[source.topic], _partition(source, plan.nodes, place, keeps_places)
+        topics[topic.name] = replace(topic, partitions=topic.partitions.set(state.partition, state))
+    known = {CLUSTER_DEFAULT, *map(str, plan.nodes)}
+    image = replace(
+        old,
+        cluster_id=plan.cluster_id,
+        brokers=Map(),
+        topics=Map(topics),
+        broker_configs=Map({name: values for name, values in old.broker_configs.items() if name in known}),
+        next_producer_id=old.next_producer_id + PRODUCER_ID_MARGIN,
+        bucket=None,
+        remotes=Map(),
+    )
+    records: list[Record] = [_broker(plan, node, old.next_broker_epoch + at) for at, node in enumerate(plan.nodes)]
+    records.append(BucketRecord(Bucket(plan.bucket_id, is_claimed=True)))
+    records += (ConfigRecord(ResourceKind.BROKER, CLUSTER_DEFAULT, key, None) for key in NODE_LISTS)
+    records += (record for record, _ in setting_changes(plan, found))
+    for one in partitions:
+        if one.manifest is not None:
+            records.append(RemoteRecord(one.source.state.topic_id, one.source.state.partition, one.manifest.summary()))
+    return replay_all(image, records, old.index + 1, plan.wall_ms)
+
+
+def _partition(source: Source, nodes: Sequence[NodeId], place: int, keeps_places: bool) -> PartitionState:
+    old = source.state
+    replicas = old.target
+    if not (keeps_places and set(replicas) <= set(nodes)):
+        replicas = tuple(nodes[(place + at) % len(nodes)] for at in range(min(len(replicas), len(nodes))))
+    epochs = source.leader_epoch + 1, old.partition_epoch + source.leader_epoch - old.leader_epoch
+    return PartitionState(old.topic_id, old.partition, replicas, (), tuple(sorted(replicas)), NO_LEADER, *epochs)
+
+
+def _broker(plan: Plan, node: NodeId, broker_epoch: int) -> BrokerRecord:
+    return BrokerRecord(
+        node, broker_epoch, UUID(int=0), plan.storage_id(node), NOWHERE, NOWHERE, None, fenced=True, in_shutdown=False
+    )
+
+
+def setting_changes(plan: Plan, found: Survey) -> Iterator[tuple[ConfigRecord, str]]:
+    """The settings that keep the new cluster from deleting what was restored, each with a note. A note may be empty."""
+    for topic, group in groupby(found.sources, lambda source: source.topic):
+        sources = list(group)
+        for key, value, note in _changes_of_topic(plan, found.image, topic, sources):
+            yield ConfigRecord(ResourceKind.TOPIC, topic, key, value), note and f"topic {topic}: {note}"
+
+
+def _changes_of_topic(plan: Plan, image: Image, topic: str, sources: Sequence[Source]) -> Iterator[tuple[str, str, str]]:
+    config = effective_topic_config(image, topic, plan.broker_defaults)
+    if sources[0].kind is Kind.BACKUP and not config.is_compacted:
+        yield "cleanup.policy", "compact", "gets cleanup.policy=compact, because it was compacted at its last back-up"
+        return
+    if not config.is_deleting:
+        return
+    logs = [objects for source in sources if (objects := source.objects())]
+    is_old = any(0 <= objects[0].newest_ms < plan.wall_ms - config.retention_ms for objects in logs)
+    is_large = any(sum(one.size for one in objects[1:]) >= config.retention_bytes for objects in logs)
+    limits = (
+        ("ms", config.retention_ms, config.local_retention_ms, is_old),
+        ("bytes", config.retention_bytes, config.local_retention_bytes, is_large),
+    )
+    for unit, limit, local_limit, is_exceeded in limits:
+        if limit < 0 or not is_exceeded:
+            continue
+        if plan.allow_deletion:
+            yield f"retention.{unit}", str(limit), f"retention.{unit}={limit} will delete restored records"
+            continue
+        advice = "Set it again when they may be deleted"
+        yield f"retention.{unit}", "-1", f"gets retention.{unit}=-1, because {limit} would delete restored records. {advice}"
+        if config.remote_storage_enable and local_limit == AS_TOTAL and not config.remote_log_copy_disable:
+            yield f"local.retention.{unit}", str(limit), ""  # or the disks would keep everything
