@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 NODE_COMMAND = (sys.executable, "-P", "-m", "quorumlog.node")
 POLL_S = 0.015
 CATCHING_UP = "catching up"  # how /readyz begins for a node that only lacks copies
+RESTORED_IN_PART = 3  # a status of `quorumlog restore`
 PROBE_TIMEOUT_S = 1.0
 KILL_TIMEOUT_S = 10.0
 START_TIMEOUT_S = 60.0
@@ -79,12 +80,17 @@ class LocalProcesses:
         self._node_command = tuple(node_command or NODE_COMMAND)
         self._on_wait = on_wait
         self._children: dict[int, Process] = {}
+        self.is_restored_in_part = False
 
     # What there is
 
     @property
     def cluster_file(self) -> Path:
         return self.directory / "cluster.json"
+
+    @property
+    def bucket(self) -> Path:
+        return self.directory / "bucket"
 
     @property
     def layout(self) -> Layout:
@@ -124,14 +130,17 @@ class LocalProcesses:
         base_port: int | None = None,
         settings: Mapping[str, str] | None = None,
         format_options: Sequence[str] = (),
+        restore_from: str | None = None,
         timeout_s: float = START_TIMEOUT_S,
     ) -> None:
         """Format what is new (with these options), start every node, wait until all are ready, write cluster.json.
 
-        A directory used before is started again with its data; its node count and ports are the defaults. Raises
-        LocalClusterError; no node is left running then.
+        A directory used before is started again with its data; its node count and ports are the defaults. With
+        `restore_from`, a new one is restored from that object store. Raises LocalClusterError; no node is left running then.
         """
         layout = plan_layout(read_layout(self.directory), node_count, base_port, settings or {})
+        if restore_from is not None and layout.formatted:
+            raise LocalClusterError(f"{self.directory} contains a cluster: a restore needs a new directory")
         nodes = layout.nodes(self.directory)
         self._refuse_running(nodes)
         refuse_taken_ports(nodes)
@@ -139,7 +148,7 @@ class LocalProcesses:
         self.cluster_file.unlink(missing_ok=True)
         write_layout(self.directory, layout)
         try:
-            self._start_all(nodes, layout, format_options, timeout_s)
+            self._start_all(nodes, layout, format_options, restore_from, timeout_s)
         except StillCopying:
             self._write_cluster_file()
             raise
@@ -283,11 +292,21 @@ class LocalProcesses:
             state = "is paused" if is_paused(pid) else "runs already"
             raise LocalClusterError(f"node {node.node_id} of {self.directory} {state}, as process {pid}")
 
-    def _start_all(self, nodes: Sequence[LocalNode], layout: Layout, format_options: Sequence[str], timeout_s: float) -> None:
+    def _start_all(
+        self,
+        nodes: Sequence[LocalNode],
+        layout: Layout,
+        format_options: Sequence[str],
+        restore_from: str | None,
+        timeout_s: float,
+    ) -> None:
         for node in nodes:
             write_atomic(node.config_file, toml_text(config_fields(node, nodes, layout)))
         if not layout.formatted:
-            self._format_all(nodes, layout, format_options)
+            if restore_from is None:
+                self._format_all(nodes, layout, format_options)
+            else:
+                self._restore_all(nodes, restore_from)
             write_layout(self.directory, replace(layout, formatted=True))
         for node in nodes:
             self._spawn(node)
@@ -310,11 +329,33 @@ class LocalProcesses:
                 )
         self._children.clear()
 
-    def _spawn(self, node: LocalNode) -> None:
-        own = {
+    def _restore_all(self, nodes: Sequence[LocalNode], url: str) -> None:
+        """One after the other, because the first one copies the objects for all. Each report is in its node's log."""
+        for node in nodes:
+            words = [f"--from={url}", f"--config={node.config_file}", f"--nodes={','.join(str(one.node_id) for one in nodes)}"]
+            words += (f"--set={key}={value}" for key, value in self._settings_of(node).items())
+            child = spawn([*self._node_command, "restore", *words], node.log_file, environment(), die_with_parent=True)
+            self._children[node.node_id] = child
+            while (code := child.poll()) is None:  # as long as the copy takes; each of its requests has a timeout
+                self._on_wait()
+                time.sleep(POLL_S)
+            if code not in (0, RESTORED_IN_PART):
+                raise LocalClusterError(
+                    f"node {node.node_id} could not be restored: it {describe_exit(code)}\n{quoted_log(node)}"
+                )
+            self.is_restored_in_part = code == RESTORED_IN_PART
+        self._children.clear()
+
+    def _settings_of(self, node: LocalNode) -> dict[str, str]:
+        """A cluster that has a bucket in its directory uses it at each start."""
+        tiered = {"remote_storage_url": str(self.bucket)} if self.bucket.is_dir() else {}
+        return tiered | {
             key: value.replace("{node_id}", str(node.node_id)).replace("{kafka}", node.kafka)
             for key, value in self.layout.settings.items()
         }
+
+    def _spawn(self, node: LocalNode) -> None:
+        own = self._settings_of(node)
         settings = [word for key, value in own.items() for word in ("--set", f"{key}={value}")]
         command = [*self._node_command, *node.run_words, *settings]
         # A cluster that has always been open starts also after a test has created users or ACLs.

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from quorumlog.local.layout import LocalClusterError, LocalNode
     from quorumlog.local.memory.cluster import Cluster
     from quorumlog.local.memory.injection import Injection
+    from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
     from quorumlog.local.records import Record
     from quorumlog.testing.chaos import Chaos
     from quorumlog.testing.histories.history import History
@@ -32,7 +33,9 @@ __all__ = [
     "LocalCluster",
     "LocalClusterError",
     "LocalNode",
+    "MemoryObjects",
     "NodeStatus",
+    "ObjectFaults",
     "Record",
 ]
 
@@ -46,7 +49,9 @@ _MODULES = {
     "LocalCluster": "testing.local",
     "LocalClusterError": "local.layout",
     "LocalNode": "local.layout",
+    "MemoryObjects": "local.memory.objects",
     "NodeStatus": "local.cluster",
+    "ObjectFaults": "local.memory.objects",
     "Record": "local.records",
 }
 

@@ -35,9 +35,11 @@ class LocalCluster(Controls):
         *,
         ready_timeout_s: float = 60,
         node_command: Sequence[str] | None = None,
+        restore_from: str | None = None,
     ) -> None:
         """`nodes` is 3 unless the directory holds a cluster; `settings` go to every node, over TEST_SETTINGS. In them,
-        `{node_id}` is its id and `{kafka}` its address in `bootstrap_servers`. `node_command` runs another program."""
+        `{node_id}` is its id and `{kafka}` its address in `bootstrap_servers`. `node_command` runs another program.
+        `restore_from` is the `remote_storage_url` of an earlier cluster; this one needs another in `settings`."""
         super().__init__()
         self._node_count = nodes
         self._given_directory = Path(directory) if directory is not None else None
@@ -45,6 +47,7 @@ class LocalCluster(Controls):
         self._settings = with_test_settings(settings or {})
         self._ready_timeout_s = ready_timeout_s
         self._node_command = node_command
+        self._restore_from = restore_from
         self._ports: ReservedPorts | None = None
         self._running: LocalProcesses | None = None
         self._scratch: ScratchDirectory | None = None
@@ -60,6 +63,7 @@ class LocalCluster(Controls):
                 node_count=self._node_count,
                 base_port=self._given_base_port or self._reserve_ports(),
                 settings=self._settings,
+                restore_from=self._restore_from,
                 timeout_s=self._ready_timeout_s,
             )
         except BaseException:

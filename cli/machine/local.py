@@ -51,6 +51,8 @@ def local() -> None:
 @click.option("--base-port", type=click.IntRange(1, 65_535), help=f"Kafka port of node 1. [default: {DEFAULT_BASE_PORT}]")
 @click.option("--set", "settings", multiple=True, type=assignment, metavar="KEY=VALUE", help="Setting for all nodes. Repeatable.")
 @click.option("--secure", is_flag=True, help="Clients use TLS and a password: see DIR/client.properties. For a new cluster.")
+@click.option("--tiered", is_flag=True, help="Topics can be tiered: the object store is DIR/bucket, or is in memory.")
+@click.option("--restore-from", metavar="URL", help="Make a new cluster from the bucket of another one. Implies --tiered.")
 @click.option("--detach", is_flag=True, help="Return when the cluster is ready, and leave it running.")
 @click.option("--console", is_flag=True, help="Also start the web console, on loopback.")
 @click.option("--console-port", type=click.IntRange(1, 65_535), help=f"Its port. Implies --console. [default: {CONSOLE_PORT}]")
@@ -72,6 +74,8 @@ def up(
     base_port: int | None,
     settings: tuple[tuple[str, str], ...],
     secure: bool,
+    tiered: bool,
+    restore_from: str | None,
     detach: bool,
     console: bool,
     console_port: int | None,
@@ -97,6 +101,8 @@ def up(
     if memory:
         if secure or detach or source_of("directory") is ParameterSource.COMMANDLINE:
             raise click.UsageError("--memory excludes --dir, --secure and --detach")
+        if restore_from:
+            raise click.UsageError("--restore-from needs --dir")
         _run_in_memory(
             node_count or DEFAULT_NODE_COUNT,
             faults_port,
@@ -104,6 +110,7 @@ def up(
             listen_host=listen_host or HOST,
             advertised_host=advertised_host,
             ready_listen=ready_listen,
+            tiered=tiered,
             base_port=base_port or DEFAULT_BASE_PORT,
             settings=dict(settings),
         )
@@ -114,7 +121,15 @@ def up(
     elif directory is None:
         raise click.UsageError("Missing option '--dir', or '--memory' for a cluster that keeps no data.")
     else:
-        options = {"node_count": node_count, "base_port": base_port, "settings": dict(settings), "timeout_s": timeout_s}
+        options: dict[str, Any] = {"node_count": node_count, "base_port": base_port, "timeout_s": timeout_s}
+        options["settings"] = dict(settings)
+        if restore_from:
+            if secure:
+                raise click.UsageError("--restore-from excludes --secure: a restored cluster has the users of the old one")
+            options["restore_from"] = restore_from
+        if (tiered or restore_from) and "remote_storage_url" not in dict(settings):
+            directory.mkdir(0o700, parents=True, exist_ok=True)
+            (directory / "bucket").mkdir(0o700, exist_ok=True)
         _run_processes(directory, options, console_port, secure=secure, detach=detach)
 
 
@@ -125,12 +140,15 @@ def _run_in_memory(
     *,
     listen_host: str,
     ready_listen: str | None,
+    tiered: bool,
     **options: Any,
 ) -> None:
     from quorumlog.local.memory.cluster import Cluster  # the code of a node: other commands need not load it
+    from quorumlog.local.memory.objects import MemoryObjects
 
+    store = MemoryObjects() if tiered else None
     with StopSignals() as signals, contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(Cluster(node_count, listen_host=listen_host, **options))
+        cluster = stack.enter_context(Cluster(node_count, listen_host=listen_host, object_store=store, **options))
         addresses = f"bootstrap servers {cluster.bootstrap_servers}, schema registry {cluster.schema_registry_url}"
         if faults_port is not None:
             from quorumlog.local.memory.remote import serving_faults
@@ -162,6 +180,8 @@ def _run_processes(directory: Path, options: dict[str, Any], console_port: int |
                 start = partial(secured.up, processes) if secure or secured.exists else processes.up
                 start(**options)
                 _announce(processes, time.monotonic() - began)
+                if processes.is_restored_in_part:
+                    click.echo(f"not everything was restored: the report is in {processes.node(1).log_file}", err=True)
                 if secured.exists:
                     click.echo(f"clients must authenticate: --command-config {secured.client_properties}")
             except StillCopying as error:

@@ -5,7 +5,7 @@ import math
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Self, TypedDict, Unpack
 
@@ -20,6 +20,7 @@ from .injection import Delay, Drop, Fail, Injection, error_named
 from .links import CLIENTS, Link, Party
 from .machine import Machine
 from .machines import Machines, Plan, running_machines
+from .objects import MemoryObjects
 
 ALL_INTERFACES = "0.0.0.0"
 
@@ -60,11 +61,15 @@ class Cluster(Controls):
         base_port: int | None = None,
         listen_host: str = HOST,
         advertised_host: str | None = None,
+        object_store: MemoryObjects | None = None,
+        restore_from: MemoryObjects | None = None,
     ) -> None:
         """`settings` go to every node; in them, `{node_id}` is its id. Without `base_port`, the system chooses the ports.
 
         The ports are on `listen_host` (IPv4), and have no authentication. Clients are sent to `advertised_host`. Its default
         is `listen_host`, or 127.0.0.1 if that is 0.0.0.0.
+
+        With `object_store`, topics can be tiered. With `restore_from`, the cluster is restored from the store of an earlier one.
         """
         if not 1 <= nodes <= NODE_COUNT_MAX:
             raise LocalClusterError(f"a cluster has 1 to {NODE_COUNT_MAX} nodes, not {nodes}")
@@ -79,6 +84,8 @@ class Cluster(Controls):
             base_port,
             listen_host=listen_host,
             advertised_host=advertised_host or (HOST if listen_host == ALL_INTERFACES else listen_host),
+            object_store=object_store,
+            restore_from=restore_from,
         )
         self._opened = ExitStack()
         self._running: Machines | None = None
@@ -191,6 +198,18 @@ class Cluster(Controls):
         """Let time pass for all nodes at once: records, member sessions and transactions expire. Clients keep the real time."""
         self._machines.run(self._machines.advance(_duration(seconds)))
 
+    # --- the object store
+
+    def slow_store(self, *, seconds: float) -> None:
+        """Let each request to the object store take this long."""
+        self._object_store.faults = replace(self._object_store.faults, delay_s=_duration(seconds))
+
+    def fail_store(self, *, share: float = 1.0) -> None:
+        """Let this share of the requests to the object store fail. `MemoryObjects.faults` has more kinds of faults."""
+        if not 0 <= share <= 1:
+            raise LocalClusterError(f"share is {share}; allowed are 0 to 1")
+        self._object_store.faults = replace(self._object_store.faults, failing=share)
+
     # --- requests
 
     def fail(self, api: str, error: str, *, takes_effect: bool = False, **selection: Unpack[Selection]) -> Injection:
@@ -217,6 +236,12 @@ class Cluster(Controls):
         if self._running is None:
             raise RuntimeError("this Cluster is not up: use it in a with statement")
         return self._running
+
+    @property
+    def _object_store(self) -> MemoryObjects:
+        if self._plan.object_store is None:
+            raise LocalClusterError("this cluster has no object store: use object_store=MemoryObjects(), or --tiered")
+        return self._plan.object_store
 
     def _machine(self, node_id: int) -> Machine:
         if node_id not in self._machines.all:

@@ -5,11 +5,12 @@ import logging
 import random
 import uuid
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from functools import partial
 
+from quorumlog.host.objects import ObjectStoreError
 from quorumlog.host.ports import Worker
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.config import NodeConfig
@@ -26,6 +27,7 @@ from .injection import Injection, Injector
 from .links import Links
 from .logs import FORMAT
 from .loop import Process
+from .objects import MemoryObjects
 from .peers import MemoryPeers
 from .runners import LoopClock, LoopQuorum, LoopWorker
 from .sockets import Connection, Port
@@ -44,6 +46,7 @@ class Surroundings:
     listening: dict[NodeId, MemoryPeers] = field(default_factory=dict)
     injections: list[Injection] = field(default_factory=list)
     bugs: list[BaseException] = field(default_factory=list)
+    object_store: MemoryObjects | None = None
 
 
 class Machine:
@@ -60,8 +63,27 @@ class Machine:
         self._around = around
         self._process: Process | None = None
         self._opened = ExitStack()  # by the process
-        store, voters = MemoryStore(self.medium), sorted(config.voter_addresses)
+
+    def format(self) -> None:
+        store, config, voters = MemoryStore(self.medium), self.config, sorted(self.config.voter_addresses)
         format_quorum(store, cluster_id=config.cluster_id, node_id=self.node_id, storage_id=str(uuid.uuid4()), voters=voters)
+
+    async def restore(self, old: MemoryObjects, nodes: Sequence[NodeId]) -> None:
+        """In place of `format`, as `quorumlog restore` does."""
+        from quorumlog.node.restore.plan import Refused
+        from quorumlog.node.restore.restoration import Choice, Restoration
+
+        if self._around.object_store in (None, old):
+            raise LocalClusterError("a restored cluster needs an object_store of its own")
+        assert self._around.object_store is not None
+        with closing(MemoryDisk(self.medium)) as disk, closing(MemoryStore(self.medium)) as store:
+            restoration = Restoration(self.config, Choice(nodes), old=old, new=self._around.object_store)
+            try:
+                await restoration.prepare(store, self.clock.wall_ms())
+                await restoration.run(disk, store, lambda _title, _size: lambda _done: None)
+            except (Refused, ObjectStoreError) as error:
+                raise LocalClusterError(str(error)) from None
+        self.log.extend(restoration.report.lines())
 
     @property
     def state(self) -> str:
@@ -154,6 +176,7 @@ class Machine:
             make_worker=self._make_worker,
             make_driver=LoopQuorum,
             volume=self.medium.volume,
+            object_store=self._around.object_store,
         )
 
     def _make_worker(self, name: str) -> Worker:

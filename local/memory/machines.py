@@ -21,6 +21,7 @@ from .injection import Injection
 from .logs import diverted_logs
 from .loop import SharedLoop
 from .machine import Machine, Surroundings
+from .objects import MemoryObjects, ObjectFaults
 from .sockets import Port
 
 logger = logging.getLogger(__name__)
@@ -42,6 +43,8 @@ class Plan:
     base_port: int | None
     listen_host: str
     advertised_host: str
+    object_store: MemoryObjects | None = None
+    restore_from: MemoryObjects | None = None
 
 
 class Machines:
@@ -49,7 +52,7 @@ class Machines:
 
     def __init__(self, loop: SharedLoop, plan: Plan) -> None:
         self.all: dict[int, Machine] = {}
-        self.around = Surroundings()
+        self.around = Surroundings(object_store=plan.object_store)
         self._loop = loop
         self._plan = plan
         self._cluster_id = uuid.uuid4().hex[:22]
@@ -76,7 +79,12 @@ class Machines:
             kafka, http = map(self._reserve, numbers)
             config = self._config(node_id, f"{self._plan.advertised_host}:{kafka.number}", kafka=kafka, http=http)
             self.all[node_id] = Machine(config, self.around, kafka=kafka, http=http)
-            self.all[node_id].start()
+            if self._plan.restore_from is None:
+                self.all[node_id].format()
+            else:
+                await self.all[node_id].restore(self._plan.restore_from, range(1, self._plan.count + 1))
+        for machine in self.all.values():
+            machine.start()
         await self._all_ready()
 
     async def advertise(self, addresses: Sequence[str]) -> None:
@@ -116,7 +124,9 @@ class Machines:
         self.around.injections[:] = [*(one for one in self.around.injections if one.is_active), injection]
 
     def repair(self) -> None:
-        """End the faults of links, disks, clocks and requests."""
+        """End the faults of links, disks, clocks, requests and the object store."""
+        if self.around.object_store is not None:
+            self.around.object_store.faults = ObjectFaults()
         self.around.links.repair()
         self.around.injections.clear()
         for machine in self.all.values():
@@ -155,6 +165,7 @@ class Machines:
             "kafka_listen": kafka.address,
             "kafka_advertised": advertised,
             "http_listen": http.address,
+            "remote_storage_url": "s3://memory" if self._plan.object_store else "",  # never opened
         }
         if refused := sorted(settings.keys() & (own.keys() | NEED_PROCESSES)):
             raise LocalClusterError(f"nodes in memory do not take the setting {refused[0]}; node processes (LocalCluster) do")

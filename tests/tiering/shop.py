@@ -1,0 +1,83 @@
+"""What the tests of a restore write to a cluster, and read from it."""
+
+import asyncio
+import time
+
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
+
+from quorumlog.admin import Admin
+from quorumlog.admin.tiers import read_tiers
+from quorumlog.host.objects import NoSuchObject
+from quorumlog.partitions.remote.backup import decode_backup
+from quorumlog.testing import MemoryObjects
+
+TIMEOUT_S = 90
+QUICK = {"remote_upload_interval_ms": 100, "remote_check_interval_ms": 50, "retention_check_interval_ms": 100}
+TIERED = {"remote.storage.enable": "true", "retention.ms": "-1", "local.retention.ms": "1"}
+
+
+def until(condition, what, timeout_s=TIMEOUT_S):
+    deadline = time.monotonic() + timeout_s
+    while not (found := condition()):
+        assert time.monotonic() < deadline, f"not within {timeout_s} s: {what}"
+        time.sleep(0.05)
+    return found
+
+
+def write(cluster, topic, pairs, **options):
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "enable.idempotence": True, "linger.ms": 1})
+    producer.list_topics(topic, timeout=TIMEOUT_S)  # or it looks for the topic only after a second
+    for key, value in pairs:
+        producer.produce(topic, value, key, **options)
+    assert producer.flush(TIMEOUT_S) == 0
+
+
+def read(cluster, topic, *, isolation="read_committed", **config):
+    """(partition, offset, timestamp, key, value) of all records, in order."""
+    settings = {"group.id": "reader", "enable.partition.eof": True, "enable.auto.commit": False, "fetch.wait.max.ms": 50}
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap_servers, "isolation.level": isolation, **settings, **config})
+    try:
+        waiting, found = set(consumer.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions), []
+        consumer.assign([TopicPartition(topic, number, OFFSET_BEGINNING) for number in waiting])
+        deadline = time.monotonic() + TIMEOUT_S
+        while waiting:
+            assert time.monotonic() < deadline, f"partitions {waiting} of {topic} were not read to their ends"
+            for one in consumer.consume(10_000, 0.02):
+                if one.error() is None:
+                    found.append((one.partition(), one.offset(), one.timestamp()[1], one.key(), one.value()))
+                else:
+                    assert one.error().code() == KafkaError._PARTITION_EOF, one.error()
+                    waiting.discard(one.partition())
+        return sorted(found)
+    finally:
+        consumer.close()
+
+
+def wait_uploaded(admin: Admin, topic, *, is_deleted_locally=False):
+    """Until the bucket has everything below the last stable offset."""
+    ends = admin.topics.watermarks(admin.topics.describe(topic).places(), committed=True)
+
+    def is_done():
+        tiers = read_tiers(admin, topic)
+        reached = {n: one.local_start_offset if is_deleted_locally else one.remote_end_offset for n, one in tiers.items()}
+        return all(start == end or reached.get(place.partition, -1) >= end for place, (start, end) in ends.items())
+
+    until(is_done, f"the upload of {topic}")
+
+
+def is_backed_up(admin: Admin, store, topic):
+    """Whether the newest back-up of each partition reaches its end."""
+    if isinstance(store, MemoryObjects):  # it belongs to the thread of the nodes
+        objects, store = dict(store.objects), MemoryObjects()
+        store.objects = objects
+
+    async def end_of(folder):
+        lists = [one.key for one in await store.list(folder) if one.key.endswith(".list")]
+        try:
+            return decode_backup(await store.get(lists[-1])).end_offset if lists else None
+        except NoSuchObject:
+            return None
+
+    found = admin.topics.describe(topic)
+    ends = admin.topics.watermarks(found.places())
+    return all(asyncio.run(end_of(f"backups/{found.id.hex}/{place.partition}")) == end for place, (_, end) in ends.items())

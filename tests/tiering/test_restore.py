@@ -1,0 +1,280 @@
+"""A cluster in memory writes its bucket and is lost. Others are restored from the bucket alone."""
+
+import json
+import os
+import time
+from dataclasses import dataclass, field
+
+import pytest
+from click.testing import CliRunner
+from confluent_kafka import Producer
+
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.schemas.registry import Registry
+from quorumlog.host.object_directory import DirectoryObjects
+from quorumlog.host.objects import ObjectStoreError
+from quorumlog.metadata.access.entries import Acl
+from quorumlog.node.__main__ import main
+from quorumlog.testing import Cluster, LocalClusterError, MemoryObjects, ObjectFaults
+from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
+from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded, write
+
+SETTINGS = {**QUICK, "remote_object_bytes": 1000, "authorization": "none"}
+RULE = Acl(ResourceType.TOPIC, PatternType.LITERAL, "orders", "User:ann", "*", Operation.READ, Permission.ALLOW)
+ORDERS, PRICES, SCRATCH = (TopicPartition(name, 0) for name in ("orders", "prices", "scratch"))
+HOUR_MS = 3_600_000
+
+
+@dataclass
+class Lost:
+    """A cluster's bucket, and what its clients saw."""
+
+    objects: dict[str, bytes] = field(default_factory=dict)
+    records: dict[str, list] = field(default_factory=dict)
+    ids: dict[str, str] = field(default_factory=dict)
+
+    def bucket(self, objects=None):
+        store = MemoryObjects("memory://old")
+        store.objects, store.faults = dict(objects or self.objects), ObjectFaults(read_only=True)
+        return store
+
+    def keys(self, topic, kind):
+        return sorted(key for key in self.objects if self.ids[topic] in key and kind in key)
+
+
+def transaction(cluster, name, *topics):
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": name, "linger.ms": 0})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    for topic in topics:
+        producer.produce(topic, name.encode() * 300, b"key 1", partition=0)
+    assert producer.flush(TIMEOUT_S) == 0
+    return producer
+
+
+def contents(cluster, topic):
+    """Of the compacted topic only the last record of each key: a restored cluster compacts it again."""
+    records = read(cluster, topic)
+    return sorted({one[3]: one for one in records}.values()) if topic == "prices" else records
+
+
+@pytest.fixture(scope="module")
+def lost():
+    store, found = MemoryObjects(), Lost()
+    with Cluster(settings=SETTINGS, object_store=store) as cluster, Admin(cluster.bootstrap_servers, timeout_s=60) as admin:
+        cluster.create_topic("orders", partitions=2, configs=TIERED)
+        cluster.create_topic("aged", configs={**TIERED, "retention.ms": HOUR_MS, "local.retention.ms": -2})
+        cluster.create_topic("prices", configs={"cleanup.policy": "compact"})
+        cluster.create_topic("scratch", configs={"max.message.bytes": 5000})
+        write(cluster, "scratch", [(None, b"lost")] * 5)
+        write(cluster, "aged", [(None, b"old")], timestamp=int(time.time() * 1000) - HOUR_MS + 600_000)
+        for number in range(6):
+            write(cluster, "orders", [(b"key %d" % key, b"%d" % number * 100) for key in range(20)])
+            write(cluster, "prices", [(b"key %d" % key, None if key == number else b"%d" % number) for key in range(9)])
+            if number == 2:
+                cluster.move("orders", 0, to=cluster.leader("orders") % 3 + 1)
+                admin.logs.wait_for_compaction("prices", admin.logs.compact("prices"))
+                transaction(cluster, "aborted", "orders", "prices").abort_transaction(TIMEOUT_S)
+                transaction(cluster, "committed", "orders", "prices").commit_transaction(TIMEOUT_S)
+        admin.topics.delete_records({TopicPartition("orders", 1): 3})
+        found.records = {topic: contents(cluster, topic) for topic in ("orders", "prices", "aged")}
+        # The second transaction holds back the upload of the first one's marker.
+        first = transaction(cluster, "cut", "orders")
+        second = transaction(cluster, "open", "orders", "prices")
+        first.commit_transaction(TIMEOUT_S)
+        Registry(cluster.schema_registry_url.split(",")).send("POST", "subjects", "other", "versions", body={"schema": '"int"'})
+        Registry(cluster.schema_registry_url.split(",")).send(
+            "POST", "subjects", "orders-value", "versions", body={"schema": '"string"'}
+        )
+        admin.users.create("ann", "secret")
+        admin.acls.create([RULE])
+        admin.quotas.alter({"user": "ann"}, {"producer_byte_rate": 1000})
+        admin.groups.commit("billing", {ORDERS: 17, PRICES: 5})
+        admin.groups.commit("ahead", {ORDERS: 10_000, SCRATCH: 5})
+        admin.configs.alter(Resource.topic("orders"), {"max.message.bytes": 77_777})
+        for topic in ("orders", "aged"):
+            wait_uploaded(admin, topic)
+        for topic in ("prices", "_schemas", "__consumer_offsets"):
+            until(lambda topic=topic: is_backed_up(admin, store, topic), topic)
+        until(lambda: any(b"77777" in data for key, data in dict(store.objects).items() if "metadata" in key), "metadata")
+        found.objects = dict(store.objects)
+        found.ids = {name: topic.id.hex for name, topic in admin.topics.all().items()}
+        second.abort_transaction(TIMEOUT_S)
+    return found
+
+
+@pytest.mark.parametrize("nodes", [3, 1, 4])
+def test_a_restored_cluster_has_everything_at_its_offsets(lost, nodes):
+    old = lost.bucket()
+    with (
+        Cluster(nodes, settings=SETTINGS, object_store=MemoryObjects(), restore_from=old) as cluster,
+        Admin(cluster.bootstrap_servers, timeout_s=60) as admin,
+    ):
+        assert {topic: contents(cluster, topic) for topic in lost.records} == lost.records
+        assert read(cluster, "scratch") == []
+        assert admin.configs.of_topic("scratch")["max.message.bytes"] == "5000"
+        assert (admin.acls.describe(), list(admin.users.all())) == ([RULE], ["ann"])
+        assert [one.value for one in admin.quotas.describe({"user": "ann"})] == [1000]
+        assert Registry(cluster.schema_registry_url.split(",")).get("subjects", "orders-value", "versions", 1)["id"] == 2
+        assert admin.groups.offsets("billing") == {ORDERS: 17, PRICES: 5}
+        uploaded = [one for one in read(cluster, "orders", isolation="read_uncommitted") if one[0] == 0][-1]
+        assert (uploaded[4][:3], admin.groups.offsets("ahead")) == (b"cut", {ORDERS: uploaded[1] + 1, SCRATCH: 0})
+        # An open transaction would hide these records, and so would the id of an aborted producer.
+        transaction(cluster, "open", "orders", "prices").commit_transaction(TIMEOUT_S)
+        for topic in ("orders", "prices"):
+            assert [one[4] for one in contents(cluster, topic) if one not in lost.records[topic]] == [b"open" * 300]
+    assert (old.objects, old.requests["put"], old.requests["delete"]) == (lost.objects, 0, 0)
+
+
+def test_a_restored_cluster_can_lose_a_node_and_be_restored_again(lost):
+    second = MemoryObjects()
+    with (
+        Cluster(settings=SETTINGS, object_store=second, restore_from=lost.bucket()) as cluster,
+        Admin(cluster.bootstrap_servers, timeout_s=60) as admin,
+    ):
+        cluster.settled()
+        cluster.stop(cluster.leader("orders"))
+        write(cluster, "orders", [(b"key 1", b"later")])
+        wait_uploaded(admin, "orders")
+        for topic in ("prices", "_schemas", "__consumer_offsets"):
+            until(lambda topic=topic: is_backed_up(admin, second, topic), topic)
+        expected, objects = read(cluster, "orders"), dict(second.objects)
+    assert not [key for key in objects if key.startswith("restore/pieces/")]
+    with Cluster(settings=SETTINGS, object_store=MemoryObjects(), restore_from=lost.bucket(objects)) as cluster:
+        assert (read(cluster, "orders"), contents(cluster, "prices")) == (expected, lost.records["prices"])
+
+
+def test_a_cluster_in_memory_is_not_restored_from_an_empty_store():
+    with pytest.raises(LocalClusterError, match="has no metadata/"):
+        Cluster(1, object_store=MemoryObjects(), restore_from=MemoryObjects()).__enter__()
+
+
+# --- the command
+
+
+@pytest.fixture
+def restore(lost, tmp_path):
+    for key, data in lost.objects.items():
+        (tmp_path / "old" / key).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "old" / key).write_bytes(data)
+
+    def run(*words, **settings):
+        config = {"node_id": 1, "cluster_id": "new", "voters": "1@127.0.0.1:1", "data_dir": tmp_path / "data"}
+        config |= {"remote_storage_url": tmp_path / "new", **settings}
+        options = [f"--set={name}={value}" for name, value in config.items()]
+        return CliRunner().invoke(main, ["restore", f"--from={tmp_path}/old", *options, *words], catch_exceptions=False)
+
+    return run
+
+
+def files(directory):
+    return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+def test_a_dry_run_reports_and_writes_nothing(restore, tmp_path):
+    result = restore("--dry-run", "--output=json")
+    report = json.loads(result.stdout)
+    assert (result.exit_code, report["complete"], report["users"], report["acls"], report["damage"]) == (3, False, 1, 1, [])
+    assert report["left_out"] == ["the records of topic scratch, which was neither tiered nor compacted"]
+    assert {one["topic"]: one["from"] for one in report["topics"] if one["topic"][0] != "_"} == {
+        "aged": "tiered",
+        "orders": "tiered",
+        "prices": "back-up",
+        "scratch": "none",
+    }
+    assert [path.name for path in tmp_path.iterdir()] == ["old"]
+
+
+@pytest.mark.parametrize(
+    ("words", "note"), [((), "gets retention.ms=-1"), (("--allow-deletion",), "will delete restored records")]
+)
+def test_retention_deletes_nothing_without_a_warning(restore, monkeypatch, words, note):
+    assert "topic aged" not in restore("--dry-run", *words).stdout
+    later_ns = time.time_ns() + HOUR_MS * 10**6
+    monkeypatch.setattr(time, "time_ns", lambda: later_ns)
+    assert any(line.startswith("note: topic aged") and note in line for line in restore("--dry-run", *words).stdout.splitlines())
+
+
+def test_a_target_that_is_not_new_is_refused(restore, tmp_path, lost):
+    def refusal(*words, **settings):
+        result = restore(*words, **settings)
+        assert result.exit_code == 1
+        return result.stderr
+
+    assert "set remote_storage_url" in refusal(remote_storage_url="")
+    for url in (tmp_path / "old", tmp_path / "old" / "below", f"file://{tmp_path}"):
+        assert "overlaps" in refusal(remote_storage_url=url)
+    (tmp_path / "used").mkdir()
+    (tmp_path / "used" / "file").touch()
+    assert "is not empty" in refusal(remote_storage_url=tmp_path / "used")
+    assert "needs an empty directory" in refusal(data_dir=tmp_path / "used")
+    CliRunner().invoke(main, ["format", f"--data-dir={tmp_path}/formatted", "--cluster-id=new", "--node-id=1"])
+    assert "is formatted already" in refusal(data_dir=tmp_path / "formatted")
+    assert "another cluster_id" in refusal(cluster_id=json.loads(restore("--dry-run", "-o", "json").stdout)["source_cluster_id"])
+    assert "--nodes" in refusal("--nodes=2,3")
+    assert [restore().exit_code, restore().exit_code] == [3, 3]
+    assert "already restored into another directory" in refusal(data_dir=tmp_path / "second")
+    assert "was begun with cluster_id new" in refusal(cluster_id="other")
+    assert "restore into another prefix" in refusal(remote_storage_url=tmp_path / "third")
+    assert files(tmp_path / "old") == lost.objects
+
+
+@pytest.mark.slow
+def test_a_restore_continues_after_each_of_its_writes(restore, tmp_path, monkeypatch):
+    put, left = DirectoryObjects.put, -1
+
+    async def counted(store, key, data, **options):
+        nonlocal left
+        await put(store, key, data, **options)
+        if (left := left - 1) == 0:
+            raise ObjectStoreError("interrupted")
+
+    def run(name):
+        return restore(data_dir=tmp_path / f"data-{name}", remote_storage_url=tmp_path / f"new-{name}").exit_code
+
+    def result(name):
+        sizes = {key: len(data) for key, data in files(tmp_path / f"new-{name}" / "topics").items()}
+        return sizes, {key: len(data) for key, data in files(tmp_path / f"data-{name}" / "logs").items()}
+
+    monkeypatch.setattr(DirectoryObjects, "put", counted)
+    monkeypatch.setattr(os, "fsync", lambda _: None)
+    assert run("whole") == 3
+    for count in range(1, -left):
+        left = count
+        assert run(count) == 1
+        if count == 3:
+            refused = CliRunner().invoke(main, ["format", f"--data-dir={tmp_path}/data-3", "--cluster-id=new", "--node-id=1"])
+            assert "incomplete restore" in refused.stderr
+        assert (run(count), result(count)) == (3, result("whole"))
+    assert count > 20
+
+
+@pytest.mark.parametrize("harm", ["missing", "cut", "flipped"])
+@pytest.mark.parametrize(("topic", "kind"), [("orders", "/0/segments/"), ("prices", ".piece")])
+def test_damage_is_named_and_stops_the_restore(restore, lost, tmp_path, topic, kind, harm):
+    key = lost.keys(topic, kind)[0 if kind != ".piece" else -1]
+    path, data = tmp_path / "old" / key, lost.objects[key]
+    path.unlink()
+    if harm != "missing":
+        path.write_bytes(data[:-1] if harm == "cut" else data[:70] + bytes([data[70] ^ 1]) + data[71:])
+    result = restore()
+    assert (result.exit_code, result.stderr.count(str(path)), f"of {topic}-0" in result.stderr) == (1, 1, True)
+    if harm == "flipped":
+        path.write_bytes(data)
+        assert str(path) not in restore().output
+    else:
+        result = restore("--skip-damaged")
+        assert (result.exit_code, f"not restored: {path}" in result.stdout) == (3, True)
+
+
+def test_the_records_around_a_skipped_object_can_be_read(lost, monkeypatch):
+    from quorumlog.node.restore import restoration
+
+    choice = restoration.Choice
+    monkeypatch.setattr(restoration, "Choice", lambda nodes: choice(nodes, skip_damaged=True))
+    old, keys = lost.bucket(), lost.keys("orders", "/1/segments/")
+    start, end = (int(key.rpartition("/")[2][:20]) for key in keys[1:3])
+    del old.objects[keys[1]]
+    with Cluster(1, settings=SETTINGS, object_store=MemoryObjects(), restore_from=old) as cluster:
+        assert read(cluster, "orders") == [one for one in lost.records["orders"] if one[0] == 0 or not start <= one[1] < end]
