@@ -56,6 +56,8 @@ class Cache:
         self._entries: dict[str, _Entry] = {}  # by key
         self._numbers = count()
         self._without_room: dict[Callable[[], None], None] = {}
+        self._waker: asyncio.TimerHandle | None = None
+        self._first: tuple[str, float] | None = None  # the object that gets the next room, and when it was last wanted
         self._failed_at = 0.0
         self._downloading_bytes = 0
         self.size = self.downloaded_bytes = 0
@@ -66,11 +68,9 @@ class Cache:
 
     def find(self, key: str, segment: RemoteSegment, on_change: Callable[[], None]) -> Cached | Elsewhere:
         """If the object is not here, `on_change` is called when it is worth trying again."""
-        entry = self._entries.get(key) or self._begin(key, segment, IN_USE_S)
+        entry = self._entries.get(key) or (self._begin(key, segment, IN_USE_S) if self._has_turn(key) else None)
         if entry is None:
-            if not self._without_room:
-                self._tasks.spawn(self._wake_later(), "wait for room in the cache")
-            self._without_room[on_change] = None
+            self._wait_for_room(key, on_change)
             return Elsewhere.arriving(key, partial(sleep, PAUSE_S))
         entry.used_at, entry.on_end = self._now(), on_change
         return entry.cached or Elsewhere.arriving(key, entry.ended.wait)
@@ -79,7 +79,9 @@ class Cache:
         """False if there is no room. It leaves half of the downloads to readers that are waiting."""
         if key in self._entries:
             return True
-        may_begin = 2 * self._downloading_bytes < DOWNLOAD_BYTES_MAX and self._health.error_of(self) is None
+        may_begin = (
+            self._has_turn(key) and 2 * self._downloading_bytes < DOWNLOAD_BYTES_MAX and self._health.error_of(self) is None
+        )
         return may_begin and self._begin(key, segment, KEPT_FROM_PREFETCH_S) is not None
 
     def release(self, key: str, *, is_damaged: bool) -> None:
@@ -88,6 +90,7 @@ class Cache:
             entry.used_at = min(entry.used_at, self._now() - KEPT_FROM_PREFETCH_S)
             if is_damaged:
                 self._remove(key)
+            self._wake_in(0.0)
 
     def forget_old_failure(self) -> None:
         """The reader that met it may be gone."""
@@ -95,11 +98,37 @@ class Cache:
             self._health.on_end(self)
 
     def close(self) -> None:
+        if self._waker is not None:
+            self._waker.cancel()
         for entry in self._entries.values():
             if entry.cached is not None:
                 entry.cached.file.close()
 
     # --- inside
+
+    def _has_turn(self, key: str) -> bool:
+        """Otherwise small objects and guesses would take all room that becomes free."""
+        if self._first is not None and self._now() - self._first[1] > IN_USE_S:
+            self._first = None
+        return self._first is None or self._first[0] == key
+
+    def _wait_for_room(self, key: str, on_change: Callable[[], None]) -> None:
+        if self._has_turn(key):
+            self._first = key, self._now()
+        self._without_room[on_change] = None
+        if self._waker is None:
+            self._wake_in(PAUSE_S)
+
+    def _wake_in(self, delay_s: float) -> None:
+        if self._without_room:
+            if self._waker is not None:
+                self._waker.cancel()
+            self._waker = asyncio.get_running_loop().call_later(delay_s, self._wake)
+
+    def _wake(self) -> None:
+        waiting, self._without_room, self._waker = self._without_room, {}, None
+        for on_change in waiting:
+            on_change()
 
     def _begin(self, key: str, segment: RemoteSegment, idle_s: float) -> _Entry | None:
         is_busy = self._downloading_bytes and self._downloading_bytes + segment.object_size > DOWNLOAD_BYTES_MAX
@@ -109,6 +138,8 @@ class Cache:
         self.size += segment.size
         self._downloading_bytes += segment.object_size
         self._tasks.spawn(self._download(key, entry), "download")
+        if self._first is not None and self._first[0] == key:
+            self._first = None
         return entry
 
     def _make_room(self, size: int, idle_s: float) -> bool:
@@ -141,6 +172,7 @@ class Cache:
             self._remove(key)
         self._downloading_bytes -= entry.segment.object_size
         entry.ended.set()
+        self._wake_in(0.0)
         if entry.on_end is not None:
             entry.on_end()
 
@@ -160,9 +192,3 @@ class Cache:
         file.path, file.size, file.next_offset = entry.path, remote.size, remote.end_offset
         file.open()
         return file
-
-    async def _wake_later(self) -> None:
-        await sleep(PAUSE_S)
-        waiting, self._without_room = self._without_room, {}
-        for on_change in waiting:
-            on_change()

@@ -192,14 +192,8 @@ class LedLog:
 
     def _retained_from(self, manifest: Manifest) -> Offset:
         partition, retained = self.partition, manifest.starting_at(self._tier.start_offset)
-        return total_start(
-            retained,
-            partition.log.segments,
-            partition.config,
-            waiting_bytes=self._tier.local_bytes_from(retained.end_offset),
-            high_watermark=partition.kept_from,
-            wall_ms=self._shared.clock.wall_ms(),
-        )
+        wall_ms = self._shared.clock.wall_ms()
+        return total_start(retained, partition.log.segments, partition.config, limit=partition.kept_from, wall_ms=wall_ms)
 
     def _pause_s(self, failures: int) -> float:
         interval_s = self._shared.config.remote_check_interval_ms / 1000

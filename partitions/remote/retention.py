@@ -1,6 +1,6 @@
 """Retention of a tiered partition: where the whole log should start, and where its local part. No I/O."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.ids import Offset
@@ -48,39 +48,24 @@ def local_start(segments: Sequence[Segment], config: TopicConfig, *, uploaded_to
     return offset
 
 
-def total_start(
-    manifest: Manifest,
-    segments: Sequence[Segment],
-    config: TopicConfig,
-    *,
-    waiting_bytes: int,
-    high_watermark: Offset,
-    wall_ms: int,
-) -> Offset:
-    """The offset at which the records that stay begin. `waiting_bytes` are those of the local log after the manifest's end.
+def total_start(manifest: Manifest, segments: Sequence[Segment], config: TopicConfig, *, limit: Offset, wall_ms: int) -> Offset:
+    """The offset at which the records that stay begin, at most `limit`.
 
-    Each offset counts once: in the store if the recorded manifest has it, and otherwise in the local log.
+    No offset counts twice (KAFKA-20732), and only recorded objects count (KAFKA-17062). A local segment counts if none of it is
+    uploaded, because the size of a part of it is not known exactly.
     """
     offset = manifest.start_offset
-    if not config.is_deleting:
+    if not config.is_deleting or (config.retention_ms < 0 and config.retention_bytes < 0):
         return offset
-    excess = manifest.size + waiting_bytes - config.retention_bytes if config.retention_bytes >= 0 else 0
-    for end_offset, size, newest_ms in _pieces(manifest, segments, waiting_bytes):
+    pieces = [(remote.end_offset, remote.size, remote.newest_ms) for remote in manifest.segments]
+    for local in segments:
+        if local.next_offset > manifest.end_offset:
+            pieces.append((local.next_offset, local.size if local.base_offset >= manifest.end_offset else 0, local.newest_ms))
+    left = sum(size for _, size, _ in pieces)
+    for end_offset, size, newest_ms in pieces:
+        is_active = end_offset > max(manifest.end_offset, segments[-1].base_offset)
         is_expired = 0 <= config.retention_ms < wall_ms - newest_ms
-        if end_offset > high_watermark or not (is_expired or excess >= size > 0):
+        if is_active or end_offset > limit or not (is_expired or 0 <= config.retention_bytes <= left - size):
             break
-        excess -= size
-        offset = end_offset
+        offset, left = end_offset, left - size
     return offset
-
-
-def _pieces(manifest: Manifest, segments: Sequence[Segment], waiting_bytes: int) -> Iterator[tuple[Offset, int, int]]:
-    """End offset, bytes and newest time of what can be deleted, in order: the objects, and then the closed segments."""
-    for remote in manifest.segments:
-        yield remote.end_offset, remote.size, remote.newest_ms
-    waiting = [segment for segment in segments if segment.next_offset > manifest.end_offset]
-    uploaded_bytes = sum(segment.size for segment in waiting) - waiting_bytes  # of the first one
-    for segment in waiting:
-        if segment is not segments[-1]:
-            yield segment.next_offset, max(1, segment.size - uploaded_bytes), segment.newest_ms
-        uploaded_bytes = 0

@@ -95,13 +95,12 @@ class Tier:
         return not recorded.has_records or log.epochs.epoch_at(recorded.end_offset - 1) == recorded.last_epoch
 
     def local_bytes_from(self, offset: Offset) -> int:
-        """The bytes of the local batches from `offset` on. It may be too low by the interval of the index, never too high."""
+        """The bytes of the local batches from `offset` on, as exactly as the index knows them."""
         log, size = self._log, 0
         for segment in reversed(log.segments):
             if segment.next_offset <= offset:
                 break
             size += segment.size
             if segment.base_offset < offset:
-                entry = log.index.floor(segment.base_offset, offset)
-                size -= min(segment.size, entry.position + (0 if entry.offset == offset else log.index.interval_bytes))
+                size -= log.index.floor(segment.base_offset, offset).position
         return size

@@ -2,6 +2,7 @@
 
 import errno
 from collections.abc import Callable
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES, DRAINED_NODES
@@ -465,6 +466,20 @@ def _wall_clock(_world: "World", victim: Machine, _other: Machine, fault: Fault)
     return lambda: None
 
 
+def _object_fault(**faults: float) -> Callable[["World", Machine, Machine, Fault], End]:
+    def begin(world: "World", _victim: Machine, _other: Machine, _fault: Fault) -> End:
+        store = world.objects
+        assert store is not None
+        store.faults = replace(store.faults, **faults)
+
+        def end() -> None:
+            store.faults = replace(store.faults, **dict.fromkeys(faults, 0.0))
+
+        return end
+
+    return begin
+
+
 STRIKES: dict[str, Callable[["World", Machine, Machine, Fault], End]] = {
     "kill": _kill,
     "kill at start": _kill_at_start,
@@ -507,6 +522,12 @@ STRIKES: dict[str, Callable[["World", Machine, Machine, Fault], End]] = {
     REPLACE_VOTER_DISK: _replace_voter_disk,
     OLDER_COPY: _older_copy,
     "wall clock": _wall_clock,
+    "objects down": _object_fault(failing=1.0),
+    "objects flaky": _object_fault(failing=0.2, stale_listings_s=2.0),
+    "objects slow": _object_fault(jitter_s=1.0),
+    "objects hang": _object_fault(hanging=0.3),
+    "objects late": _object_fault(late_writes=0.3),
+    "objects unanswered": _object_fault(lost_responses=0.3),
     **{f"kill at {step}": _trap(step, power=False) for step in STEPS},
     **{f"power at {step}": _trap(step, power=True) for step in STEPS},
 }

@@ -113,6 +113,7 @@ class Machine:
             make_driver=make_driver,
             make_cleaner=lambda: InlineCleaner(self.disk, self.draw_sync_s),
             levels=self.levels,
+            object_store=self._world.objects,
         )
 
     def _config(self) -> NodeConfig:

@@ -120,6 +120,7 @@ BUSY = "busy"
 BUSY_MAX_S = 1.0
 STUTTER, SICK_DISK, SICK_LINKS, SICK_DISKS = "stutter", "sick disk", "sick links", "sick disks of all"
 HUNG_DISK = "hung disk"  # a sync takes longer than a session timeout
+OBJECT_FAULTS = ("objects down", "objects flaky", "objects slow", "objects hang", "objects late", "objects unanswered")
 SICKNESSES = (STUTTER, SICK_DISK, SICK_LINKS)  # of one node
 HOLDING = ("isolate", "isolate", "cut both", "cut one way", "slow link", "slow disk", "pause")  # of a node that goes on
 FELLING = ("kill", "kill", "power", "power", "restart", "kill at start", "reset")
@@ -251,6 +252,11 @@ def draw_sick_nodes(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     if rng.random() >= 1 / 4:
         return ()
     return tuple(_draw_fault(rng, rng.choice((*SICKNESSES, HUNG_DISK)), heal_at_s) for _ in range(rng.randint(1, 3)))
+
+
+def draw_object_faults(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
+    """The object store misbehaves, in most runs."""
+    return tuple(_draw_fault(rng, rng.choice(OBJECT_FAULTS), heal_at_s) for _ in range(rng.choice((0, 1, 2, 3, 5))))
 
 
 def draw_voter_changes(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:

@@ -14,6 +14,7 @@ from tests.sim.clients.group_plan import draw_group_settings, draw_groups, draw_
 from tests.sim.clients.plan import WorkloadPlan
 from tests.sim.clients.schedule_plan import draw_schedule_settings, draw_schedules
 from tests.sim.clients.steady_plan import draw_steady
+from tests.sim.clients.tiering_plan import draw_tiering_settings, with_tiering
 from tests.sim.clients.transaction_plan import draw_input, draw_more, draw_transaction_settings, draw_transactions
 from tests.sim.clients.workload import draw_workload
 from tests.sim.invariants.sight import Violation
@@ -36,6 +37,7 @@ from tests.sim.plan import (
     draw_handovers,
     draw_lost_disks,
     draw_maintenance,
+    draw_object_faults,
     draw_old_rot,
     draw_options,
     draw_sick_nodes,
@@ -189,6 +191,16 @@ def draw_sick_plan(seed: int) -> Plan:
     return Plan(seed, Options(nodes=nodes), (fault,), at_s + lasts_s, workload, bounds_delays=True)
 
 
+def draw_tiering_plan(seed: int) -> Plan:
+    """A plan of records, transactions or events with all its faults. Its topics are tiered, and the object store fails, too."""
+    rng = random.Random(f"{seed} plan with tiering")
+    plan = rng.choice((*[draw_plan] * 5, *[draw_transactions_plan] * 4, draw_dedup_plan))(seed)
+    options = replace(plan.options, settings=plan.options.settings | draw_tiering_settings(rng))
+    faults = tuple(sorted((*plan.faults, *draw_object_faults(rng, plan.heal_at_s)), key=lambda fault: fault.at_s))
+    workload = with_tiering(rng, plan.workload, nodes=options.nodes, lasts_s=plan.heal_at_s)
+    return replace(plan, options=options, faults=faults, workload=workload)
+
+
 DRAWINGS: dict[str, Callable[[int], Plan]] = {
     "records": draw_plan,
     "groups": draw_groups_plan,
@@ -200,6 +212,7 @@ DRAWINGS: dict[str, Callable[[int], Plan]] = {
     "scrub": draw_scrub_plan,
     "voters": draw_voters_plan,
     "sick": draw_sick_plan,
+    "tiering": draw_tiering_plan,
 }
 
 

@@ -20,12 +20,15 @@ from typing import Any
 
 from quorumlog.checker.analysis import check
 from quorumlog.checker.history import Operation, Outcome, Send
+from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.raft.admitted import Admitted
 from quorumlog.wire.batches import BatchError, check_crc, iterate_headers
 from tests.fakes.loop import Process, SimLoop
 from tests.sim.clients.access_workload import AccessWorkload
+from tests.sim.clients.byte_reader import read_retained
+from tests.sim.clients.client import Client
 from tests.sim.clients.group_workload import GroupWorkload
 from tests.sim.clients.operator import Operator, is_balanced_continuously, placements, still_uneven, still_used
 from tests.sim.clients.schedule_workload import ScheduleWorkload
@@ -37,6 +40,7 @@ from tests.sim.invariants.delays import DelayWatch
 from tests.sim.invariants.schedules import DelayedOnce
 from tests.sim.invariants.shards import ShardWatch
 from tests.sim.invariants.sight import Sight, Violation
+from tests.sim.invariants.tiers import TierWatch
 from tests.sim.invariants.watch import Watch
 from tests.sim.machine import Machine
 from tests.sim.peers import SimNetwork
@@ -52,6 +56,7 @@ GROUPS_SETTLE_WITHIN_S = 40.0
 IN_SYNC_WITHIN_S = 30.0
 STOP_WITHIN_S = 30.0
 SCRUBBED_WITHIN_S = 20.0
+TIERED_WITHIN_S, OBJECT_TIMEOUT_S, OBJECT_LATE_S = 30.0, 2.0, 3.0
 RESENT_AFTER_S = (0.2, 1.0)
 RESTART_AFTER_S = 0.3  # what supervises a node starts it again
 EVENTS_KEPT = 60
@@ -76,6 +81,8 @@ class World:
         self.loop.set_exception_handler(self._on_unhandled)
         self.machines = {node_id: Machine(self, node_id) for node_id in range(1, plan.options.nodes + 1)}
         self.watch = Watch()
+        self.objects = self._make_objects() if "remote_storage_url" in plan.options.settings else None
+        self._tiers = None if self.objects is None else TierWatch(self.watch.model, self.objects, plan.workload)
         self.history: list[Operation] = []
         self.events: deque[str] = deque(maxlen=EVENTS_KEPT)
         self.struck: Counter[str] = Counter()
@@ -152,6 +159,11 @@ class World:
         task = self.loop.create_task(what(self._operator), context=context)
         self._background[task] = None
         task.add_done_callback(self._on_background_done)
+
+    def _make_objects(self) -> MemoryObjects:
+        store = MemoryObjects(seed=self.plan.seed, now=lambda: self.loop.now, timeout_s=OBJECT_TIMEOUT_S)
+        store.faults = ObjectFaults(delay_s=(0.002, 0.01, 0.05)[self.plan.seed % 3], late_s=OBJECT_LATE_S)
+        return store
 
     def _make_groups(self) -> GroupWorkload | None:
         if self.plan.groups is None:
@@ -232,11 +244,29 @@ class World:
             await self._until(self._out_of_service, OUT_OF_SERVICE_WITHIN_S, "a node that is out of service is still used")
             await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
             await self._end_balance()
+        if self._tiers is not None:
+            await self.loop.create_task(self._finish_tiering(self._tiers), context=clients.main.context.copy())
         await asyncio.sleep(1.0)
         self.watch.finish(self._sight())
         self._judge()
         await asyncio.gather(*(machine.stop(STOP_WITHIN_S) for machine in self.machines.values()))
         self.note("all nodes have stopped")
+
+    async def _finish_tiering(self, tiers: TierWatch) -> None:
+        trusts_clocks = not self.struck["wall clock"]
+        await self._until(lambda: tiers.unfinished(trusts_clocks=trusts_clocks), TIERED_WITHIN_S, "tiering has not caught up")
+        client = Client("byte reader", self.wire, sorted(self.machines), random.Random(f"{self.plan.seed} byte reader"))
+
+        async def read(key: tuple[Any, int], topic: str, end: int) -> None:
+            tiers.check_read(key, *await read_retained(client, topic, key[1], end))
+
+        try:
+            async with asyncio.timeout(FINISH_WITHIN_S):
+                await asyncio.gather(*(read(*one) for one in tiers.retained()))
+        except TimeoutError:
+            raise Hang(f"the retained records were not read within {FINISH_WITHIN_S} s") from None
+        await client.close()
+        await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
 
     def _committed_ends(self) -> dict[tuple[str, int], int]:
         """How far each partition is committed."""
@@ -496,6 +526,8 @@ class World:
         if moved:
             sight = self._sight(moved)
             self.watch.look(sight)
+            if self._tiers is not None:
+                self._tiers.look()
             if self.plan.groups is not None:
                 self._shards.look(sight)
             if self.plan.access is not None:

@@ -129,3 +129,15 @@ async def test_more_readers_than_the_cache_has_room_for_all_finish() -> None:
     await stage.settle()
     read = await asyncio.wait_for(asyncio.gather(*map(stage.read_all, partitions)), 60.0)
     assert [len(list(iterate_headers(data))) for data in read] == [30] * 5
+
+
+@on_virtual_time
+async def test_prefetching_does_not_keep_out_a_large_object() -> None:
+    stage = Stage(remote_cache_bytes=6_000)
+    partition = await stage.topic()
+    for _ in range(3):
+        send(partition, [bytes(5_900)])
+        stage.fill(partition, 12)
+    await stage.settle()
+    read = await asyncio.wait_for(asyncio.gather(stage.read_all(partition), stage.read(partition, 13)), 20.0)
+    assert len(list(iterate_headers(read[0]))) == 39

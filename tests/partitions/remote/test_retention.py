@@ -25,10 +25,13 @@ def test_each_offset_counts_once_however_the_two_parts_overlap(remote_ends: list
     for end in remote_ends:
         base = manifest.end_offset
         manifest = manifest.with_segment(RemoteSegment(base, end, 0, end, (end - base) * RECORD_BYTES, 0, 0, 0, 0), [])
-    config, waiting = TopicConfig(retention_bytes=limit, retention_ms=-1), (60 - manifest.end_offset) * RECORD_BYTES
-    start = total_start(manifest, local([0, *rolls, 60]), config, waiting_bytes=waiting, high_watermark=60, wall_ms=0)
+    start = total_start(
+        manifest, local([0, *rolls, 60]), TopicConfig(retention_bytes=limit, retention_ms=-1), limit=60, wall_ms=0
+    )
+    unknown = range(manifest.end_offset, min(offset for offset in (0, *rolls, 60) if offset >= manifest.end_offset))
     possible = [*remote_ends, *(offset for offset in rolls if offset > manifest.end_offset)]
-    assert start == max((offset for offset in possible if (60 - offset) * RECORD_BYTES >= limit), default=0)
+    left = {first: sum(RECORD_BYTES for offset in range(first, 60) if offset not in unknown) for first in possible}
+    assert start == max((first for first in possible if left[first] >= limit), default=0)
 
 
 @given(cuts, st.integers(0, 60), st.integers(0, 700))

@@ -57,8 +57,11 @@ class Admin:
 
     async def compact_topic(self, name: str, number: int) -> Answer:
         """Done also if there is no such topic (yet): the next request may find it."""
-        change = {"name": COMPACTION_REQUEST, "config_operation": SET, "value": str(number)}
-        resource = {"resource_type": TOPIC, "resource_name": name, "configs": [change]}
+        return await self.alter_topic(name, {COMPACTION_REQUEST: str(number)})
+
+    async def alter_topic(self, name: str, configs: dict[str, str]) -> Answer:
+        changes = [{"name": key, "config_operation": SET, "value": value} for key, value in configs.items()]
+        resource = {"resource_type": TOPIC, "resource_name": name, "configs": changes}
         body = {"resources": [resource], "validate_only": False}
         return await self._until_clear(
             INCREMENTAL_ALTER_CONFIGS, body, lambda answer: answer.responses[0], ErrorCode.unknown_topic_or_partition

@@ -188,6 +188,8 @@ class Workload:
                     self._partitions[op.topic] = max(op.count, self._partitions.get(op.topic, 0))
             case "compact-topic":
                 await admin.compact_topic(op.topic, op.count)
+            case "alter-topic":
+                await admin.alter_topic(op.topic, dict(pair.split("=") for pair in op.value.split()))
             case "delete-records":
                 low_watermark = await admin.delete_records(op.topic, op.partition, op.count)
                 if low_watermark is not None:

@@ -1,0 +1,55 @@
+"""Reads a partition from its earliest offset through Kafka's protocol, and returns the batches as they came."""
+
+import asyncio
+
+from quorumlog.wire.batches import BatchHeader, check_crc, iterate_headers
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.errors import ErrorCode
+
+from .client import Client
+from .connection import FETCH, LIST_OFFSETS
+from .reader import CONSUMER, EARLIEST
+
+
+async def read_retained(client: Client, topic: str, partition: int, end: int) -> tuple[int, list[BatchHeader]]:
+    """The earliest offset, and the batches up to `end`. It begins again if retention overtakes it. The caller limits the time."""
+    start, offset, headers = -1, -1, []
+    while offset < end:
+        if offset < 0:
+            answer = await _ask(client, topic, partition, LIST_OFFSETS, {"timestamp": EARLIEST})
+            start, offset, headers = answer.offset, answer.offset, []
+            continue
+        wanted = {"fetch_offset": offset, "last_fetched_epoch": -1, "log_start_offset": -1, "partition_max_bytes": 5000}
+        answer = await _ask(client, topic, partition, FETCH, wanted)
+        if answer.error_code == ErrorCode.offset_out_of_range:
+            offset = -1
+        for position, header in iterate_headers(answer.records or b""):
+            check_crc(answer.records[position : position + header.size], header)
+            headers.append(header)
+            offset = header.next_offset
+    return start, headers
+
+
+async def _ask(client: Client, topic: str, partition: int, api_key: int, wanted: dict[str, int]) -> Struct:
+    while True:
+        if (leader := client.leader(topic, partition)) is not None:
+            wanted = {**wanted, "current_leader_epoch": leader.epoch}
+            try:
+                connection = await client.reach(leader.node_id)
+                response = await connection.ask(api_key, _body(client, topic, partition, api_key, wanted), extra_s=1.0)
+                answer = (response.responses if api_key == FETCH else response.topics)[0].partitions[0]
+                if answer.error_code in (ErrorCode.none, ErrorCode.offset_out_of_range):
+                    return answer
+            except ConnectionError:
+                pass
+            client.refresh()
+        await asyncio.sleep(client.backoff_s())
+
+
+def _body(client: Client, topic: str, partition: int, api_key: int, wanted: dict[str, int]) -> dict:
+    if api_key == LIST_OFFSETS:
+        topics = [{"name": topic, "partitions": [{"partition_index": partition, **wanted}]}]
+        return {"replica_id": CONSUMER, "isolation_level": 0, "topics": topics}
+    topics = [{"topic_id": client.topics[topic].topic_id, "partitions": [{"partition": partition, **wanted}]}]
+    limits = {"max_wait_ms": 500, "min_bytes": 1, "max_bytes": 1 << 20}
+    return {**limits, "isolation_level": 0, "session_id": 0, "session_epoch": -1, "topics": topics}

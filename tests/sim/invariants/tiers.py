@@ -1,0 +1,192 @@
+"""Tiered storage: the objects in the simulated store, compared with what the cluster has committed."""
+
+from quorumlog.local.memory.objects import MemoryObjects
+from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
+from quorumlog.metadata.image import Image, RemoteLog
+from quorumlog.partitions.remote.layout import TOPICS, Stamp, manifest_name, newest_manifests, parse_key, partition_directory
+from quorumlog.partitions.remote.manifest import Manifest, completed, decode_head
+from quorumlog.wire.batches import BatchHeader, check_crc, iterate_headers
+from tests.sim.clients.plan import WorkloadPlan
+
+from .ledger import Ledger
+from .model import Model
+from .sight import PartitionKey, Violation
+
+
+class TierWatch:
+    """Owned by one run. `look` follows each look of the `Watch`, whose model it reads."""
+
+    def __init__(self, model: Model, store: MemoryObjects, plan: WorkloadPlan) -> None:
+        self._model, self._store = model, store
+        self._trimmed = {op.topic for op in plan.ops if op.action == "delete-records"}
+        self._switched = {op.topic for op in plan.ops if op.action == "alter-topic"}
+        self._image = Image("")
+        self._keys: dict[str, bytes] = {}  # as they were at the last look
+        self._manifests: dict[str, Manifest] = {}  # by key
+        self._checked: set[str] = set()  # segments
+        self._uncommitted_max: dict[PartitionKey, int] = {}  # bytes that a replica has had above the committed end
+
+    def look(self) -> None:
+        image, objects = self._model.newest, self._store.objects
+        self._note_uncommitted()
+        if image.remotes is not self._image.remotes or objects != self._keys:
+            self._check_written_once()
+            for key in self._partitions():
+                remote, before = image.remote(*key), self._image.remote(*key)
+                if remote is not None and remote.manifest_epoch >= 0:
+                    self._check_recorded(key, remote)
+                if remote is not None and remote.start_offset > (0 if before is None else before.start_offset):
+                    self._check_retention(key, remote.start_offset)
+                if remote is not None and before is not None and remote.end_offset < before.end_offset and self._is_steady(key):
+                    raise Violation("remote-log-grows", f"{self._name(key)}: {remote} came after {before}")
+            self._check_bucket_alone()
+            self._image, self._keys = image, dict(objects)
+        self._check_no_gap()
+
+    def _partitions(self) -> list[PartitionKey]:
+        return [key for key in self._model.states if self._model.ledgers[key].excuse is None]
+
+    def _name(self, key: PartitionKey) -> str:
+        return f"{self._model.newest.topic_names[key[0]]}-{key[1]}"
+
+    def _config(self, key: PartitionKey) -> TopicConfig:
+        return effective_topic_config(self._model.newest, self._model.newest.topic_names[key[0]], {})
+
+    def _is_steady(self, key: PartitionKey) -> bool:
+        """Whether it has been tiered since its creation."""
+        image = self._model.newest
+        topic = image.topic_names[key[0]]
+        return topic not in self._switched and "remote.storage.enable" in image.topic_configs.get(topic, {})
+
+    def _manifest(self, key: PartitionKey, stamp: tuple[int, int], rule: str) -> Manifest:
+        directory = partition_directory(*key)
+        path = directory + manifest_name(Stamp(*stamp))
+        if path not in self._manifests:
+            head = decode_head(self._object(path, rule))
+            self._manifests[path] = completed(head, [self._object(directory + page.name, rule) for page in head.pages])
+        for name in self._manifests[path].names():
+            self._object(directory + name, rule)
+        return self._manifests[path]
+
+    def _object(self, key: str, rule: str) -> bytes:
+        if key not in self._store.objects:
+            raise Violation(rule, f"{key} is not in the store")
+        return self._store.objects[key]
+
+    # --- at each look
+
+    def _check_written_once(self) -> None:
+        for key, data in self._store.objects.items():
+            if key.startswith(TOPICS) and self._keys.get(key, data) != data:
+                raise Violation("objects-are-written-once", f"{key} was replaced")
+
+    def _check_recorded(self, key: PartitionKey, remote: RemoteLog) -> None:
+        """The objects of the recorded manifest exist, and have the committed batches. No transaction in them is open."""
+        ledger = self._model.ledgers[key]
+        for segment in self._manifest(key, remote.manifest, "remote-is-committed").segments:
+            path = partition_directory(*key) + segment.name
+            if path in self._checked:
+                continue
+            self._checked.add(path)
+            data = self._store.objects[path][: segment.size]
+            headers = [header for _, header in iterate_headers(data)]
+            for position, header in iterate_headers(data):
+                check_crc(data[position : position + header.size], header)
+            if headers != _between(ledger, segment.base_offset, segment.end_offset):
+                raise Violation("remote-is-committed", f"{path} has other batches than {self._name(key)} has committed")
+            marked_to = {header.producer_id: header.base_offset for header in ledger.headers if header.is_control}
+            if any(header.is_transactional and marked_to.get(header.producer_id, -1) < header.base_offset for header in headers):
+                raise Violation("remote-is-stable", f"{path} has a record of an open transaction")
+
+    def _check_bucket_alone(self) -> None:
+        """After a disaster at this instant, the newest manifest of each partition would be complete."""
+        for key, stamp in newest_manifests(self._store.objects).items():
+            remote = self._model.newest.remote(*key)
+            if remote is not None and remote.manifest_epoch >= 0:
+                self._manifest(key, stamp, "newest-manifest-is-complete")
+
+    def _check_no_gap(self) -> None:
+        """A replica deletes only what is recorded as uploaded or deleted."""
+        for key, copies in self._model.copies.items():
+            start = max((copy.stand.log_start for copy in copies.values()), default=0)
+            remote = self._model.newest.remote(*key) or RemoteLog()
+            if start > remote.end_offset and key in self._partitions() and self._is_steady(key):
+                raise Violation("retained-is-somewhere", f"{self._name(key)}: a replica starts at {start}, recorded is {remote}")
+
+    def _note_uncommitted(self) -> None:
+        for key, copies in self._model.copies.items():
+            for copy in copies.values():
+                if copy.stand.log_end > copy.stand.high_watermark:
+                    size = sum(header.size for header in copy.headers if header.base_offset >= copy.ledger.end)
+                    self._uncommitted_max[key] = max(size, self._uncommitted_max.get(key, 0))
+
+    def _check_retention(self, key: PartitionKey, start: int) -> None:
+        """At least `retention.bytes` stay, and everything if there is no limit. Wall clocks differ too much to check ages."""
+        topic, ledger = self._model.newest.topic_names[key[0]], self._model.ledgers[key]
+        if topic in self._trimmed or not self._is_steady(key) or "retention.ms" in self._model.newest.topic_configs[topic]:
+            return
+        limit = self._config(key).retention_bytes
+        left = sum(header.size for header in _between(ledger, start, ledger.end)) + self._uncommitted_max.get(key, 0)
+        if limit < 0 or left < limit:
+            raise Violation("retention-keeps-enough", f"{self._name(key)} starts at {start}: {left} bytes of {limit} are left")
+
+    # --- at the end
+
+    def unfinished(self, *, trusts_clocks: bool) -> str | None:
+        """What tiering has still to do now that no record is written any more: upload, expire, delete orphans."""
+        expected: set[str] = set()
+        for key in self._model.states:
+            remote = self._model.newest.remote(*key) or RemoteLog()
+            manifest = self._manifest(key, remote.manifest, "remote-is-committed") if remote.manifest_epoch >= 0 else None
+            expected |= {partition_directory(*key) + name for name in manifest.names()} if manifest else set()
+            is_checked = key in self._partitions() and self._is_steady(key)
+            if is_checked and (lack := self._lack(key, remote, manifest, trusts_clocks)) is not None:
+                return f"{self._name(key)}: {lack}"
+        orphans = [key for key in self._store.objects if key.startswith(TOPICS) and key not in expected and self._is_swept(key)]
+        return f"{orphans[0]} is an orphan" if orphans else None
+
+    def _is_swept(self, path: str) -> bool:
+        """What a leader has written in vain stays until it records a later manifest, or its epoch ends."""
+        key = parse_key(path)
+        if key is None or (state := self._model.states.get(key[:2])) is None:
+            return True
+        remote = self._model.newest.remote(*key[:2]) or RemoteLog()
+        is_older = key.stamp < (remote.manifest if remote.manifest_epoch >= 0 else (state.leader_epoch, 0))
+        return is_older and self._model.ledgers[key[:2]].excuse is None
+
+    def _lack(self, key: PartitionKey, remote: RemoteLog, manifest: Manifest | None, trusts_clocks: bool) -> str | None:
+        config, copies = self._config(key), self._model.copies.get(key, {})
+        leader = copies.get(self._model.states[key].leader)
+        if leader is None or remote.end_offset < leader.partition.last_stable_offset:
+            return f"only {remote} is uploaded"
+        if manifest is not None and manifest.segments:
+            if manifest.segments[0].end_offset <= remote.start_offset:
+                return f"{manifest.segments[0].name} has expired, and is still listed"
+            if 0 <= config.retention_bytes <= manifest.size - manifest.segments[0].size:
+                return f"{manifest.size} bytes are kept, the limit is {config.retention_bytes}"
+        if config.quorumlog_dedup_window_ms or remote.end_offset < leader.stand.log_end:
+            return None
+        for copy in copies.values():
+            if trusts_clocks and config.local_retention_ms >= 0 and copy.partition.size and not copy.is_frozen:
+                return f"{copy} still has {copy.partition.size} bytes"
+        closed = leader.partition.log.segments[1:]
+        if 0 <= config.local_retention_bytes <= sum(segment.size for segment in closed) and closed:
+            return f"{leader} still has {leader.partition.size} bytes"
+        return None
+
+    def retained(self) -> list[tuple[PartitionKey, str, int]]:
+        """The partitions that must be readable, each with its topic and its end."""
+        names, ledgers = self._model.newest.topic_names, self._model.ledgers
+        return [(key, names[key[0]], ledgers[key].end) for key in self._partitions() if not names[key[0]].startswith("__")]
+
+    def check_read(self, key: PartitionKey, start: int, headers: list[BatchHeader]) -> None:
+        """A consumer has read these batches, each with a valid CRC, from the earliest offset on."""
+        ledger, remote = self._model.ledgers[key], self._model.newest.remote(*key) or RemoteLog()
+        if self._is_steady(key) and start > remote.start_offset:
+            raise Violation("retained-reads-back", f"{self._name(key)} is read from offset {start}, recorded is {remote}")
+        if headers != _between(ledger, start, headers[-1].next_offset if headers else start):
+            raise Violation("retained-reads-back", f"{self._name(key)} has other batches from offset {start} than were committed")
+
+
+def _between(ledger: Ledger, start: int, end: int) -> list[BatchHeader]:
+    return [header for header in ledger.headers if header.next_offset > start and header.base_offset < end and start < end]
