@@ -26,6 +26,7 @@ from .image import NO_LEADER, Image, PartitionState
 from .records import (
     BrokerChange,
     BrokerRecord,
+    BucketRecord,
     ConfigRecord,
     LevelRecord,
     PartitionChange,
@@ -33,6 +34,7 @@ from .records import (
     ProbationRecord,
     ProducerIds,
     Record,
+    RemoteRecord,
     RemoveTopic,
     TopicRecord,
     UnregisterBroker,
@@ -42,7 +44,8 @@ from .replay import replay
 RECORDS_KEPT_MAX = 5_000
 RECORDS_PER_ENTRY_MAX = 200  # that become events of their own
 EVENTS_PER_PAGE = 200
-NO_EVENTS = (ProducerIds, AclRecord, CredentialRecord, QuotaRecord, TokenRecord)  # the audit log has those of access
+OF_ACCESS = (AclRecord, CredentialRecord, QuotaRecord, TokenRecord)  # the audit log has these
+NO_EVENTS = (ProducerIds, BucketRecord, RemoteRecord, *OF_ACCESS)
 NO_ACCESS = Access()
 SHOWN_KEYS = BROKER_SETTINGS.keys() | TOPIC_SETTINGS.keys() | GROUP_SETTINGS.keys()
 

@@ -141,3 +141,17 @@ async def test_prefetching_does_not_keep_out_a_large_object() -> None:
     await stage.settle()
     read = await asyncio.wait_for(asyncio.gather(stage.read_all(partition), stage.read(partition, 13)), 20.0)
     assert len(list(iterate_headers(read[0]))) == 39
+
+
+@on_virtual_time
+async def test_a_reader_of_committed_records_waits_for_one_object() -> None:
+    stage = Stage()
+    partition = await stage.topic()
+    write(partition, [b"aborted"], producer_id=1)
+    stage.fill(partition, 200)
+    end(partition, producer_id=1, commit=False)
+    stage.fill(partition, 0)
+    await stage.settle()
+    stage.objects.faults = ObjectFaults(delay_s=0.1)
+    read = await asyncio.wait_for(stage.read(partition, 0, isolation_committed=True), 0.15)
+    assert [(one.producer_id, one.first_offset, one.last_offset) for one in read.aborted] == [(1, 0, 201)]

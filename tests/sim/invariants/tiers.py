@@ -3,8 +3,16 @@
 from quorumlog.local.memory.objects import MemoryObjects
 from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.image import Image, RemoteLog
-from quorumlog.partitions.remote.layout import TOPICS, Stamp, manifest_name, newest_manifests, parse_key, partition_directory
-from quorumlog.partitions.remote.manifest import Manifest, completed, decode_head
+from quorumlog.partitions.remote.layout import (
+    MANIFESTS,
+    TOPICS,
+    Stamp,
+    manifest_name,
+    newest_manifests,
+    parse_key,
+    partition_directory,
+)
+from quorumlog.partitions.remote.manifest import Manifest, RemoteSegment, completed, decode_head
 from quorumlog.wire.batches import BatchHeader, check_crc, iterate_headers
 from tests.sim.clients.plan import WorkloadPlan
 
@@ -23,7 +31,8 @@ class TierWatch:
         self._image = Image("")
         self._keys: dict[str, bytes] = {}  # as they were at the last look
         self._manifests: dict[str, Manifest] = {}  # by key
-        self._checked: set[str] = set()  # segments
+        self._listed: dict[str, frozenset[str]] = {}  # the keys in each of them
+        self._checked: set[tuple[PartitionKey, RemoteSegment]] = set()
         self._uncommitted_max: dict[PartitionKey, int] = {}  # bytes that a replica has had above the committed end
 
     def look(self) -> None:
@@ -37,8 +46,8 @@ class TierWatch:
                     self._check_recorded(key, remote)
                 if remote is not None and remote.start_offset > (0 if before is None else before.start_offset):
                     self._check_retention(key, remote.start_offset)
-                if remote is not None and before is not None and remote.end_offset < before.end_offset and self._is_steady(key):
-                    raise Violation("remote-log-grows", f"{self._name(key)}: {remote} came after {before}")
+                if remote is not None and before is not None and _goes_back(before, remote) and self._is_steady(key):
+                    raise Violation("remote-offsets-rise", f"{self._name(key)}: {remote} came after {before}")
             self._check_bucket_alone()
             self._image, self._keys = image, dict(objects)
         self._check_no_gap()
@@ -64,8 +73,9 @@ class TierWatch:
         if path not in self._manifests:
             head = decode_head(self._object(path, rule))
             self._manifests[path] = completed(head, [self._object(directory + page.name, rule) for page in head.pages])
-        for name in self._manifests[path].names():
-            self._object(directory + name, rule)
+            self._listed[path] = frozenset(directory + name for name in self._manifests[path].names())
+        if not self._store.objects.keys() >= self._listed[path]:
+            self._object(min(self._listed[path] - self._store.objects.keys()), rule)
         return self._manifests[path]
 
     def _object(self, key: str, rule: str) -> bytes:
@@ -83,11 +93,11 @@ class TierWatch:
     def _check_recorded(self, key: PartitionKey, remote: RemoteLog) -> None:
         """The objects of the recorded manifest exist, and have the committed batches. No transaction in them is open."""
         ledger = self._model.ledgers[key]
-        for segment in self._manifest(key, remote.manifest, "remote-is-committed").segments:
+        for segment in reversed(self._manifest(key, remote.manifest, "remote-is-committed").segments):
+            if (key, segment) in self._checked:
+                break
+            self._checked.add((key, segment))
             path = partition_directory(*key) + segment.name
-            if path in self._checked:
-                continue
-            self._checked.add(path)
             data = self._store.objects[path][: segment.size]
             headers = [header for _, header in iterate_headers(data)]
             for position, header in iterate_headers(data):
@@ -100,7 +110,7 @@ class TierWatch:
 
     def _check_bucket_alone(self) -> None:
         """After a disaster at this instant, the newest manifest of each partition would be complete."""
-        for key, stamp in newest_manifests(self._store.objects).items():
+        for key, stamp in newest_manifests(key for key in self._store.objects if MANIFESTS in key).items():
             remote = self._model.newest.remote(*key)
             if remote is not None and remote.manifest_epoch >= 0:
                 self._manifest(key, stamp, "newest-manifest-is-complete")
@@ -138,7 +148,7 @@ class TierWatch:
         for key in self._model.states:
             remote = self._model.newest.remote(*key) or RemoteLog()
             manifest = self._manifest(key, remote.manifest, "remote-is-committed") if remote.manifest_epoch >= 0 else None
-            expected |= {partition_directory(*key) + name for name in manifest.names()} if manifest else set()
+            expected |= self._listed[partition_directory(*key) + manifest_name(manifest.stamp)] if manifest else set()
             is_checked = key in self._partitions() and self._is_steady(key)
             if is_checked and (lack := self._lack(key, remote, manifest, trusts_clocks)) is not None:
                 return f"{self._name(key)}: {lack}"
@@ -190,3 +200,7 @@ class TierWatch:
 
 def _between(ledger: Ledger, start: int, end: int) -> list[BatchHeader]:
     return [header for header in ledger.headers if header.next_offset > start and header.base_offset < end and start < end]
+
+
+def _goes_back(before: RemoteLog, after: RemoteLog) -> bool:
+    return after.start_offset < before.start_offset or after.end_offset < before.end_offset
