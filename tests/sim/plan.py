@@ -10,6 +10,7 @@ from tests.sim.clients.access_plan import AccessPlan
 from tests.sim.clients.group_plan import GroupsPlan
 from tests.sim.clients.plan import WorkloadPlan
 from tests.sim.clients.schedule_plan import SchedulesPlan
+from tests.sim.clients.share_plan import SharesPlan
 from tests.sim.clients.transaction_plan import TransactionsPlan
 from tests.sim.steps import COORDINATOR, HERE, STEPS
 
@@ -67,6 +68,7 @@ class Plan:
     access: AccessPlan | None = None  # ACLs that change beside it; only then they are enforced
     bounds_delays: bool = False  # its one fault is a sickness, which must not be felt
     schedules: SchedulesPlan | None = None  # delayed records beside it
+    shares: SharesPlan | None = None  # share groups beside it
 
     def without_faults(self, numbers: set[int]) -> "Plan":
         return replace(self, faults=tuple(fault for number, fault in enumerate(self.faults) if number not in numbers))
@@ -85,6 +87,9 @@ class Plan:
 
     def without_schedules(self, numbers: set[int]) -> "Plan":
         return self if self.schedules is None else replace(self, schedules=self.schedules.without(numbers))
+
+    def without_shares(self, numbers: set[int]) -> "Plan":
+        return self if self.shares is None else replace(self, shares=self.shares.without(numbers))
 
     def describe(self) -> str:
         return json.dumps(asdict(self.options))

@@ -7,15 +7,16 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from tests.sim.clients.access_plan import draw_access
-from tests.sim.clients.compaction_plan import draw_compacted, draw_compaction_settings
+from tests.sim.clients.compaction_plan import OFFSETS_TOPIC, draw_compacted, draw_compaction_settings
 from tests.sim.clients.dedup_plan import draw_events
 from tests.sim.clients.deletion_plan import with_deletions
 from tests.sim.clients.group_plan import draw_group_settings, draw_groups, draw_produced
-from tests.sim.clients.plan import WorkloadPlan
+from tests.sim.clients.plan import ClientPlan, Op, WorkloadPlan
 from tests.sim.clients.schedule_plan import draw_schedule_settings, draw_schedules
+from tests.sim.clients.share_plan import draw_share_settings, draw_shares
 from tests.sim.clients.steady_plan import draw_steady
 from tests.sim.clients.tiering_plan import draw_tiering_settings, with_tiering
-from tests.sim.clients.transaction_plan import draw_input, draw_more, draw_transaction_settings, draw_transactions
+from tests.sim.clients.transaction_plan import OUTPUT, draw_input, draw_more, draw_transaction_settings, draw_transactions
 from tests.sim.clients.workload import draw_workload
 from tests.sim.invariants.sight import Violation
 from tests.sim.plan import (
@@ -154,6 +155,20 @@ def draw_delays_plan(seed: int) -> Plan:
     return replace(plan, options=options, faults=faults, schedules=draw_schedules(rng, nodes, lasts_s))
 
 
+def draw_shares_plan(seed: int) -> Plan:
+    """The same kinds of clusters and faults, with share groups. In some runs they also read the output of transactions."""
+    rng, plan = _draw_apart(seed, "shares", lambda rng: draw_transaction_settings(rng) | draw_share_settings(rng))
+    nodes, lasts_s = plan.options.nodes, plan.heal_at_s
+    if rng.random() < 0.25:
+        transactions = draw_transactions(rng, lasts_s)
+        workload = draw_input(rng, nodes, transactions, lasts_s)
+        return replace(plan, workload=workload, transactions=transactions, shares=draw_shares(rng, nodes, lasts_s, (OUTPUT,)))
+    compactions = tuple(Op(lasts_s * part / 4, 0, "compact-topic", OFFSETS_TOPIC, count=part) for part in (1, 2, 3))
+    return replace(
+        plan, workload=WorkloadPlan((), (ClientPlan("admin"),), compactions), shares=draw_shares(rng, nodes, lasts_s, ())
+    )
+
+
 def draw_access_plan(seed: int) -> Plan:
     """The same kinds of clusters and faults, with ACLs that are enforced and change."""
     rng, plan = _draw_apart(seed, "access", lambda _: {})
@@ -208,6 +223,7 @@ DRAWINGS: dict[str, Callable[[int], Plan]] = {
     "transactions": draw_transactions_plan,
     "dedup": draw_dedup_plan,
     "delays": draw_delays_plan,
+    "shares": draw_shares_plan,
     "access": draw_access_plan,
     "scrub": draw_scrub_plan,
     "voters": draw_voters_plan,

@@ -24,6 +24,7 @@ class Shrinker:
         self._leave_out(lambda plan: len(plan.transactions.ops) if plan.transactions else 0, Plan.without_transactions)
         self._leave_out(lambda plan: len(plan.access.ops) if plan.access else 0, Plan.without_access)
         self._leave_out(lambda plan: len(plan.schedules.ops) if plan.schedules else 0, Plan.without_schedules)
+        self._leave_out(lambda plan: len(plan.shares.sends) if plan.shares else 0, Plan.without_shares)
         self._leave_out(lambda plan: len(plan.faults), Plan.without_faults)
 
     def _leave_out(self, count: Callable[[Plan], int], without: Callable[[Plan, set[int]], Plan]) -> None:

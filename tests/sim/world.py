@@ -32,6 +32,7 @@ from tests.sim.clients.client import Client
 from tests.sim.clients.group_workload import GroupWorkload
 from tests.sim.clients.operator import Operator, is_balanced_continuously, placements, still_uneven, still_used
 from tests.sim.clients.schedule_workload import ScheduleWorkload
+from tests.sim.clients.share_workload import ShareWorkload
 from tests.sim.clients.transaction_workload import TransactionWorkload
 from tests.sim.clients.workload import Hang, Workload
 from tests.sim.faults import find_victim, strike
@@ -39,6 +40,7 @@ from tests.sim.invariants.access import AccessWatch
 from tests.sim.invariants.delays import DelayWatch
 from tests.sim.invariants.schedules import DelayedOnce
 from tests.sim.invariants.shards import ShardWatch
+from tests.sim.invariants.shares import judge_shares
 from tests.sim.invariants.sight import Sight, Violation
 from tests.sim.invariants.tiers import TierWatch
 from tests.sim.invariants.watch import Watch
@@ -53,6 +55,7 @@ FINISH_WITHIN_S = 60.0
 BALANCED_WITHIN_S, BALANCE_RESTS_S = 90.0, 12.0  # the balancer looks every 5 s
 OUT_OF_SERVICE_WITHIN_S = 30.0
 GROUPS_SETTLE_WITHIN_S = 40.0
+SHARES_FINISH_WITHIN_S = 120.0  # the records of one key go one by one, each with its back-offs
 IN_SYNC_WITHIN_S = 30.0
 STOP_WITHIN_S = 30.0
 SCRUBBED_WITHIN_S = 20.0
@@ -102,6 +105,7 @@ class World:
         self._transactions: TransactionWorkload | None = None
         self._access: AccessWorkload | None = None
         self._schedules: ScheduleWorkload | None = None
+        self._shares: ShareWorkload | None = None
         self._delayed = DelayedOnce(self.watch.model, lambda: self.loop.now)
         self._clients = Process("clients")
         self._operator: Operator | None = None  # comes with the first task
@@ -135,10 +139,15 @@ class World:
         self._transactions = clients.main.context.run(self._make_transactions)
         self._access = clients.main.context.run(self._make_access)
         self._schedules = clients.main.context.run(self._make_schedules)
+        self._shares = clients.main.context.run(self._make_shares)
         for fault in self.plan.faults:
             self.loop.call_at(self.loop.time() + fault.at_s, self._strike, fault)
         running = self.loop.create_task(workload.run(), context=clients.main.context.copy())
-        beside = [one.run() for one in (self._groups, self._transactions, self._schedules, self._access) if one is not None]
+        beside = [
+            one.run()
+            for one in (self._groups, self._transactions, self._schedules, self._shares, self._access)
+            if one is not None
+        ]
         tasks = [self.loop.create_task(one, context=clients.main.context.copy()) for one in beside]
         await asyncio.sleep(self.plan.heal_at_s)
         self._heal()
@@ -190,6 +199,13 @@ class World:
         rng = random.Random(f"{self.plan.seed} schedules")
         return ScheduleWorkload(self.plan.schedules, self.wire, sorted(self.machines), rng, lambda: self.loop.now, self._delayed)
 
+    def _make_shares(self) -> ShareWorkload | None:
+        if self.plan.shares is None:
+            return None
+        return ShareWorkload(
+            self.plan.shares, self.wire, sorted(self.machines), random.Random(f"{self.plan.seed} shares"), self.note
+        )
+
     def _make_workload(self) -> Workload:
         return Workload(
             self.plan.workload,
@@ -228,6 +244,11 @@ class World:
             finishing = self._groups.finish(self._committed_ends(), GROUPS_SETTLE_WITHIN_S, self._check_shards)
             await self.loop.create_task(finishing, context=clients.main.context.copy())
             await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+            self._check_shards()
+        if self._shares is not None:
+            await self.loop.create_task(self._shares.finish(SHARES_FINISH_WITHIN_S), context=clients.main.context.copy())
+            await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+            self.note(judge_shares(self._shares.books, self._sight(), self.watch.model))
             self._check_shards()
         if self._access is not None:
             await self.loop.create_task(self._access.finish(), context=clients.main.context.copy())
@@ -534,6 +555,8 @@ class World:
                 self._access_watch.look(sight)
             if self.plan.schedules is not None:
                 self._delayed.look()
+            for book in self._shares.books if self._shares is not None else ():
+                book.look(sight)
             if self.delays is not None:
                 self.delays.look(sight)
 

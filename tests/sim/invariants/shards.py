@@ -11,6 +11,7 @@ from quorumlog.coordinators.groups.classic.group import ClassicGroup, State
 from quorumlog.coordinators.groups.consumer.group import NOT_LOGGED, ConsumerGroup
 from quorumlog.coordinators.groups.offsets import _committed
 from quorumlog.coordinators.groups.shard import GroupShard
+from quorumlog.coordinators.groups.share.group import ShareGroup
 from quorumlog.node.coordination.led_groups import LedGroups
 from quorumlog.node.coordination.led_shard import State as LedState
 from quorumlog.node.coordination.shard_log import replay_batches
@@ -111,6 +112,8 @@ def logged_state(shard: GroupShard) -> Mapping[str, object]:
     for group_id, group in shard._context.groups.items():
         if isinstance(group, ConsumerGroup):
             state[f"group {group_id}"] = {name: value for name, value in vars(group).items() if name not in NOT_LOGGED}
+        elif isinstance(group, ShareGroup):
+            state[f"group {group_id}"] = group.epoch, group.members, group.positions
         elif isinstance(group, ClassicGroup) and not _is_between_records(group):
             state[f"group {group_id}"] = _classic(group)
     return state

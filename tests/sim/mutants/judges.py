@@ -62,6 +62,13 @@ def dedup(seed: int) -> str | None:
     return run_seed(seed, "dedup").failure
 
 
+def shares(seed: int) -> str | None:
+    """The whole cluster, with share groups."""
+    from tests.sim.run import run_seed
+
+    return run_seed(seed, "shares").failure
+
+
 def access(seed: int) -> str | None:
     """The whole cluster, with ACLs that change."""
     from tests.sim.run import run_seed
@@ -147,6 +154,7 @@ JUDGES: dict[str, Judge] = {
     "compaction": compaction,
     "transactions": transactions,
     "dedup": dedup,
+    "shares": shares,
     "access": access,
     "scrub": scrub,
     "voters": voters,

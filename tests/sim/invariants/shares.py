@@ -1,0 +1,255 @@
+"""What the members of a share group have seen, judged at the end of a run against the logs and the dead letters.
+
+Times are those of the clients. A request that was sent after a response was received has come after it on every node.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import pairwise
+
+from quorumlog.partitions.partition import Partition, Role
+from quorumlog.wire.batches import iterate_headers
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.records.markers import read_marker
+from quorumlog.wire.records.record import Record, iterate_records
+
+from .model import Model
+from .sight import Sight, Violation
+
+GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
+CLOCK_MARGIN = 0.9  # the clocks of nodes drift
+PREFIX = "__dlq.errors."
+
+Key = tuple[str, int]
+
+
+@dataclass(slots=True, eq=False)
+class Session:
+    node_id: int
+    epoch: int = 0
+    wanted: list[Key] = field(default_factory=list)
+    open_at: float = 0.0  # the node still had it after this time
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Delivery:
+    key: Key
+    offset: int
+    count: int
+    record: Record | None
+    member: str
+    session: Session
+    asked_at: float
+    received_at: float
+
+    def __str__(self) -> str:
+        return f"delivery {self.count} to {self.member} by node {self.session.node_id} ({self.asked_at:.4f} to {self.received_at:.4f} s)"
+
+
+@dataclass(slots=True)
+class Acknowledged:
+    delivery: Delivery
+    kind: int
+    sent_at: float
+    confirmed_at: float | None = None
+
+
+@dataclass(slots=True)
+class Fate:
+    """Of one record."""
+
+    name: str
+    deliveries: list[Delivery] = field(default_factory=list)
+    acknowledgments: list[Acknowledged] = field(default_factory=list)
+    letters: list[Record] = field(default_factory=list)
+
+    def sent(self, *kinds: int) -> list[Acknowledged]:
+        return [one for one in self.acknowledgments if one.kind in kinds]
+
+
+class ShareBook:
+    """Owned by the workload; its members add to the two lists."""
+
+    def __init__(self, group: str, topics: tuple[str, ...], settings: Mapping[str, str]) -> None:
+        self.group, self.topics = group, topics
+        self.deliveries: list[Delivery] = []
+        self.acknowledgments: list[Acknowledged] = []
+        self._settings = settings
+        self._limit = int(settings["share.delivery.count.limit"])
+        self._serving: dict[tuple[int, Key], object] = {}  # by node
+        self._changes: defaultdict[Key, list[float]] = defaultdict(list)  # when a leader has loaded the position
+
+    def look(self, sight: Sight) -> None:
+        for node_id in sight.moved:
+            if (node := sight.nodes.get(node_id)) is None:
+                continue
+            for share in node.services.shares:
+                if share.group_id == self.group and share.deliveries is not None:
+                    key = (share.partition.tp.topic, share.partition.tp.partition)
+                    if self._serving.get((node_id, key)) is not share:
+                        self._serving[node_id, key] = share
+                        self._changes[key].append(sight.now)
+
+    def judge(self, logs: Mapping[Key, "Log"], letters: list[Record]) -> None:
+        """Every record has been finished. Raises Violation."""
+        fates = self._fates(letters)
+        for (key, offset), fate in fates.items():
+            self._check_contents(fate, logs[key], offset)
+            self._check_final(fate)
+            self._check_holders(fate, key)
+            self._check_letters(fate, logs[key].records.get(offset))
+        for key, log in logs.items():
+            if key[0] in self.topics:
+                due = {offset: record for offset, record in log.records.items() if not self._hides(log, offset)}
+                of_records = [(record, fates.get((key, offset), Fate(self._name(key, offset)))) for offset, record in due.items()]
+                _check_finished(of_records)
+                if self._settings["share.ordering"] == "key":
+                    _check_order(of_records)
+
+    def _name(self, key: Key, offset: int) -> str:
+        return f"group {self.group}, offset {offset} of {key[0]}-{key[1]}"
+
+    def _fates(self, letters: list[Record]) -> dict[tuple[Key, int], Fate]:
+        fates: dict[tuple[Key, int], Fate] = {}
+
+        def fate(key: Key, offset: int) -> Fate:
+            return fates.setdefault((key, offset), Fate(self._name(key, offset)))
+
+        for delivery in self.deliveries:
+            fate(delivery.key, delivery.offset).deliveries.append(delivery)
+        for one in self.acknowledgments:
+            fate(one.delivery.key, one.delivery.offset).acknowledgments.append(one)
+        for letter in letters:
+            if (context := _context(letter))["group"] == self.group:
+                fate((context["topic"], int(context["partition"])), int(context["offset"])).letters.append(letter)
+        return fates
+
+    def _hides(self, log: "Log", offset: int) -> bool:
+        return offset in log.aborted and self._settings["share.isolation.level"] == "read_committed"
+
+    def _check_contents(self, fate: Fate, log: "Log", offset: int) -> None:
+        for one in fate.deliveries:
+            if self._hides(log, offset) or one.record is None or one.record != log.records.get(offset, one.record):
+                raise Violation("delivers-the-log", f"{fate.name}: {one} has {one.record}, which the group must not get")
+
+    def _check_final(self, fate: Fate) -> None:
+        for ended in fate.sent(ACCEPT, REJECT):
+            for one in fate.deliveries:
+                if ended.confirmed_at is not None and one.asked_at >= ended.confirmed_at:
+                    raise Violation(
+                        "finished-stays-finished", f"{fate.name} was finished at {ended.confirmed_at:.4f} s; then {one}"
+                    )
+
+    def _check_holders(self, fate: Fate, key: Key) -> None:
+        lock_s = int(self._settings["share.record.lock.duration.ms"]) / 1000 * CLOCK_MARGIN
+        for first, second in pairwise(sorted(fate.deliveries, key=lambda one: (one.count, one.received_at))):
+            is_undisturbed = not any(first.asked_at <= at <= second.received_at for at in self._changes[key])
+            if second.count > self._limit or (first.count == second.count and (first.count < self._limit or is_undisturbed)):
+                raise Violation("deliveries-are-counted", f"{fate.name}: {first}, and {second}")
+            if not is_undisturbed or first.session.open_at < second.received_at:
+                continue
+            released = [
+                one for one in fate.sent(RELEASE) if one.sent_at <= second.received_at and one.delivery.member == first.member
+            ]
+            if not any(one.sent_at >= first.asked_at for one in released) and second.received_at < first.asked_at + lock_s:
+                raise Violation("one-holder-at-a-time", f"{fate.name}: {second} while the lock of {first} lasts")
+            pause_s = (
+                min(int(self._settings["share.backoff.ms"]) << (first.count - 1), int(self._settings["share.backoff.max.ms"]))
+                / 1000
+            )
+            for one in released:
+                is_in_time = one.delivery is first and one.confirmed_at is not None and one.confirmed_at < first.asked_at + lock_s
+                if is_in_time and second.received_at < one.sent_at + pause_s * CLOCK_MARGIN:
+                    raise Violation("released-backs-off", f"{fate.name} was released at {one.sent_at:.4f} s; then {second}")
+
+    def _check_letters(self, fate: Fate, record: Record | None) -> None:
+        for letter in fate.letters:
+            context = _context(letter)
+            count, message = int(context["delivery.count"]), context["message"]
+            has_cause = (
+                ("rejected" in message and fate.sent(REJECT))
+                or ("exceeded" in message and count == self._limit)
+                or ("expired" in message and self._settings["share.record.expiry.ms"] != "-1")
+            )
+            if (
+                not has_cause
+                or any(one.count > count for one in fate.deliveries)
+                or context["id"] != _context(fate.letters[0])["id"]
+            ):
+                raise Violation("letters-have-a-cause", f"{fate.name}: {context}, after {[str(one) for one in fate.deliveries]}")
+            if record is not None and (letter.key, letter.value) != (record.key, record.value):
+                raise Violation("letters-have-a-cause", f"{fate.name} is {record}, and its letter {letter}")
+
+
+def judge_shares(books: list[ShareBook], sight: Sight, model: Model) -> str:
+    """Says what was judged. Raises Violation."""
+    if model.excused:
+        return "share groups are not judged: a partition was excused"
+    led = [one for node in sight.nodes.values() for one in node.replicas.partitions.values() if one.role is Role.LEADER]
+    try:
+        logs = {(one.tp.topic, one.tp.partition): Log(one) for one in led if not one.tp.topic.startswith("_")}
+    except ClusterError as error:
+        if error.code is not ErrorCode.kafka_storage_error:
+            raise
+        return "share groups are not judged: this look has met planted damage"
+    letters = [record for key, log in logs.items() if key[0].startswith("dlq.") for record in log.records.values()]
+    for book in books:
+        book.judge(logs, letters)
+    return f"share groups are judged: {sum(len(book.deliveries) for book in books)} deliveries, {len(letters)} letters"
+
+
+def _check_finished(of_records: list[tuple[Record, Fate]]) -> None:
+    for _, fate in of_records:
+        if not fate.letters and not fate.sent(ACCEPT):
+            raise Violation("accepted-or-dead", f"{fate.name} is lost, after {[str(one) for one in fate.deliveries]}")
+
+
+def _check_order(of_records: list[tuple[Record, Fate]]) -> None:
+    earlier: defaultdict[bytes | None, list[Fate]] = defaultdict(list)
+    for record, fate in of_records:
+        if record.key is not None and fate.deliveries:
+            first = min(fate.deliveries, key=lambda one: one.received_at)
+            for before in earlier[record.key]:
+                if (problem := _overtaken(before, first)) is not None:
+                    raise Violation("keys-stay-in-order", f"{fate.name} had {first}, and the earlier {before.name} {problem}")
+        earlier[record.key].append(fate)
+
+
+def _overtaken(before: Fate, first: Delivery) -> str | None:
+    for one in before.deliveries:
+        if one.asked_at >= first.received_at or (one.session is first.session and one.asked_at >= first.asked_at):
+            return f"had {one}"
+    ends_by_itself = any("rejected" not in _context(letter)["message"] for letter in before.letters)
+    is_ended = any(one.sent_at <= first.received_at for one in before.sent(ACCEPT, REJECT))
+    return None if ends_by_itself or is_ended else "was not finished"
+
+
+def _context(letter: Record) -> dict[str, str]:
+    return {name.removeprefix(PREFIX): (value or b"").decode() for name, value in letter.headers if name.startswith(PREFIX)}
+
+
+class Log:
+    """The committed records of a leader, and which of them are aborted."""
+
+    def __init__(self, partition: Partition) -> None:
+        self.records: dict[int, Record] = {}
+        self.aborted: set[int] = set()
+        in_transactions: defaultdict[int, list[int]] = defaultdict(list)
+        for batch, header in _batches(partition):
+            if header.is_control:
+                marker, offsets = read_marker(batch, header), in_transactions.pop(header.producer_id, [])
+                self.aborted.update(() if marker is None or marker.is_commit else offsets)
+                continue
+            found = {record.offset: record for record in iterate_records(batch, header, decompressed_bytes_max=1 << 26)}
+            self.records |= found
+            in_transactions[header.producer_id] += found if header.is_transactional else ()
+
+
+def _batches(partition: Partition) -> Iterator[tuple]:
+    offset = partition.log_start_offset
+    while offset < partition.high_watermark:
+        read = partition.reader.read(offset, max_bytes=1 << 20)
+        data, offset = b"".join(read.buffers), read.next_offset
+        for position, header in iterate_headers(data):
+            yield data[position : position + header.size], header
