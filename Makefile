@@ -90,6 +90,7 @@ million: $(INSTALLED) ## a million rows through change capture and the outbox wh
 POSTGRES_18 ?= /var/tmp/quorumlog-postgresql-18
 MYSQL ?= /var/tmp/quorumlog-mysql
 MONGODB ?= /var/tmp/quorumlog-mongodb
+SEAWEEDFS ?= /var/tmp/quorumlog-seaweedfs
 
 nightly: $(INSTALLED) ## what is too long for CI: fresh seeds, planted bugs, all engines and connectors, then `make chaos million reactions foreign-suites tutorials pages`; a missing program is a failure
 	$(BIN)/python -m tests.sim fresh --count 100
@@ -104,6 +105,9 @@ nightly: $(INSTALLED) ## what is too long for CI: fresh seeds, planted bugs, all
 	CI=true $(BIN)/python -m tests.connect.mysql_oracle --count 300
 	PATH="$(MYSQL)/bin:$$PATH" $(BIN)/python -m tests.connect.mysql_oracle --count 200 --database mysql
 	PATH="$(MONGODB)/bin:$$PATH" $(BIN)/python -m tests.connect.mongo_oracle --count 200
+	test -x $(SEAWEEDFS)/bin/weed || micromamba create -y -p $(SEAWEEDFS) -c conda-forge seaweedfs
+	CI=true QUORUMLOG_RESTORED_LINES=1000000 PATH="$$PATH:$(SEAWEEDFS)/bin" $(BIN)/python -m pytest -m '' tests/tiering/test_lost_disks.py
+	$(BIN)/python -m tests.tiering.on_kafka
 	CI=true $(BIN)/python -m tests.streams --engine all
 	CI=true $(MAKE) chaos MINUTES=10
 	CI=true $(MAKE) million

@@ -24,7 +24,7 @@ def test_help_lists_every_command(run: Run) -> None:
     """An operator finds all commands, those that are imported late too."""
     result = run("--help")
     assert result.exit_code == 0
-    for command in [*COMMANDS, "format", "node", "rebuild", "voters"]:
+    for command in [*COMMANDS, "format", "restore", "node", "rebuild", "voters"]:
         assert f"  {command} " in result.output
 
 
