@@ -29,7 +29,7 @@ from tests.chaos.round import Course, Round
 from tests.chaos.schedule import Planned
 from tests.chaos.screen import Screen
 from tests.chaos.stage import Stage
-from tests.chaos.targets import Target, TargetError
+from tests.chaos.targets import Ability, Target, TargetError
 from tests.chaos.workloads import WORKLOADS, hanging, start
 
 KEPT = ROOT / ".run" / "chaos"
@@ -58,7 +58,7 @@ def node_settings(_context: click.Context, _parameter: click.Parameter, words: S
 @click.command()
 @click.option("--minutes", default=1.0, show_default=True, help="How long faults are made; healing and judging come on top.")
 @click.option("--seed", type=int, help="Draws the faults and the work; printed, so that a round can be drawn again.")
-@click.option("--target", "target_name", type=click.Choice(["local", "compose"]), default="local", show_default=True)
+@click.option("--target", "target_name", type=click.Choice(["local", "tiered", "compose"]), default="local", show_default=True)
 @click.option("--faults", default="", callback=chosen_faults, help="Only these, separated by commas; by default all.")
 @click.option(
     "--workloads", default="", callback=chosen_workloads, help="What clients do, separated by commas; by default everything."
@@ -105,8 +105,9 @@ def make_target(name: str, settings: Mapping[str, str]) -> Target:
             raise click.UsageError("--set is for the local target; docker-compose.yml holds the settings of the containers")
         return ComposeTarget()
     from tests.chaos.local_target import SETTINGS, LocalTarget
+    from tests.chaos.tiered_target import TieredTarget
 
-    return LocalTarget({**SETTINGS, **settings})
+    return (TieredTarget if name == "tiered" else LocalTarget)({**SETTINGS, **settings})
 
 
 def run(
@@ -125,6 +126,8 @@ def run(
         stage = Stage(target)
         with HistoryWriter(kept / "history.jsonl") as history:
             work = start(target.bootstrap, history=history, seed=seed, kinds=workloads)
+            if Ability.OBJECTS in target.abilities:
+                target.tier(work.topics)
             screen.begin(work)
             course = Round(stage, work, screen).play(plan, minutes * 60)
         screen.doing("judging")

@@ -20,6 +20,8 @@ class Ability(StrEnum):
     """Fill a node's disk, and cut the power of disks (`disks`)."""
     DELAYS = "delays"
     """Make a node's syncs or its links slow (`delay`)."""
+    OBJECTS = "objects"
+    """Kill and start the object store of tiered topics (`objects`)."""
     FILES = "files"
     """Change the files of a stopped node (`data_dirs` is valid for a node that does not run)."""
 

@@ -49,6 +49,7 @@ def test_only_what_was_asked_for() -> None:
         (set(Ability), set()),
         (set(Ability) - {Ability.DISKS}, {"disk-full", "power-loss"}),
         (set(Ability) - {Ability.DELAYS}, {"slow-disk", "slow-link"}),
+        (set(Ability) - {Ability.OBJECTS}, {"kill-object-store"}),
         (set(Ability) - {Ability.ISOLATE}, {"isolate"}),
         (set(Ability) - {Ability.LINKS}, {"bridge", "cut-both-ways", "cut-one-way", "deaf", "leader-alone", "mute"}),
         (set(Ability) - {Ability.FILES}, {"damage-raft", "damage-segment", "damage-store", "replace-disk-of-voter"}),

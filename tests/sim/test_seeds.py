@@ -66,6 +66,7 @@ def test_each_workload_keeps_its_promises_under_faults(workload: str) -> None:
         ("access", "2..6"),  # rules come and go, and each node serves and refuses by those that it has
         ("scrub", "2..6"),  # closed segments rot, and at the end every replica is intact
         ("voters", "2..8"),  # an operator adds and removes voters of the metadata quorum
+        ("tiering", "2..5"),  # topics are tiered, and the object store fails
         ("sick", "2..9"),  # one node is slow, and commits do not wait for it
     ],
 )
@@ -88,6 +89,7 @@ def test_more_seeds(workload: str, seeds: str) -> None:
         ("scrub", "11..11"),
         ("voters", "13..13"),
         ("sick", "11..11"),
+        ("tiering", "2..2"),
     ],
 )
 def test_a_seed_runs_the_same_way_twice(workload: str, seeds: str) -> None:

@@ -23,6 +23,7 @@ from tools.bench import (
     security,
     table,
     targets,
+    tiering,
     validation,
 )
 from tools.bench.commands import commands_command
@@ -170,6 +171,7 @@ main.add_command(opening.command)
 main.add_command(security.command)
 main.add_command(fairness.command)
 main.add_command(sick_command)
+main.add_command(tiering.command)
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # as an exception, which takes the clusters down

@@ -5,6 +5,7 @@ from tests.chaos.faults.disks import DiskFull, PowerLoss, ReplaceDiskOfVoter
 from tests.chaos.faults.fault import Fault, Struck
 from tests.chaos.faults.links import Bridge, CutBothWays, CutOneWay, Deaf, Isolate, LeaderAlone, Mute
 from tests.chaos.faults.maintenance import Drain, Reassign
+from tests.chaos.faults.objects import KillObjectStore
 from tests.chaos.faults.processes import Kill, KillAll, KillBoth, KillInStart, KillTwice, Pause, Restart
 from tests.chaos.faults.rolling import Move, RollingRestart, RollingUpgrade
 from tests.chaos.faults.sickness import SlowDisk, SlowLink, Stutter
@@ -21,5 +22,6 @@ FAULTS: dict[str, type[Fault]] = {
         *(Stutter, SlowDisk, SlowLink),
         *(DiskFull, PowerLoss, ReplaceDiskOfVoter),
         *(DamagedSegment, DamagedStore, DamagedSnapshot),
+        KillObjectStore,
     )
 }

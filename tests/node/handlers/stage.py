@@ -33,7 +33,7 @@ class Quorum(QuorumOnLoop):
 class Stage:
     """Made and closed by a test."""
 
-    def __init__(self, **more_settings: str) -> None:
+    def __init__(self, object_store=None, **more_settings: str) -> None:
         self.fatal: list[BaseException] = []
         rng = random.Random(1)
         store = SimStore(rng)
@@ -46,6 +46,7 @@ class Stage:
             rng,
             make_worker=lambda _name: InlineWorker(),
             make_driver=lambda quorum, **settings: Quorum(quorum, round_trip=lambda: 0.0, **settings),
+            object_store=object_store,
         )
         settings = {"node_id": "1", "cluster_id": CLUSTER, "data_dir": "d", "voters": "1@localhost:19192"}
         few = {"offsets_topic_num_partitions": "1", "transaction_state_log_num_partitions": "1"}

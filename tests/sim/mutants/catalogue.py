@@ -26,6 +26,7 @@ from .schemas import SCHEMAS
 from .scrubbing import SCRUBBING
 from .sickness import SICKNESS
 from .storage import STORAGE
+from .tiering import TIERING
 from .transactions import TRANSACTIONS
 
 CATALOGUE: tuple[Mutant, ...] = (
@@ -42,6 +43,7 @@ CATALOGUE: tuple[Mutant, ...] = (
     *SCHEMAS,
     *SCRUBBING,
     *SICKNESS,
+    *TIERING,
 )
 
 

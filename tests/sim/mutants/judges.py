@@ -97,6 +97,13 @@ def sick(seed: int) -> str | None:
     return run_seed(seed, "sick").failure
 
 
+def tiering(seed: int) -> str | None:
+    """The whole cluster, with tiered topics."""
+    from tests.sim.run import run_seed
+
+    return run_seed(seed, "tiering").failure
+
+
 def balance(seed: int) -> str | None:
     """The whole cluster, in racks, whose replicas move by themselves."""
     from tests.sim.test_balance import plan_of
@@ -159,6 +166,7 @@ JUDGES: dict[str, Judge] = {
     "scrub": scrub,
     "voters": voters,
     "sick": sick,
+    "tiering": tiering,
     "balance": balance,
     "schemas": schemas,
     "levels": levels,

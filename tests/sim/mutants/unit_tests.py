@@ -52,4 +52,9 @@ UNIT_TESTS = (
     "partitions/producers/test_states.py::test_a_producer_that_outlived_its_topic_goes_on",
     "partitions/producers/test_transactions.py::test_an_abort_before_the_snapshot_survives_a_scan_that_begins_earlier",
     "metadata/test_sweep.py::test_the_next_controller_completes_a_fail_over",
+    "node/handlers/test_tiering.py::test_one_fetch_downloads_all_its_partitions_together",
+    "node/tiering/test_reads.py::test_a_reader_of_committed_records_waits_for_one_object",
+    "metadata/test_remote_logs.py::test_a_former_leader_records_nothing",
+    "node/tiering/test_uploads.py::test_a_store_that_keeps_less_than_it_acknowledges_is_noticed",
+    "node/tiering/test_uploads.py::test_an_unclean_leader_continues_at_the_end_of_the_remote_log[50]",
 )

@@ -1,0 +1,34 @@
+"""A node whose requests to its object store take 100 ms longer while the file named by `BENCH_STORE_DELAY` exists."""
+
+import asyncio
+import os
+import runpy
+from typing import Any
+
+from quorumlog.host import object_urls
+
+VARIABLE, DELAY_S = "BENCH_STORE_DELAY", 0.1
+
+
+def _is_delayed() -> bool:
+    return os.path.exists(os.environ[VARIABLE])
+
+
+class Delayed:
+    def __init__(self, store: Any) -> None:
+        self._store = store
+        self.url, self.close = store.url, store.close
+
+    def __getattr__(self, name: str) -> Any:
+        async def call(*arguments: Any, **named: Any) -> Any:
+            if _is_delayed():
+                await asyncio.sleep(DELAY_S)
+            return await getattr(self._store, name)(*arguments, **named)
+
+        return call
+
+
+if __name__ == "__main__":
+    _open = object_urls.open_object_store
+    object_urls.open_object_store = lambda url: Delayed(_open(url))  # type: ignore[assignment,misc]
+    runpy.run_module("quorumlog.node", run_name="__main__")
