@@ -18,7 +18,7 @@ from quorumlog.cli.local_console import LocalConsole
 from quorumlog.cli.options import assignment
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.stopping import StopRequested, StopSignals
-from quorumlog.local.cluster import START_TIMEOUT_S, LocalProcesses, NodeStatus, StillCopying, describe_exit
+from quorumlog.local.cluster import RESTORED_IN_PART, START_TIMEOUT_S, LocalProcesses, NodeStatus, StillCopying, describe_exit
 from quorumlog.local.layout import DEFAULT_BASE_PORT, DEFAULT_NODE_COUNT, HOST, LOG_TAIL_LINES, NODE_COUNT_MAX, LocalClusterError
 from quorumlog.local.secured import SecuredLocal
 
@@ -196,6 +196,8 @@ def _run_processes(directory: Path, options: dict[str, Any], console_port: int |
                     raise
                 login = f"; log in as admin with the password in {secured.password_file}" if secured.exists else ""
                 click.echo(f"the console is at {url}{login}")
+            if detach and processes.is_restored_in_part:
+                click.get_current_context().exit(RESTORED_IN_PART)
             while not detach:
                 _report_exited(processes)
                 signals.check()

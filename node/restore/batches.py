@@ -7,6 +7,7 @@ from itertools import count
 from quorumlog.coordinators.groups.codec import decode_record, encode_record
 from quorumlog.coordinators.groups.consumer.records import CONSUMER_KEY_TYPES
 from quorumlog.coordinators.groups.records import GROUP_METADATA_KEY_TYPE, OFFSET_COMMIT_KEY_TYPES, OffsetCommit
+from quorumlog.coordinators.groups.share.records import MEMBER_TYPE
 from quorumlog.coordinators.results import LogRecord
 from quorumlog.host.ports import Buffer
 from quorumlog.partitions.producers.aborted import AbortedTransaction
@@ -19,6 +20,7 @@ from quorumlog.wire.records.rewriting import emptied
 from ..coordination.shard_log import batches_of
 
 BATCH_BYTES = 256 << 10
+INT32_MAX = (1 << 31) - 1
 Open = dict[int, list[int]]  # transactions without a marker: producer id -> first offset, producer epoch
 
 
@@ -48,6 +50,7 @@ def aborts(open_ones: Open, end: Offset, leader_epoch: LeaderEpoch, wall_ms: int
 
 def gap(start: Offset, end: Offset, leader_epoch: LeaderEpoch) -> bytes:
     """A batch without records in place of lost ones, such as compaction leaves. Consumers skip it."""
+    start = max(start, end - INT32_MAX)  # a compacted log may lack the offsets before
     header = read_header(build_batch([Record(timestamp=-1)])).placed(start, leader_epoch)
     return emptied(header._replace(last_offset_delta=end - start - 1))
 
@@ -83,7 +86,7 @@ class GroupRecords:
         records, groups, ahead = [], set(), set()
         for key, (_, value) in sorted(self._last.items(), key=lambda item: item[1][0]):
             kind = int.from_bytes(key[:2], "big")
-            if value is None or kind == GROUP_METADATA_KEY_TYPE or kind in CONSUMER_KEY_TYPES:
+            if value is None or kind in (GROUP_METADATA_KEY_TYPE, MEMBER_TYPE) or kind in CONSUMER_KEY_TYPES:
                 continue
             if kind not in OFFSET_COMMIT_KEY_TYPES:
                 records.append(LogRecord(key, value))

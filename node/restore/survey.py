@@ -8,7 +8,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from quorumlog.host.objects import NoSuchObject, ObjectStore
-from quorumlog.metadata.configs.topic import effective_topic_config
+from quorumlog.metadata.configs.topic import CLEANUP_POLICY, effective_topic_config
 from quorumlog.metadata.image import Image, PartitionState
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.metadata.machine import load_image
@@ -139,7 +139,8 @@ async def survey(old: ObjectStore, plan: Plan) -> Survey:
     backed_up = {topic_id for topic_id, _ in lists}
     for name, topic in sorted(found.image.topics.items()):
         config = effective_topic_config(found.image, name, plan.broker_defaults)
-        is_backed_up = name != TRANSACTIONS_TOPIC and (config.is_compacted or topic.topic_id in backed_up)
+        was_by_default = topic.topic_id in backed_up and CLEANUP_POLICY not in found.image.topic_configs.get(name, {})
+        is_backed_up = name != TRANSACTIONS_TOPIC and (config.is_compacted or was_by_default)  # the old nodes' default
         kind = Kind.TIERED if config.remote_storage_enable else Kind.BACKUP if is_backed_up else Kind.NONE
         if kind is Kind.NONE and name != TRANSACTIONS_TOPIC:
             found.left_out.append(f"the records of topic {name}, which was neither tiered nor compacted")

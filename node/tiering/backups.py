@@ -1,7 +1,7 @@
 """Writes to the bucket what a restore needs beside the tiered logs: the metadata, and the compacted topics.
 
-    the active controller   Backups._save_image -> put; then it deletes older snapshots, and back-ups of deleted topics
-    each leader             Backups._save_partition -> Reader.read -> put pieces -> put the list -> delete what it replaces
+    the active controller   Backups._save_image -> put; then it deletes older snapshots, and back-ups that no topic needs
+    each leader             Backups._save_partition -> Log.read -> put pieces -> put the list -> delete what it replaces
 
 A leader adds what is new to its last back-up. It begins again from the log's start in each leader epoch, and when compaction has
 made the last one outdated. partitions/remote/backup.py has the keys and formats.
@@ -12,13 +12,15 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from itertools import count
 
-from quorumlog.host.objects import ObjectStoreError
+from quorumlog.host.objects import NoSuchObject, ObjectStoreError
 from quorumlog.host.ports import Buffer, Clock
 from quorumlog.host.sleep import sleep
+from quorumlog.metadata.configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.metadata.machine import dump_image
 from quorumlog.partitions.log.residence import Brought
+from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.partitions.remote.backup import (
     BACKUPS,
@@ -38,7 +40,7 @@ from quorumlog.partitions.remote.backup import (
 from quorumlog.partitions.remote.layout import Stamp
 from quorumlog.partitions.remote.sealed import crc_of, sealed
 from quorumlog.wire.batches import iterate_headers
-from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from ..controller.cluster_view import ClusterView
@@ -131,9 +133,12 @@ class Backups:
             elif is_due:
                 self._health.on_end(BACKUPS)
 
-    def on_change(self) -> None:
-        """Roles or settings have changed. A restore counts a compacted partition without any back-up as damaged."""
-        self._has_new_leaders = True
+    def on_change(self, partition: Partition) -> None:
+        """Its role or its settings have changed. A restore counts a compacted partition without any back-up as damaged."""
+        if partition.role is Role.LEADER and _needs_backup(partition):
+            self._has_new_leaders = True
+        else:
+            self._saved.pop(partition, None)
 
     # --- metadata
 
@@ -145,9 +150,11 @@ class Backups:
         for one in await store.list(METADATA):
             if (older := parse_metadata_key(one.key)) is not None and older < key:
                 await store.delete(one.key)
-        known = {topic_id.hex for topic_id in image.topic_names}
+        names, defaults = {topic_id.hex: name for topic_id, name in image.topic_names.items()}, self._replicas.broker_defaults
         for folder in await store.folders(BACKUPS):
-            if folder not in known:
+            if folder not in names or "compact" not in str(
+                topic_value(TOPIC_SETTINGS[CLEANUP_POLICY], image, names[folder], defaults)
+            ):
                 await self._delete(BACKUPS + folder, lambda old: old.image_index <= image.index)
         self._saved_image = image
 
@@ -155,6 +162,10 @@ class Backups:
 
     async def _save_partition(self, partition: Partition) -> None:
         if partition.role is not Role.LEADER:
+            return
+        if not partition.replica.knows_committed:  # its back-up would replace a longer one
+            self._saved.pop(partition, None)
+            self._has_new_leaders = True
             return
         saved = self._saved.get(partition)
         if saved is None or saved.leader_epoch != partition.leader_epoch or self._is_outdated(saved, partition):
@@ -165,9 +176,15 @@ class Backups:
         backup = await self._extended(saved, partition)
         key = self._key(partition, saved.leader_epoch, LIST)
         await self._bucket.store.put(str(key), backup.encode())
-        kept = {piece.key for piece in backup.pieces}
+        kept, folder = {piece.key for piece in backup.pieces}, backup_folder(key.topic_id, key.partition)
         self._saved[partition] = replace(saved, backup=backup)
-        await self._delete(backup_folder(key.topic_id, key.partition), lambda old: old.stamp < key.stamp and str(old) not in kept)
+        listed = await self._delete(folder, lambda old: old.stamp < key.stamp and str(old) not in kept)
+        try:
+            for piece in sorted(kept - listed):  # the listing may be out of date
+                await self._bucket.store.size(piece)
+        except NoSuchObject:
+            self._saved.pop(partition, None)
+            raise
 
     def _blank(self, partition: Partition) -> Saved:
         start, wall_ms = partition.log_start_offset, self._clock.wall_ms()
@@ -193,12 +210,15 @@ class Backups:
         is_uncompacted = bool(pieces) and pieces[-1].base_offset >= partition.log.compaction.cleaned_to
         if is_uncompacted and pieces[-1].size < SMALL_PIECE_BYTES:
             offset = max(pieces.pop().base_offset, partition.log_start_offset)
-        end, wall_ms = partition.high_watermark, self._clock.wall_ms()
+        end, wall_ms, compacted_ms = partition.high_watermark, self._clock.wall_ms(), partition.compaction.last_run_ms
         # A compaction meanwhile may remove a record because of a later one: the back-up must then reach that one, too.
         while offset < end:
             buffers, end_offset = await self._read(partition, saved.leader_epoch, offset)
             if not buffers:
                 break
+            is_compacted_since = partition.compaction.last_run_ms != compacted_ms
+            if is_compacted_since and self._may_miss_deletions(PartitionBackup(0, offset, wall_ms, tuple(pieces)), partition):
+                raise ObjectStoreError(f"the back-up of {partition.tp} takes longer than half of its delete.retention.ms")
             end = max(end, min(partition.log.compaction.cleaned_to, partition.high_watermark))
             data, key = sealed(buffers, PIECE_MAGIC), str(self._key(partition, saved.leader_epoch, PIECE))
             newest = max(header.newest_timestamp for buffer in buffers for _, header in iterate_headers(buffer))
@@ -208,17 +228,25 @@ class Backups:
         return PartitionBackup(min(partition.log_start_offset, offset), offset, wall_ms, tuple(pieces))
 
     async def _read(self, partition: Partition, leader_epoch: LeaderEpoch, offset: Offset) -> tuple[list[Buffer], Offset]:
-        """The batches of one piece, and their end."""
+        """The batches of one piece, and their end. Not as a consumer reads them: it does not get delayed records that wait."""
         buffers: list[Buffer] = []
         size, brought = 0, Brought()
         while size < PIECE_BYTES:
-            found = partition.reader.read(offset, max_bytes=READ_BYTES, current_leader_epoch=leader_epoch, brought=brought)
+            partition.status.check_leads(leader_epoch)
+            if offset < partition.log.start_offset:
+                raise ClusterError(ErrorCode.offset_out_of_range, f"{partition.tp}: offset {offset} was deleted meanwhile")
+            try:
+                found = partition.log.read(offset, limit=partition.high_watermark, max_bytes=READ_BYTES, brought=brought)
+            except DamagedBatch as bad:
+                error = partition.status.note_damage(bad)
+                self._replicas.effects.perform(partition)
+                raise error from bad
             buffers += found.buffers
             size, offset = size + found.size, found.next_offset
             if found.elsewhere is not None:
                 if not await self._replicas.cold_reads.bring([found.elsewhere], brought):
                     raise ObjectStoreError(f"the disk has not delivered offset {offset} of {partition.tp} in time")
-            elif not found.size or offset >= found.high_watermark:
+            elif not found.size or offset >= partition.high_watermark:
                 break
             await sleep(0)
         return buffers, offset
@@ -227,11 +255,13 @@ class Backups:
         stamp = Stamp(leader_epoch, next(self._sequences))
         return BackupKey(partition.topic_id, partition.tp.partition, stamp, self._cluster.image.index, kind)
 
-    async def _delete(self, folder: str, is_obsolete: Callable[[BackupKey], bool]) -> None:
-        """Lists first, so that none is left that names a deleted piece."""
-        keys = filter(None, (parse_backup_key(one.key) for one in await self._bucket.store.list(folder)))
+    async def _delete(self, folder: str, is_obsolete: Callable[[BackupKey], bool]) -> set[str]:
+        """Lists first, so that none is left that names a deleted piece. Returns all keys that were listed."""
+        listed = [one.key for one in await self._bucket.store.list(folder)]
+        keys = filter(None, map(parse_backup_key, listed))
         for key in sorted(filter(is_obsolete, keys), key=lambda key: key.kind != LIST):
             await self._bucket.store.delete(str(key))
+        return set(listed)
 
 
 def _needs_backup(partition: Partition) -> bool:
@@ -241,4 +271,5 @@ def _needs_backup(partition: Partition) -> bool:
 
 def _configured(image: Image) -> tuple[int, ...]:
     """A part that has not changed is the same object."""
-    return tuple(map(id, (image.topic_names, image.topic_configs, image.broker_configs, image.group_configs, image.access)))
+    parts = image.topic_names, image.topic_configs, image.broker_configs, image.group_configs, image.access
+    return (*map(id, parts), sum(len(topic.partitions) for topic in image.topics.values()))

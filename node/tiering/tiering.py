@@ -117,7 +117,7 @@ class Tiering(Listener):
             self._follow(partition)
 
     def _follow(self, partition: Partition) -> None:
-        self._backups.on_change()
+        self._backups.on_change(partition)
         is_wanted = partition.config.remote_storage_enable and partition.role is Role.LEADER and not self._is_closed
         log = self.led.get(partition)
         if log is not None and not (is_wanted and log.leader_epoch == partition.leader_epoch):

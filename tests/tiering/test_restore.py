@@ -1,8 +1,10 @@
 """A cluster in memory writes its bucket and is lost. Others are restored from the bucket alone."""
 
+import asyncio
 import json
 import os
 import time
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 import pytest
@@ -14,8 +16,11 @@ from quorumlog.admin.configs import Resource
 from quorumlog.admin.schemas.registry import Registry
 from quorumlog.host.object_directory import DirectoryObjects
 from quorumlog.host.objects import ObjectStoreError
+from quorumlog.local.memory.storage import Medium, MemoryDisk, MemoryStore
 from quorumlog.metadata.access.entries import Acl
 from quorumlog.node.__main__ import main
+from quorumlog.node.config import load_config
+from quorumlog.node.restore import copying, restoration
 from quorumlog.testing import Cluster, LocalClusterError, MemoryObjects, ObjectFaults
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded, write
@@ -268,13 +273,63 @@ def test_damage_is_named_and_stops_the_restore(restore, lost, tmp_path, topic, k
         assert (result.exit_code, f"not restored: {path}" in result.stdout) == (3, True)
 
 
-def test_the_records_around_a_skipped_object_can_be_read(lost, monkeypatch):
-    from quorumlog.node.restore import restoration
-
+def test_the_records_around_skipped_objects_can_be_read(lost, monkeypatch):
     choice = restoration.Choice
     monkeypatch.setattr(restoration, "Choice", lambda nodes: choice(nodes, skip_damaged=True))
     old, keys = lost.bucket(), lost.keys("orders", "/1/segments/")
     start, end = (int(key.rpartition("/")[2][:20]) for key in keys[1:3])
-    del old.objects[keys[1]]
+    del old.objects[keys[1]], old.objects[lost.keys("prices", ".piece")[-1]]
     with Cluster(1, settings=SETTINGS, object_store=MemoryObjects(), restore_from=old) as cluster:
         assert read(cluster, "orders") == [one for one in lost.records["orders"] if one[0] == 0 or not start <= one[1] < end]
+        write(cluster, "prices", [(b"key", b"new")])
+        assert read(cluster, "prices")[-1][1] > lost.records["prices"][-1][1]
+
+
+@pytest.mark.parametrize(("topic", "kind"), [("orders", "/0/manifests/"), ("prices", ".list")])
+@pytest.mark.parametrize("data", [None, b"damaged"])
+def test_a_lost_manifest_or_list_is_named(restore, lost, tmp_path, topic, kind, data):
+    for key in lost.keys(topic, kind):
+        (tmp_path / "old" / key).write_bytes(data) if data else (tmp_path / "old" / key).unlink()
+    result = restore("--dry-run")
+    assert (result.exit_code, f"all records of {topic}-0" in result.stdout) == (1, True)
+
+
+def test_a_manifest_with_pages_is_restored_twice(lost, monkeypatch):
+    monkeypatch.setattr(copying, "PAGE_ENTRIES", 2)
+    bucket = lost.bucket()
+    for _ in range(2):
+        old, bucket = lost.bucket(bucket.objects), MemoryObjects()
+        with Cluster(1, settings=SETTINGS, object_store=bucket, restore_from=old) as cluster:
+            assert read(cluster, "orders") == lost.records["orders"]
+            with Admin(cluster.bootstrap_servers, timeout_s=60) as admin:
+                for topic in ("prices", "_schemas", "__consumer_offsets"):
+                    until(lambda topic=topic, bucket=bucket, admin=admin: is_backed_up(admin, bucket, topic), topic)
+            until(lambda bucket=bucket: any("metadata/" in key for key in dict(bucket.objects)), "the metadata")
+        assert any("/pages/" in key for key in bucket.objects)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_nodes_that_are_restored_at_once_through_a_failing_store_get_the_same_state(lost, seed):
+    old, new = lost.bucket(), MemoryObjects(seed=seed)
+    new.faults = ObjectFaults(jitter_s=0.001, failing=0.005, lost_responses=0.01, late_writes=0.01, late_s=0.01)
+
+    async def restored(node_id):
+        voters = "1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3"
+        config = load_config(
+            environment={}, overrides={"node_id": str(node_id), "cluster_id": "new", "voters": voters, "data_dir": "x"}
+        )
+        disk, store = MemoryDisk(medium := Medium()), MemoryStore(medium)
+        for _ in range(100):
+            with suppress(ObjectStoreError):
+                run = restoration.Restoration(config, restoration.Choice(), old=old, new=new)
+                await run.prepare(store, wall_ms=node_id)
+                await run.run(disk, store, lambda *_: lambda _: None)
+                paths = [f"logs/{log}/{name}" for log in disk.list("logs") for name in disk.list(f"logs/{log}")]
+                return {path: disk.read_file(path) for path in ("raft/snapshot", *paths)}
+        raise AssertionError("the restore fails again and again")
+
+    async def all_nodes():
+        return await asyncio.gather(*map(restored, (1, 2, 3)))
+
+    first, second, third = asyncio.run(all_nodes())
+    assert first == second == third and len(first) > 3
