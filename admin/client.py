@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from .acls import Acls
     from .balance import Balance
     from .configs import Configs
+    from .delays import Delays
     from .features import Features
     from .groups import Groups
     from .logs import Logs
@@ -110,6 +111,13 @@ class Admin:
         from .logs import Logs
 
         return Logs(self)
+
+    @cached_property
+    def delays(self) -> "Delays":
+        """Delayed records that wait."""
+        from .delays import Delays
+
+        return Delays(self)
 
     @cached_property
     def transactions(self) -> "Transactions":

@@ -42,6 +42,7 @@ COMMANDS = {
     "console": ("quorumlog.cli.console", "console", "Serve pages that show and explain a cluster."),
     "consume": ("quorumlog.cli.consume", "consume", "Print the records of a topic."),
     "copy": ("quorumlog.cli.copy", "copy", "Copy the records of a topic to another one, also in another cluster."),
+    "delays": ("quorumlog.cli.delays", "delays", "Count, list and cancel delayed records."),
     "demo": ("quorumlog.cli.demo", "demo", "Run three nodes, stream orders through them, and kill one node."),
     "disk": ("quorumlog.cli.disk", "disk", "Show what fills the disks, and when they are full."),
     "dlq": ("quorumlog.cli.dlq", "dlq", "Show dead letters and their causes, and replay them."),

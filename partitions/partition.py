@@ -285,8 +285,7 @@ class Partition:
         if not self.config.is_deleting:
             return self.log.raise_start(self.log.start_offset)  # segments below the log start are deleted with every policy
         self._roll_if_expired(wall_ms)
-        high_watermark = self.replica.high_watermark
-        return self.log.raise_start(retained_from(self.log.segments, self.config, high_watermark=high_watermark, wall_ms=wall_ms))
+        return self.log.raise_start(retained_from(self.log.segments, self.config, high_watermark=self.kept_from, wall_ms=wall_ms))
 
     def roll_if_old(self, wall_ms: int) -> None:
         """Begin a new segment if the active one is older than `segment.ms`, so that retention can reach it."""

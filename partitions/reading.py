@@ -18,6 +18,7 @@ from .remote.reading import TieredTimeSearch, read_remote
 from .remote.tier import Tier
 from .replication.replica import ReplicaCore
 from .results import Batches, Diverging, Elsewhere, ReadResult, Role
+from .schedules.index import without_entries
 from .settings import PartitionSettings
 from .status import Status
 
@@ -79,6 +80,9 @@ class Reader:
             )
         except DamagedBatch as bad:
             raise status.note_damage(bad) from bad
+        if offset <= log.derived.history.entries.newest and not up_to_end:
+            buffers = without_entries(found.buffers)
+            found = found._replace(buffers=buffers, size=sum(map(len, buffers)))
         aborted = self.aborted_between(offset, found.next_offset) if isolation_committed and found.size else ()
         return self._result_of(found, aborted)
 

@@ -133,6 +133,8 @@ class Creation:
         described = self._admin.configs.describe(Resource.topic(name))
         values = {key: one.value or "" for key, one in described.items()}
         settings = targets.own(described)
+        if warning := self._admin.delays.left_out(name, values):
+            self._notify(warning)
         old = self._catalogue.load_topic(name) if name in self.backup.topics else None
         if old is not None and old.id != topic_id:
             raise AdminError("the topic was deleted and created again since the last run; use another directory for the new one")

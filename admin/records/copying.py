@@ -3,7 +3,7 @@
 import contextlib
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import InvalidInput
+from quorumlog.admin.errors import AdminError, InvalidInput
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.observer import SILENT, Observer
 
@@ -23,6 +23,8 @@ def copy_topic(
     source = admin.topics.describe(topic)
     if target == topic and to_admin.metadata(()).cluster_id == admin.metadata(()).cluster_id:
         raise SameTopic("TOPIC and TARGET are the same topic")
+    if warning := _left_out(admin, topic):
+        observer.notify(warning)
     wanted, count = stable_spans(admin, topic, observer.notify, start), 0
     with (
         _prepared(admin, source, to_admin, target, observer),
@@ -34,6 +36,15 @@ def copy_topic(
             count += len(block)
             advance(len(block))
     return count
+
+
+def _left_out(admin: Admin, topic: str) -> str | None:
+    try:
+        return admin.delays.left_out(topic, admin.configs.of_topic(topic))
+    except AdminError as error:
+        if error.is_not_permitted:  # a copy into an existing topic needs no settings
+            return None
+        raise
 
 
 def _prepared(

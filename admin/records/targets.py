@@ -33,6 +33,7 @@ AFTERWARDS = (
     *WHILE_COPYING,
     "message.timestamp.difference.max.ms",
     "quorumlog.dedup.window.ms",
+    "quorumlog.delay.enable",  # records from before it was set may have the headers
     "quorumlog.schema.validation",  # the schemas may be restored later
     "confluent.key.schema.validation",
     "confluent.value.schema.validation",

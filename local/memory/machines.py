@@ -118,6 +118,7 @@ class Machines:
             await sleep(min(seconds, RECOVERY_S))
             for machine in self.all.values():
                 machine.notify(lambda node: node.replicas.apply_retention())
+                machine.notify(lambda node: node.services.schedules.on_time_jumped())
             await sleep(CHECK_S)
 
     def inject(self, injection: Injection) -> None:

@@ -6,7 +6,6 @@ the leader:     Schedule.decide or tidy -> Appender.append_entry -> wait for the
 
 import asyncio
 import logging
-from collections import Counter
 from dataclasses import replace
 
 from quorumlog.host.ports import Clock, Peers
@@ -48,6 +47,7 @@ class Runner:
         self.woken = asyncio.Event()
         self.admitted = 0  # delayed records that the table may not have yet
         self.awaited = 0  # the end of the leader's last entry. It decides again when this is committed
+        self.delivered = 0  # records, by this node
         self.tidy_at, self.was_tidying = 0.0, False
         self.is_current = False  # the table was up to date at some time in this role
         self.next_due_ms: int | None = None  # for the metrics, which must not read the store
@@ -62,7 +62,6 @@ class Schedules(Listener):
         self._replicas, self._space, self._clock, self._tasks = replicas, space, clock, tasks
         self.clocks = Clocks(replicas.node_id, clock, peers, cluster)
         self.runners: dict[Partition, Runner] = {}
-        self.delivered = Counter[str]()  # by topic
         self._running: dict[Partition, asyncio.Task[None]] = {}
         self._reading: asyncio.Task[None] | None = None
         self._is_enabled = False  # for any topic
@@ -108,10 +107,10 @@ class Schedules(Listener):
 
     async def release(self, partition: Partition, offset: Offset) -> None:
         """Return when no waiting record needs the log below `offset`, or another node leads. The caller limits the time."""
-        entries, runner = partition.log.derived.history.entries, self._runner(partition)
+        runner = self._runner(partition)
         runner.schedule.wanted_start, runner.tidy_at = max(runner.schedule.wanted_start, offset), 0.0
         runner.woken.set()
-        while partition.role is Role.LEADER and entries.kept_from(partition.high_watermark) < offset:
+        while partition.role is Role.LEADER and partition.kept_from < offset:
             await sleep(RETRY_S / 5)
 
     # --- what the node says
@@ -129,7 +128,14 @@ class Schedules(Listener):
             self._end(partition)
         elif partition.log.derived.history.entries.newest >= 0 or partition in self.runners:
             runner = self._runner(partition)
-            runner.awaited, runner.is_current, runner.schedule.wanted_start = 0, False, 0
+            runner.awaited, runner.is_current = 0, False
+            runner.schedule.on_new_role()
+            runner.woken.set()
+
+    def on_time_jumped(self) -> None:
+        """The test kit has advanced all clocks."""
+        self.clocks.forget()
+        for runner in self.runners.values():
             runner.woken.set()
 
     def _on_image(self, old: Image, image: Image, _records: tuple[Record, ...] | None) -> None:
@@ -243,5 +249,5 @@ class Schedules(Listener):
             return RETRY_S
         self._replicas.effects.perform(partition, [appended])
         runner.awaited = partition.log_end_offset
-        self.delivered[partition.tp.topic] += len(decision.delivered or ())
+        runner.delivered += len(decision.delivered or ())
         return 0.0

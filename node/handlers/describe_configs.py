@@ -25,6 +25,7 @@ from .shared.node_places import node_places
 from .shared.probations import probations
 from .shared.replica_states import replica_states
 from .shared.share_deliveries import requests_deliveries, share_deliveries
+from .shared.waiting_records import waiting_records
 
 
 async def handle_describe_configs(services: Services, call: Call[requests.DescribeConfigs]) -> responses.DescribeConfigs:
@@ -64,7 +65,11 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
         check_name(name)
         if name not in image.topics:
             raise ClusterError(ErrorCode.unknown_topic_or_partition, f"there is no topic {name!r}")
-        return [*describe_topic_config(image, name, defaults, names=names), *replica_states(services, name, names or ())]
+        return [
+            *describe_topic_config(image, name, defaults, names=names),
+            *replica_states(services, name, names or ()),
+            *waiting_records(services, client, name, names or ()),
+        ]
     if resource.resource_type == BROKER:
         node_id = services.config.node_id
         if name not in ("", str(node_id)):

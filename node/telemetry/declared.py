@@ -167,6 +167,12 @@ SECTIONS: dict[str, tuple[Metric, ...]] = {
         ),
         _gauge("share.lag", "Offsets that a group has not finished, while it reads the partition", labels=("group", *PARTITION)),
     ),
+    "Delayed records": (
+        _gauge("delays.waiting", "Delayed records that wait in a led partition", labels=PARTITION),
+        _gauge("delays.size", "Their size", BYTES, labels=PARTITION),
+        _gauge("delays.overdue", "How long the next one of them has been due; 0 if none is due", SECONDS, labels=PARTITION),
+        _counter("delays.delivered", "Delayed records that this node has appended as leader", labels=PARTITION),
+    ),
     "Schema registry": (
         _counter(
             "registry.requests",

@@ -17,6 +17,7 @@ from quorumlog.registry.state import State
 from quorumlog.wire.catalogue import api_name
 
 from ..compaction.compactor import Compactor
+from ..coordination.schedules import Runner
 from ..kafka.clients import Clients
 from ..kafka.dispatch import Dispatcher
 from ..kafka.services import Services
@@ -66,6 +67,7 @@ def observers(sources: Sources) -> dict[str, Observe]:
         **_of_cluster(services, sources.is_controller),
         **_of_disk(services, sources.compactor),
         **_of_dedup(services),
+        **_of_delays(services),
         **_of_shares(services),
         **_of_registry(sources.schemas, sources.schema_answers),
         "processor.wait": _one(lambda: sources.starvation.waited_s),
@@ -271,6 +273,26 @@ def _of_shares(services: Services) -> dict[str, Observe]:
             Observation(max(0, partition.high_watermark - one.end_offset) + one.unfinished, labels)
             for labels, partition, one in served()
         ],
+    }
+
+
+def _of_delays(services: Services) -> dict[str, Observe]:
+    def of_led(value: Callable[[Runner], float]) -> Observe:
+        return lambda: [
+            Observation(value(runner), {"topic": partition.tp.topic, "partition": partition.tp.partition})
+            for partition, runner in dict(services.schedules.runners).items()
+            if partition.role is Role.LEADER
+        ]
+
+    def overdue_s(runner: Runner) -> float:
+        due_ms = runner.next_due_ms
+        return 0.0 if due_ms is None else max(0, services.clock.wall_ms() - due_ms) / 1000
+
+    return {
+        "delays.waiting": of_led(lambda runner: runner.schedule.table.count),
+        "delays.size": of_led(lambda runner: runner.schedule.table.size),
+        "delays.overdue": of_led(overdue_s),
+        "delays.delivered": of_led(lambda runner: runner.delivered),
     }
 
 

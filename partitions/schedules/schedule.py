@@ -44,7 +44,8 @@ class Schedule:
     def __init__(self, log: Log) -> None:
         self._log, self._entries = log, log.derived.history.entries
         self.table = Table(log.store, log.keys.prefix)
-        self.wanted_start = 0  # a deletion of records waits until the entries below this offset are not needed
+        self.wanted_start = 0  # a deletion or a requested compaction waits until the entries below this offset are not needed
+        self._request = -1  # the last compaction for which `wanted_start` was raised
         self._checked: object = None  # the state of the log in which the table was last found to belong to it
         self._floor = 0  # in that state
         self._coming: list[Offset] = []  # the next entries to apply, last first
@@ -123,6 +124,9 @@ class Schedule:
         items = _some(self.table.by_time(until_ms=due_by_ms), min(STEP_BYTES_MAX, self._log.config.max_message_bytes))
         return Decision(Entry(Kind.DELIVERED, offsets=[item.origin for item in items]), items)
 
+    def on_new_role(self) -> None:
+        self.wanted_start, self._request = 0, -1
+
     def _settlement(self) -> Entry | None:
         log, outcomes, count = self._log, list[tuple[Offset, bool]](), 0
         for location, producer_id in islice(self.table.held(), HELD_READ_MAX):
@@ -143,15 +147,14 @@ class Schedule:
         kept, oldest = self._entries.kept_from(end), table.oldest()
         if kept == end:
             return None
-        goal = max(self.wanted_start, log.active.base_offset if is_compaction_requested else 0)
-        if oldest is not None:
-            goal = min(max(goal, self._overdue_end(oldest, wall_ms)), next(table.held(), (end,))[0])
-            if items := _some(table.by_location(goal), STEP_BYTES_MAX) if oldest < goal else []:
-                return Decision(Entry(Kind.MOVED, items))
+        if is_compaction_requested and self._request != log.config.quorumlog_compaction_request:
+            self._request, self.wanted_start = log.config.quorumlog_compaction_request, end  # it concerns no later record
         floor = end if oldest is None else oldest
-        if kept < floor and (kept < self.wanted_start or log.segment_at(kept) is not log.segment_at(floor)):
+        if kept < floor and (kept < self.wanted_start <= floor or log.segment_at(kept) is not log.segment_at(floor)):
             return Decision(Entry(Kind.FLOOR, offsets=[floor]))
-        return None
+        goal = min(max(self.wanted_start, self._overdue_end(floor, wall_ms)), next(table.held(), (end,))[0])
+        items = _some(table.by_location(goal), STEP_BYTES_MAX) if floor < goal else []
+        return Decision(Entry(Kind.MOVED, items)) if items else None
 
     def _overdue_end(self, oldest: Offset, wall_ms: int) -> Offset:
         """The end of the segment with the oldest waiting record, if it is worth the copy to free that segment; otherwise 0."""

@@ -95,8 +95,8 @@ class Table:
         """The records of the entries below `end`, oldest first."""
         return (self._item(_TWO.unpack(tail)[1]) for tail, _ in self._by_location.scan(end=_ONE.pack(end)))
 
-    def by_id(self, name: bytes) -> Iterator[Item]:
-        return map(self._item, self._origins_of(name))
+    def by_id(self, name: bytes, after: Offset = -1) -> Iterator[Item]:
+        return map(self._item, self._origins_of(name, after))
 
     def held(self) -> Iterator[tuple[Offset, int]]:
         """Location and producer id of the entries that wait for a transaction."""
@@ -230,14 +230,14 @@ class Table:
                     return list(found)
         return list(found)
 
-    def _origins_of(self, name: bytes) -> Iterator[Offset]:
+    def _origins_of(self, name: bytes, after: Offset = -1) -> Iterator[Offset]:
         if name.startswith(_OFFSET_ID):
             origin = int(name[1:]) if name[1:].isdigit() and len(name) < 20 else -1
-            if self._store.get(self._records + _ONE.pack(origin)) is not None:
+            if origin > after and self._store.get(self._records + _ONE.pack(origin)) is not None:
                 yield origin
             return
         start = self._named(name)
-        for key, _ in self._store.scan(start, start + _LAST):
+        for key, _ in self._store.scan(start + _ONE.pack(after + 1), start + _LAST):
             yield _ONE.unpack_from(key, len(start))[0]
 
     def _origins_at(self, location: Offset) -> list[Offset]:

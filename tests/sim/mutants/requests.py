@@ -70,7 +70,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.reading:Reader.read",
-                "ecd22a469f26",
+                "1c98415bbeb3",
                 (
                     "limit = log.end_offset if up_to_end else self._readable_end(isolation_committed)",
                     "limit = log.end_offset",

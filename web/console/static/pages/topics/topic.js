@@ -4,6 +4,7 @@ import { href } from "../../lib/route.js";
 import { html } from "../../lib/ui.js";
 import { Badge, Bar, Card, Chart, Empty, Loaded, Notice, Page, Problem, Stat, Table, Tabs } from "../../parts/index.js";
 import { AddPartitions, DeleteTopic } from "./changes.js";
+import { Delayed } from "./delayed.js";
 import { Partitions, paced } from "./partitions.js";
 import { Settings, retention } from "./settings.js";
 import { GroupState, Link, TopicState, atLeast } from "./shared.js";
@@ -19,9 +20,12 @@ export function Topic({ name = "", tab, ...params }) {
   const topic = useData(afterwards("topic"), { name });
   const logs = useData(topic.data ? "topic/logs" : null, { name }, paced(first.data));
   const settings = useData(topic.data ? "topic/settings" : null, { name }, { everyMs: 10_000 });
-  const isTiered = settings.data?.some((one) => one.name === "remote.storage.enable" && one.value === "true");
+  const isOn = (setting) => settings.data?.some((one) => one.name === setting && one.value === "true");
+  const isTiered = isOn("remote.storage.enable");
   const tiers = useData(isTiered ? "topic/tiers" : null, { name }, { everyMs: 5_000 });
-  const current = Object.hasOwn(TABS, tab) ? tab : "overview";
+  const hasDelays = tab === "delayed" || isOn("quorumlog.delay.enable");
+  const tabs = hasDelays ? { ...TABS, delayed: "Delayed records" } : TABS;
+  const current = Object.hasOwn(tabs, tab) ? tab : "overview";
   const summary = topic.data?.summary;
   const error = topic.data ? topic.error : (topic.error ?? first.error);
   const badges = summary && html`${summary.is_internal && html`<${Badge}>internal<//>`}<${TopicState} ...${summary} />`;
@@ -36,8 +40,9 @@ export function Topic({ name = "", tab, ...params }) {
       html`
         <${Figures} summary=${summary} logs=${logs.data} settings=${settings.data} />
         ${isTiered && tiers.data && html`<${Tiers} ...${tiers.data} />`}
-        <${Tabs} tabs=${TABS} current=${current} link=${(tab) => href("topic", { name, tab })} />
+        <${Tabs} tabs=${tabs} current=${current} link=${(tab) => href("topic", { name, tab })} />
         ${current === "hot" ? html`<${Spread} ...${params} name=${name} />`
+        : current === "delayed" ? html`<${Delayed} name=${name} />`
         : current === "settings" ? html`<${Settings} name=${name} settings=${settings} own=${params.own} />`
         : html`<${Overview} name=${name} topic=${topic} first=${first} logs=${logs} />`}
       `}

@@ -1,0 +1,177 @@
+"""Delayed records that wait: `Admin.delays`."""
+
+import heapq
+import json
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import TYPE_CHECKING, Any
+
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.delays import DELIVER_CANCEL, ID_BYTES_MAX, OFFSET_ID, STATE, WAITING
+from quorumlog.wire.ids import TopicPartition
+
+from .configs import Resource
+from .errors import InvalidInput, Unavailable, Unsupported, checked
+from .plain import typed
+
+if TYPE_CHECKING:
+    from .client import Admin
+
+ENABLE = "quorumlog.delay.enable"
+PRODUCE_VERSIONS = range(3, 13)  # with the names of topics
+PRODUCE_TIMEOUT_MS = 5_000
+
+
+@dataclass(frozen=True, slots=True)
+class Waiting:
+    """The delayed records of one partition. `now_ms` is the time of its leader."""
+
+    partition: int
+    waiting: int
+    bytes: int
+    next_due_ms: int | None
+    now_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class DelayedRecord:
+    """`offset` is the one with which its producer was answered. Without a `deliver-id`, `id` is @ and that offset.
+
+    `key` has at most 200 bytes of the key. In both, bytes that are not UTF-8 are escaped.
+    """
+
+    partition: int
+    offset: int
+    due_ms: int
+    id: str
+    key: str | None
+    bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class Cancellation:
+    """`too_late` became due while they were cancelled, so they may have been delivered."""
+
+    cancelled: list[DelayedRecord]
+    too_late: list[DelayedRecord]
+
+
+class Delays:
+    """Each method raises AdminError."""
+
+    def __init__(self, admin: "Admin") -> None:
+        self._admin, self._transport = admin, admin.transport
+
+    def counts(self, topic: str) -> list[Waiting]:
+        """For each partition, in order. It needs DESCRIBE_CONFIGS on the topic."""
+
+        def attempt() -> list[Waiting]:
+            leaders = self._leaders(topic)
+            found = {
+                one["partition"]: typed(Waiting, one)
+                for node in sorted({node for node in leaders.values() if node is not None})
+                for one in self._state(topic, STATE, node)
+            }
+            if missing := sorted(leaders.keys() - found.keys()):
+                raise Unavailable(f"{topic}-{missing[0]} has no leader")
+            return [found[number] for number in sorted(leaders)]
+
+        return self._transport.persist(attempt)
+
+    def left_out(self, topic: str, settings: Mapping[str, str]) -> str | None:
+        """A warning for a back-up or a copy of a topic with these settings; None if no record waits in it."""
+        try:
+            # Records may wait although the setting is off.
+            waiting = sum(one.waiting for one in self.counts(topic)) if ENABLE in settings else 0
+        except Unsupported:
+            return None
+        return f"{topic}: {waiting} delayed records are left out, because they are not due yet" if waiting else None
+
+    def records(
+        self, topic: str, partitions: Sequence[int] = (), *, record_id: str | None = None, limit: int | None = None
+    ) -> list[DelayedRecord]:
+        """Those of these partitions or of all, the next one first. It needs READ on the topic, too.
+
+        Records of an open transaction are found only by their id.
+        """
+        name = None if record_id is None else _encoded(record_id)
+        wanted = {place.partition for place in self._admin.topics.describe(topic).places(partitions)}
+        each = [
+            self._records(topic, one.partition, name) for one in self.counts(topic) if one.waiting and one.partition in wanted
+        ]
+        if name is not None:  # they come in the order of their offsets
+            each = [iter(sorted(records, key=_order)) for records in each]
+        return list(islice(heapq.merge(*each, key=_order), limit))
+
+    def cancel(self, topic: str, record_id: str, partitions: Sequence[int] = ()) -> Cancellation:
+        """Cancel the waiting records with this id; the result is empty if there are none. It needs WRITE on the topic, too."""
+        if record_id.startswith(OFFSET_ID) and len(self._admin.topics.describe(topic).places(partitions)) != 1:
+            raise InvalidInput(f"{record_id} is an offset, which each partition has: name one partition")
+        found = self.records(topic, partitions, record_id=record_id)
+        if found and self._admin.configs.of_topic(topic).get(ENABLE) != "true":
+            raise InvalidInput(f"topic {topic!r} would take a cancellation for an ordinary record: set {ENABLE}=true first")
+        for number in sorted({one.partition for one in found}):
+            self._send_cancellation(TopicPartition(topic, number), _encoded(record_id))
+        now_ms = {one.partition: one.now_ms for one in self.counts(topic)} if found else {}
+        return Cancellation(
+            cancelled=[one for one in found if one.due_ms > now_ms[one.partition]],
+            too_late=[one for one in found if one.due_ms <= now_ms[one.partition]],
+        )
+
+    def _records(self, topic: str, number: int, name: bytes | None) -> Iterator[DelayedRecord]:
+        query: dict[str, Any] = {"partition": number} | ({"id": name.hex()} if name else {})
+
+        def attempt() -> Any:
+            return self._state(topic, f"{WAITING}:{json.dumps(query)}", self._leader(TopicPartition(topic, number)))
+
+        while page := self._transport.persist(attempt):
+            for one in page:
+                shown = _text(one["id"]) or f"{OFFSET_ID}{one['offset']}"
+                key = None if one["key"] is None else _text(one["key"])
+                yield typed(DelayedRecord, one | {"partition": number, "id": shown, "key": key})
+            query["after"] = page[-1]["due_ms"], page[-1]["offset"]
+
+    def _send_cancellation(self, place: TopicPartition, name: bytes) -> None:
+        from quorumlog.wire.records.record import Record, build_batch  # it loads the libraries for compression
+
+        # A compacted topic needs a key. No consumer gets this record.
+        batch = build_batch([Record(timestamp=int(time.time() * 1000), key=name, headers=((DELIVER_CANCEL, name),))])
+        topics = [{"name": place.topic, "partition_data": [{"index": place.partition, "records": batch}]}]
+        body = {"acks": -1, "timeout_ms": PRODUCE_TIMEOUT_MS, "topic_data": topics}
+
+        def attempt() -> None:
+            response = self._transport.send(ApiKey.PRODUCE, body, node=self._leader(place), versions=PRODUCE_VERSIONS)
+            checked(response.responses[0].partition_responses[0], str(place))
+
+        self._transport.persist(attempt)
+
+    def _state(self, topic: str, name: str, node: int) -> Any:
+        state = self._admin.configs.state(Resource.topic(topic), name, node=node)
+        if state is None:
+            raise Unsupported("this cluster has no delayed records")
+        return state
+
+    def _leaders(self, topic: str) -> dict[int, int | None]:
+        return {one.number: one.leader for one in self._admin.topics.describe(topic).partitions}
+
+    def _leader(self, place: TopicPartition) -> int:
+        if (leader := self._leaders(place.topic).get(place.partition)) is None:
+            raise Unavailable(f"{place} has no leader")
+        return leader
+
+
+def _order(record: DelayedRecord) -> tuple[int, int, int]:
+    return record.due_ms, record.partition, record.offset
+
+
+def _encoded(record_id: str) -> bytes:
+    name = record_id.encode(errors="surrogateescape")
+    if not 0 < len(name) <= ID_BYTES_MAX:
+        raise InvalidInput(f"an id has 1 to {ID_BYTES_MAX} bytes, not {len(name)}")
+    return name
+
+
+def _text(digits: str) -> str:
+    return bytes.fromhex(digits).decode(errors="backslashreplace")

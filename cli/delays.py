@@ -1,0 +1,89 @@
+"""`quorumlog delays`: the delayed records that wait."""
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from typing import Any
+
+import click
+
+from quorumlog.admin import Servers
+from quorumlog.admin.delays import DelayedRecord
+from quorumlog.admin.plain import plain
+from quorumlog.cli.options import Target, admin_of, bootstrap_option, topic_partitions
+from quorumlog.cli.output import output_option, print_rows
+
+COLUMNS = ("due", "id", "key", "partition", "offset", "bytes")
+target_argument = click.argument("target", type=topic_partitions, metavar="TOPIC[:PARTITION,...]")
+
+
+@click.group()
+def delays() -> None:
+    """Count, list and cancel delayed records."""
+
+
+@delays.command()
+@click.argument("topic")
+@bootstrap_option
+@output_option
+def describe(topic: str, bootstrap_servers: Servers, output: str) -> None:
+    """Show how many records wait in each partition of TOPIC, and when the next one is due.
+
+    \b
+    quorumlog delays describe reminders
+    """
+    rows = [plain(one) | {"next_due": _time(one.next_due_ms)} for one in admin_of(bootstrap_servers).delays.counts(topic)]
+    print_rows(rows, output, columns=("partition", "waiting", "bytes", "next_due"))
+
+
+@delays.command("list")
+@target_argument
+@click.option("--id", "record_id", help="Only the records with this deliver-id.")
+@click.option("--limit", type=click.IntRange(min=0), default=100, show_default=True, help="At most so many; 0 for all.")
+@bootstrap_option
+@output_option
+def list_records(target: Target, record_id: str | None, limit: int, bootstrap_servers: Servers, output: str) -> None:
+    """List the records that wait in a topic, the next one first.
+
+    \b
+    quorumlog delays list reminders --limit 10
+    """
+    found = admin_of(bootstrap_servers).delays.records(*target, record_id=record_id, limit=limit + 1 if limit else None)
+    print_rows(_rows(found[: limit or None]), output, columns=COLUMNS)
+    if 0 < limit < len(found):
+        click.echo(f"more than {limit} records wait: see --limit", err=True)
+
+
+@delays.command()
+@target_argument
+@click.argument("record_ids", nargs=-1, required=True, metavar="ID...")
+@bootstrap_option
+@output_option
+def cancel(target: Target, record_ids: Sequence[str], bootstrap_servers: Servers, output: str) -> None:
+    """Cancel the waiting records that have one of these ids, and list them. The status is 1 if an id has none.
+
+    \b
+    quorumlog delays cancel reminders cart-17
+    quorumlog delays cancel reminders:2 @4711     # a record without an id, by its offset
+    """
+    admin, cancelled, problems = admin_of(bootstrap_servers), list[DelayedRecord](), []
+    try:
+        for record_id in dict.fromkeys(record_ids):
+            result = admin.delays.cancel(target[0], record_id, target[1])
+            cancelled += result.cancelled
+            if result.too_late:
+                problems.append(f"{len(result.too_late)} records with the id {record_id} were due, and may have been delivered")
+            elif not result.cancelled:
+                problems.append(f"no record with the id {record_id} waits in {target[0]}; it may have been delivered")
+    finally:
+        if cancelled or output != "table":
+            print_rows(_rows(cancelled), output, columns=COLUMNS)
+    if problems:
+        raise click.ClickException("\n".join(problems))
+
+
+def _rows(records: Sequence[DelayedRecord]) -> list[dict[str, Any]]:
+    return [plain(one) | {"due": _time(one.due_ms)} for one in records]
+
+
+def _time(ms: int | None) -> str | None:
+    return None if ms is None else datetime.fromtimestamp(ms / 1000, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

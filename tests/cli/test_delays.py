@@ -1,0 +1,192 @@
+"""Delayed records with confluent-kafka and `quorumlog delays`, on a cluster in memory and on processes."""
+
+import json
+import time
+from collections import Counter
+
+import pytest
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
+
+from quorumlog.admin import Admin, AdminError
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.topics import LATEST
+from quorumlog.node.handlers.shared import waiting_records
+from quorumlog.testing import Cluster, LocalCluster
+from tests.cluster.raw import bugs_in, eventually
+
+ENABLED = {"quorumlog.delay.enable": "true"}
+HOUR = "3600000"
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(nodes=3) as running:
+        yield running
+
+
+@pytest.fixture
+def admin(cluster):
+    with Admin(cluster.bootstrap_servers) as admin:
+        yield admin
+
+
+@pytest.fixture
+def delays(run, cluster):
+    return lambda *words: run("delays", *words, "--bootstrap-server", cluster.bootstrap_servers, "--output", "json")
+
+
+def send(cluster, topic, *records, producer=None):
+    """Each record is a value and its headers. Returns the errors."""
+    errors = []
+    producer = producer if producer is not None else Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 2})
+    for value, headers in records:
+        producer.produce(topic, value, value, headers=headers, on_delivery=lambda error, _: error and errors.append(error))
+    assert producer.flush(30) == 0
+    return errors
+
+
+def values(cluster, topic):
+    return sorted(one.value for one in cluster.records(topic))
+
+
+def test_advancing_the_clocks_makes_records_due_and_no_others(cluster):
+    topic = cluster.create_topic(partitions=2, configs=ENABLED | {"retention.ms": 1_800_000})
+    send(cluster, topic, (b"hour", {"deliver-after-ms": HOUR}), (b"two", {"deliver-after-ms": "7200000"}), (b"now", {}))
+    assert values(cluster, topic) == [b"now"]
+    cluster.advance(3590)
+    assert values(cluster, topic) in ([], [b"now"])
+    cluster.advance(10)
+    assert b"hour" in values(cluster, topic)
+    assert b"two" not in values(cluster, topic)
+    cluster.advance(3600)
+    assert values(cluster, topic).count(b"two") == 1
+
+
+def test_records_are_listed_and_cancelled(cluster, delays, monkeypatch):
+    monkeypatch.setattr(waiting_records, "PAGE_RECORDS", 2)
+    topic = cluster.create_topic(partitions=2, configs=ENABLED | {"cleanup.policy": "compact"})
+    named = [(b"v%d" % n, {"deliver-after-ms": str(1_000_000 * (9 - n)), "deliver-id": f"id\x1b{n // 3}"}) for n in range(8)]
+    send(cluster, topic, *named, (b"unnamed", {"deliver-after-ms": "9900000"}))
+    assert sum(one["waiting"] for one in json.loads(delays("describe", topic).stdout)) == 9
+    listed = json.loads(delays("list", topic).stdout)
+    assert [one["key"] for one in listed] == [*(f"v{n}" for n in reversed(range(8))), "unnamed"]
+    some = delays("list", topic, "--limit", 3)
+    assert json.loads(some.stdout) == listed[:3]
+    assert "more than 3 records wait" in some.stderr
+
+    cancelled = delays("cancel", topic, "id\x1b0", "missing")
+    assert [one["key"] for one in json.loads(cancelled.stdout)] == ["v2", "v1", "v0"]
+    assert cancelled.exit_code == 1
+    assert "no record with the id missing waits" in cancelled.stderr
+    assert "name one partition" in delays("cancel", topic, listed[-1]["id"]).stderr
+    assert delays("cancel", f"{topic}:{listed[-1]['partition']}", listed[-1]["id"]).exit_code == 0
+    send(cluster, topic, (b"v7", {"deliver-cancel": "id\x1b2"}), (b"v6", {"deliver-cancel": "id\x1b2"}))
+    cluster.advance(10_000)
+    assert values(cluster, topic) == [b"v3", b"v4", b"v5"]
+
+
+def test_records_wait_through_a_deletion_of_records_and_without_the_setting(cluster, admin, delays):
+    topic = cluster.create_topic(partitions=1, configs=ENABLED)
+    send(cluster, topic, (b"later", {"deliver-after-ms": HOUR, "deliver-id": "x"}), (b"deleted", {}))
+    admin.topics.delete_records(admin.topics.offsets(admin.topics.describe(topic).places(), LATEST))
+    admin.configs.alter(Resource.topic(topic), {"quorumlog.delay.enable": None})
+    send(cluster, topic, (b"at once", {"deliver-after-ms": HOUR}))
+    assert values(cluster, topic) == [b"at once"]
+    assert "set quorumlog.delay.enable=true first" in delays("cancel", topic, "x").stderr
+    cluster.kill(leader := cluster.leader(topic))
+    cluster.start(leader)
+    cluster.advance(3600)
+    assert values(cluster, topic) == [b"at once", b"later"]
+
+
+def test_a_topic_that_is_created_again_gets_none_of_the_old_records(cluster):
+    topic = cluster.create_topic(partitions=1, configs=ENABLED)
+    send(cluster, topic, (b"old", {"deliver-after-ms": HOUR}))
+    cluster.delete_topic(topic)
+    cluster.create_topic(topic, partitions=1, configs=ENABLED)
+    send(cluster, topic, (b"new", {"deliver-after-ms": HOUR}))
+    cluster.advance(3600)
+    assert values(cluster, topic) == [b"new"]
+
+
+def test_a_full_partition_refuses_delayed_records_and_takes_others(cluster):
+    topic = cluster.create_topic(partitions=1, configs=ENABLED | {"quorumlog.delay.waiting.max": 2})
+    later = (b"later", {"deliver-after-ms": HOUR, "deliver-id": "x"})
+    assert send(cluster, topic, later, later) == []
+    assert [error.code() for error in send(cluster, topic, later)] == [KafkaError.POLICY_VIOLATION]
+    assert "quorumlog.delay.waiting.max is 2" in cluster.log(cluster.leader(topic))
+    assert send(cluster, topic, (b"plain", {}), (b"", {"deliver-cancel": "x"})) == []
+    assert send(cluster, topic, later) == []
+
+
+def test_a_leader_whose_clock_jumps_delivers_nothing_early(cluster, admin):
+    topic = cluster.create_topic(partitions=1, configs=ENABLED)
+    send(cluster, topic, (b"later", {"deliver-after-ms": HOUR}))
+    cluster.step_clock(leader := cluster.leader(topic), seconds=86_400)
+    cluster.advance(10)
+    cluster.step_clock(leader, seconds=-86_400)
+    assert values(cluster, topic) == []
+
+
+def test_a_copy_warns_of_waiting_records_and_delays_none_again(cluster, admin, run):
+    topic = cluster.create_topic(partitions=1)
+    send(cluster, topic, (b"from before", {"deliver-after-ms": HOUR}))
+    admin.configs.alter(Resource.topic(topic), ENABLED)
+    send(cluster, topic, (b"waits", {"deliver-after-ms": HOUR}))
+    copied = run("copy", topic, f"{topic}-copy", "--bootstrap-server", cluster.bootstrap_servers)
+    assert "1 delayed records are left out" in copied.stderr
+    assert values(cluster, f"{topic}-copy") == [b"from before"]
+
+
+def test_the_setting_needs_its_level(run):
+    with Cluster(nodes=1) as alone, Admin(alone.bootstrap_servers) as admin:
+        topic, servers = alone.create_topic(configs=ENABLED), ("--bootstrap-server", alone.bootstrap_servers)
+        assert "has no delayed records" in run("features", "downgrade", 2, "--yes", *servers).stderr
+        alone.delete_topic(topic)
+        assert run("features", "downgrade", 2, "--yes", *servers).exit_code == 0
+        with pytest.raises(AdminError, match="needs level 3"):
+            admin.topics.create("t", configs=ENABLED)
+
+
+@pytest.mark.slow
+def test_each_record_arrives_once_and_not_early_while_the_leader_is_killed():
+    with LocalCluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        topic = cluster.create_topic(partitions=1, configs=ENABLED)
+        common = {"bootstrap.servers": cluster.bootstrap_servers, "log_level": 2}
+        idempotent = Producer(common | {"enable.idempotence": True, "compression.type": "lz4"})
+        transactional = Producer(common | {"transactional.id": "t"})
+        transactional.init_transactions(60)
+        consumer = Consumer(common | {"group.id": "g", "isolation.level": "read_uncommitted"})
+        consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
+        due_s, seen, errors = {}, Counter(), []
+
+        def produce(producer, name, delay_ms):
+            due_s[name.encode()] = time.time() + (delay_ms or 0) / 1000
+            headers = {} if delay_ms is None else {"deliver-after-ms": str(delay_ms)}
+            producer.produce(topic, name, headers=headers, on_delivery=lambda error, _: error and errors.append(error))
+
+        def consume():
+            for message in consumer.consume(1000, 0.02):
+                assert message.error() is None
+                assert time.time() >= due_s[message.value()]
+                seen[message.value()] += 1
+            return len(seen) == len(due_s) or None
+
+        for name, end in (("aborted", transactional.abort_transaction), ("committed", transactional.commit_transaction)):
+            transactional.begin_transaction()
+            produce(transactional, name, 0)
+            transactional.flush(30)
+            end(30)
+        del due_s[b"aborted"]
+        for step in range(100):
+            for number in range(20):
+                produce(idempotent, f"{step}.{number}", None if number % 5 == 0 else 150 * number)
+            consume()
+            if step == 50:
+                cluster.kill(cluster.leader(topic))
+        assert (idempotent.flush(60), errors) == (0, [])
+        eventually(consume)
+        assert [one.waiting for one in admin.delays.counts(topic)] == [0]
+        assert Counter(one.value for one in cluster.records(topic)) == seen == Counter(list(due_s))
+        assert not bugs_in(cluster)
+        consumer.close()

@@ -1,0 +1,48 @@
+"""The delayed records that wait in a topic: `quorumlog delays`."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from fastapi import APIRouter
+
+from quorumlog.admin import AdminError
+from quorumlog.web.console.api.common import Int64, Viewing
+from quorumlog.web.console.api.polled import Name
+
+router = APIRouter()
+
+SHOWN_MAX = 100
+
+
+@dataclass(frozen=True, slots=True)
+class WaitingRecord:
+    partition: int
+    offset: Int64
+    due_ms: int
+    id: str
+    key: str | None
+    bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class WaitingRecords:
+    """`records` are the next ones. `problem` says why they are missing."""
+
+    waiting: Int64
+    bytes: Int64
+    records: Sequence[WaitingRecord]
+    problem: str | None
+
+
+@router.get("/topic/delays")
+def list_delayed(viewer: Viewing, name: Name) -> WaitingRecords:
+    """How many delayed records wait, and the next hundred."""
+    counts, problem, found = viewer.admin.delays.counts(name), None, []
+    try:
+        found = viewer.admin.delays.records(name, limit=SHOWN_MAX)
+    except AdminError as error:
+        if not error.is_not_permitted:
+            raise
+        problem = str(error)
+    records = [WaitingRecord(one.partition, one.offset, one.due_ms, one.id, one.key, one.bytes) for one in found]
+    return WaitingRecords(sum(one.waiting for one in counts), sum(one.bytes for one in counts), records, problem)
