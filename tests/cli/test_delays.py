@@ -138,6 +138,41 @@ def test_a_copy_warns_of_waiting_records_and_delays_none_again(cluster, admin, r
     assert values(cluster, f"{topic}-copy") == [b"from before"]
 
 
+@pytest.mark.slow
+def test_restarts_of_all_nodes_deliver_nothing_early_or_again_and_lose_nothing_overdue():
+    with Cluster(nodes=3) as cluster:
+        topic = cluster.create_topic(partitions=3, configs=ENABLED)
+        hours = [[b"%d.%d" % (hour, number) for number in range(20)] for hour in (1, 2)]
+        send(cluster, topic, *((one, {"deliver-after-ms": str(3_600_000 * int(one[:1]))}) for hour in hours for one in hour))
+        for end, down_s, expected in ((cluster.kill, 10, []), (cluster.stop, 3600, hours[0]), (cluster.kill, 10, hours[0])):
+            for node in cluster.nodes:
+                end(node.node_id)
+            cluster.advance(down_s)
+            cluster.heal()
+            cluster.advance(5)
+            assert values(cluster, topic) == sorted(expected)
+
+
+@pytest.mark.slow
+def test_a_group_that_produces_each_record_again_with_a_delay_gets_each_round_once(cluster):
+    """The consumer is replaced in each round."""
+    topic, seen = cluster.create_topic(partitions=3, configs=ENABLED), Counter()
+    common = {"bootstrap.servers": cluster.bootstrap_servers, "log_level": 2}
+    producer = Producer(common)
+    send(cluster, topic, *((b"%d" % number, {"deliver-after-ms": "50"}) for number in range(600)), producer=producer)
+    for done in range(1, 4):
+        consumer = Consumer(common | {"group.id": topic, "group.protocol": "consumer", "auto.offset.reset": "earliest"})
+        consumer.subscribe([topic])
+        messages = []
+        eventually(lambda c=consumer, m=messages: m.extend(c.consume(600, 0.1)) or len(m) >= 600 or None)
+        consumer.close()
+        seen.update(message.value() for message in messages)
+        assert (len(seen), set(seen.values())) == (600, {done})
+        again = [(one.value(), [*one.headers(), ("deliver-after-ms", "50")]) for one in messages]
+        assert send(cluster, topic, *again, producer=producer) == []
+    assert [name for name, _ in messages[0].headers()] == ["delayed-until"]
+
+
 def test_the_setting_needs_its_level(run):
     with Cluster(nodes=1) as alone, Admin(alone.bootstrap_servers) as admin:
         topic, servers = alone.create_topic(configs=ENABLED), ("--bootstrap-server", alone.bootstrap_servers)

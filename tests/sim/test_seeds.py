@@ -63,6 +63,7 @@ def test_each_workload_keeps_its_promises_under_faults(workload: str) -> None:
         ("transactions", "2..9"),  # writers, movers and usurpers, of both versions of transactions
         ("dedup", "2..6"),  # several producers, idempotent and not, send the same events
         ("shares", "2..6"),  # members of share groups accept, release, reject and forget records
+        ("delays", "2..6"),  # records are delayed and cancelled, while retention and compaction pass them
         ("access", "2..6"),  # rules come and go, and each node serves and refuses by those that it has
         ("scrub", "2..6"),  # closed segments rot, and at the end every replica is intact
         ("voters", "2..8"),  # an operator adds and removes voters of the metadata quorum
@@ -85,6 +86,7 @@ def test_more_seeds(workload: str, seeds: str) -> None:
         ("transactions", "13..13"),
         ("dedup", "11..11"),
         ("shares", "11..11"),
+        ("delays", "11..11"),
         ("access", "11..11"),
         ("scrub", "11..11"),
         ("voters", "13..13"),

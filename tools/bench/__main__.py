@@ -15,6 +15,7 @@ from tools.bench import (
     compaction,
     console,
     dedup,
+    delays,
     fairness,
     groups,
     opening,
@@ -165,6 +166,7 @@ main.add_command(partitions_command)
 main.add_command(compaction.command)
 main.add_command(console.command)
 main.add_command(dedup.command)
+main.add_command(delays.command)
 main.add_command(validation.command)
 main.add_command(schemas.command)
 main.add_command(opening.command)

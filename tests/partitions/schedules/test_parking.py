@@ -20,6 +20,7 @@ from tests.partitions.stage import Host, joined, state_of, stored
     ("name", "value", "after_ms"),
     [
         ("deliver-after-ms", b" 60000\n", 60_001),
+        ("deliver-after-ms", b"%d" % 2**32, 2**32 + 1),
         ("Deliver-After-Ms", b"0", 1),
         ("deliver-at", b"1700000005000", 5_000),
         ("deliver-at", b"2023-11-14T22:13:25Z", 5_000),
@@ -45,6 +46,7 @@ def test_a_record_is_delivered_at_its_time_without_the_header(name, value, after
         ([("deliver-after-ms", None)], "deliver-after-ms is ''"),
         ([("deliver-after-ms", (5).to_bytes(8))], r"deliver-after-ms is '\x00"),
         ([("deliver-after-ms", b"9" * 5_000)], "9999'...; it must be"),
+        ([("deliver-after-ms", b"%d" % (2**63 - 1))], "deliver-after-ms is '9223372036854775807'"),
         ([("deliver-after-ms", b"1001")], "delay of 1001 ms; quorumlog.delay.max.ms is 1000"),
         ([("deliver-at", b"1700000000000000")], "deliver-at requests a delay"),
         ([("deliver-at", b"1700000005")], "looks like seconds"),
@@ -122,7 +124,10 @@ def test_consumers_get_nothing_of_an_entry():
     stage.send([record(b"secret", deliver_after_ms=5), record(b"plain")])
     shown = joined(without_entries([b"".join(data for _, _, data in stored(stage.partition))]))
     assert b"secret" not in shown
-    assert [(one.base_offset, one.record_count, one.is_control) for _, one in iterate_headers(shown)] == [(0, 0, False), (1, 1, False)]
+    assert [(one.base_offset, one.record_count, one.is_control) for _, one in iterate_headers(shown)] == [
+        (0, 0, False),
+        (1, 1, False),
+    ]
     assert b"secret" not in joined(stage.partition.reader.read(0, max_bytes=1 << 20).buffers)
 
 

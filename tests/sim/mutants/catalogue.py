@@ -17,6 +17,7 @@ from .access import ACCESS
 from .compaction import COMPACTION
 from .controller import CONTROLLER
 from .dedup import DEDUP
+from .delays import DELAYS
 from .groups import GROUPS
 from .mutant import Mutant
 from .raft import RAFT
@@ -39,6 +40,7 @@ CATALOGUE: tuple[Mutant, ...] = (
     *COMPACTION,
     *TRANSACTIONS,
     *DEDUP,
+    *DELAYS,
     *ACCESS,
     *SCHEMAS,
     *SCRUBBING,

@@ -69,6 +69,13 @@ def shares(seed: int) -> str | None:
     return run_seed(seed, "shares").failure
 
 
+def delays(seed: int) -> str | None:
+    """The whole cluster, with delayed records."""
+    from tests.sim.run import run_seed
+
+    return run_seed(seed, "delays").failure
+
+
 def access(seed: int) -> str | None:
     """The whole cluster, with ACLs that change."""
     from tests.sim.run import run_seed
@@ -162,6 +169,7 @@ JUDGES: dict[str, Judge] = {
     "transactions": transactions,
     "dedup": dedup,
     "shares": shares,
+    "delays": delays,
     "access": access,
     "scrub": scrub,
     "voters": voters,
