@@ -97,6 +97,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "compactions on {{ $labels.instance }} fail, and compacted topics grow"
+      - alert: ObjectStoreFails
+        expr: quorumlog_remote_failing == 1 or quorumlog_remote_wait_seconds > 1800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "tiered storage on {{ $labels.instance }} fails or is behind, and its disk keeps the records"
       - alert: AuditLogLost
         expr: increase(quorumlog_audit_lost_bytes_total[15m]) > 0
         labels: {severity: warning}

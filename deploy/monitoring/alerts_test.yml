@@ -126,6 +126,12 @@ tests:
       - {series: 'quorumlog_compaction_failures_total{instance="node-1:9292"}', values: "0+1x30"}
     promql_expr_test:
       - {expr: *firing, eval_time: 30m, exp_samples: [{labels: '{alertname="CompactionFails"}', value: 1}]}
+  - name: ObjectStoreFails
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_remote_failing{instance="node-1:9292"}', values: "1x10"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="ObjectStoreFails"}', value: 1}]}
   - name: AuditLogLost
     interval: 1m
     input_series:

@@ -25,6 +25,7 @@ from .shared.node_places import node_places
 from .shared.probations import probations
 from .shared.replica_states import replica_states
 from .shared.share_deliveries import requests_deliveries, share_deliveries
+from .shared.store_state import store_state
 from .shared.waiting_records import waiting_records
 
 
@@ -81,6 +82,7 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
             *node_places(image, names or ()),
             *probations(image, names or ()),
             *node_facts(services.config, names or ()),
+            *store_state(services.tiering, names or ()),
             *events(services, client, names or ()),
         ]
     if resource.resource_type == GROUP:

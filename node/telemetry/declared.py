@@ -129,6 +129,16 @@ SECTIONS: dict[str, tuple[Metric, ...]] = {
         _gauge("broker.probation", "1 while this node counts as slow"),
         _gauge("metadata.index", "Last entry of the metadata log that this node has applied", kafka="last-applied-record-offset"),
     ),
+    "Tiered storage": (
+        _gauge("remote.failing", "1 while requests to the object store fail, or its prefix is not this cluster's"),
+        _counter("remote.failures", "Uploads, downloads and checks that failed", kafka="RemoteCopyErrorsPerSec"),
+        _counter("remote.uploaded", "Bytes of records that were uploaded", BYTES, kafka="RemoteCopyBytesPerSec"),
+        _counter("remote.downloaded", "Bytes of objects that were downloaded", BYTES, kafka="RemoteFetchBytesPerSec"),
+        _gauge("remote.size", "Bytes of records of led partitions in the object store", BYTES, kafka="RemoteLogSizeBytes"),
+        _gauge("remote.lag", "Bytes of records of led partitions that wait for their upload", BYTES, kafka="RemoteCopyLagBytes"),
+        _gauge("remote.wait", "Time for which the oldest of these records has waited", SECONDS),
+        _gauge("remote.cache", "Bytes of downloaded objects on the disk", BYTES),
+    ),
     "Disk": (
         _gauge("disk.size", "Size of the file system of the data directory", BYTES),
         _gauge("disk.free", "Free bytes of this file system", BYTES),

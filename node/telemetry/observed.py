@@ -25,6 +25,7 @@ from ..measures.decisions import Decisions
 from ..measures.durations import Durations
 from ..measures.requests import PHASES
 from ..measures.starvation import Starvation
+from ..tiering.tiering import Tiering
 
 
 class Observation(NamedTuple):
@@ -67,6 +68,7 @@ def observers(sources: Sources) -> dict[str, Observe]:
         **_of_cluster(services, sources.is_controller),
         **_of_disk(services, sources.compactor),
         **_of_dedup(services),
+        **_of_tiering(services.tiering),
         **_of_delays(services),
         **_of_shares(services),
         **_of_registry(sources.schemas, sources.schema_answers),
@@ -226,6 +228,24 @@ def _of_disk(services: Services, compactor: Compactor) -> dict[str, Observe]:
         "compaction.unreadable": _one(lambda: compactor.unreadable),
         "compaction.read": _one(lambda: compactor.bytes_read),
         "compaction.kept": _one(lambda: compactor.bytes_kept),
+    }
+
+
+def _of_tiering(tiering: Tiering | None) -> dict[str, Observe]:
+    """No series on a node without an object store."""
+
+    def of(value: Callable[[Tiering], float]) -> Observe:
+        return lambda: [] if tiering is None else [Observation(value(tiering))]
+
+    return {
+        "remote.failing": of(lambda tiering: int(tiering.health.error is not None)),
+        "remote.failures": of(lambda tiering: tiering.health.failure_count),
+        "remote.uploaded": of(lambda tiering: tiering.uploaded_bytes),
+        "remote.downloaded": of(lambda tiering: tiering.cache.downloaded_bytes),
+        "remote.size": of(lambda tiering: tiering.remote_bytes),
+        "remote.lag": of(lambda tiering: tiering.lag_bytes),
+        "remote.wait": of(lambda tiering: tiering.lag_s),
+        "remote.cache": of(lambda tiering: tiering.cache.size),
     }
 
 

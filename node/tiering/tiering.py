@@ -99,6 +99,10 @@ class Tiering(Listener):
         return self._shared.uploaded_bytes
 
     @property
+    def remote_bytes(self) -> int:
+        return sum(partition.tier.recorded.size for partition in self.led if partition.tier.recorded is not None)
+
+    @property
     def lag_bytes(self) -> int:
         return sum(log.lag_bytes for log in self.led.values())
 

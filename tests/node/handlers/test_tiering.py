@@ -135,5 +135,8 @@ def test_clients_can_request_sizes_lag_and_health(is_down: bool) -> None:
         size = len(batch_of([b"0"]))
         assert (first["start_offset"], first["local_start_offset"], first["remote_end_offset"]) == (0, 10, 10)
         assert (first["remote_bytes"], first["lag_bytes"], first["error"] is not None) == (10 * size, size + 1, is_down)
+        node = await state(stage, BROKER, "1", "quorumlog.remote.store")
+        assert node["state"] == ("failing" if is_down else "ok")
+        assert (node["lag_bytes"], node["lag_ms"] > 60_000) == (3 * size + 3, is_down)
 
     check()
