@@ -48,6 +48,7 @@ from .shared.leader_hints import endpoints_of, leader_hint
 
 WAIT_MAX_S = 300.0
 PAUSE_MIN_S, PAUSE_MAX_S = 0.005, 0.1  # until the next read, if the client wants more than one byte
+REMOTE_WAIT_S = 0.5  # an empty response waits at least so long for the object store, as in Kafka
 COLD_ROUNDS = 4  # for which a response that has enough waits: aborts, index, segment, the rest of a large batch
 READ_COMMITTED = 1
 FOLLOWERS_FROM = 11  # an older client would not know why a follower is behind
@@ -89,6 +90,7 @@ class Attempt:
     is_urgent: bool = False
     elsewhere: Places = field(default_factory=dict)
     has_unread: bool = False  # a partition has records elsewhere, and none in this attempt
+    is_arriving: bool = False  # a partition waits for the object store
 
 
 def handle_fetch(services: RecordServices, call: Call[FetchRequest]) -> FetchResponse | Awaitable[FetchResponse]:
@@ -102,7 +104,7 @@ def handle_fetch(services: RecordServices, call: Call[FetchRequest]) -> FetchRes
     if fetch.is_wide:
         return fetch.wait_and_answer({})
     attempt = fetch.attempt()
-    if not attempt.elsewhere and (fetch.is_enough(attempt) or request.max_wait_ms <= 0):
+    if not attempt.elsewhere and (fetch.is_enough(attempt) or (request.max_wait_ms <= 0 and not attempt.is_arriving)):
         return fetch.answer(attempt)
     return fetch.wait_and_answer(attempt.elsewhere)
 
@@ -179,7 +181,7 @@ class Fetch:
         """
         progress, now = asyncio.Event(), asyncio.get_running_loop().time
         pause_s, is_last = PAUSE_MAX_S if self.is_wide else PAUSE_MIN_S, False
-        cold_rounds = 0
+        cold_rounds, remote_deadline = 0, max(deadline, now() + REMOTE_WAIT_S)
         self._subscribe(progress)
         try:
             while True:
@@ -194,10 +196,11 @@ class Fetch:
                 if places and not is_last and (is_worth_more or not self.is_enough(attempt)):
                     del attempt
                     continue
-                if is_last or self.is_enough(attempt) or now() >= deadline:
+                until = remote_deadline if attempt.is_arriving and not attempt.size else deadline
+                if is_last or self.is_enough(attempt) or now() >= until:
                     return attempt
                 del attempt  # records that are not enough are not kept during the wait
-                is_last = not await wait_at_most(progress, deadline - now())
+                is_last = not await wait_at_most(progress, until - now())
                 if self._enough > 1 and not is_last:
                     await sleep(min(pause_s, deadline - now()))
                     pause_s = min(PAUSE_MAX_S, 2 * pause_s)
@@ -257,7 +260,9 @@ class Fetch:
         read = Read(item, self._tp(item))
         try:
             read.result = self._read_partition(read, limit if attempt.size or attempt.elsewhere else max(1, limit))
-            if (place := read.result.elsewhere) is not None and place.arrival is None:
+            if (place := read.result.elsewhere) is not None and place.arrival is not None:
+                attempt.is_arriving = True
+            elif place is not None:
                 attempt.elsewhere[read.tp] = place
                 attempt.room -= place.size
                 attempt.has_unread |= not read.size

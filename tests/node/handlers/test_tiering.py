@@ -103,6 +103,12 @@ async def test_a_hanging_store_does_not_delay_recent_records_in_the_same_fetch(s
 
 
 @on_node
+async def test_a_consumer_that_does_not_wait_for_new_records_waits_a_little_for_the_store(stage: Stage) -> None:
+    stage.node.host.object_store.faults = ObjectFaults(delay_s=0.2)
+    assert counts(await fetch(stage, {0: 0}, max_wait_ms=0)) == [10]
+
+
+@on_node
 async def test_a_session_gets_the_records_when_their_object_has_arrived(stage: Stage) -> None:
     stage.node.host.object_store.faults = ObjectFaults(delay_s=1.0)
     first = await fetch(stage, {0: 0}, session_epoch=0, max_wait_ms=100)

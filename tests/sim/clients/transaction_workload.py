@@ -256,7 +256,8 @@ class TransactionWorkload:
                         high_watermark=one.last_stable_offset,
                         aborted=aborted,
                     )
-                    return fetched.records, fetched.next_offset
+                    if one.records or offset >= one.last_stable_offset:  # otherwise they are on their way from the object store
+                        return fetched.records, fetched.next_offset
                 self._reader.refresh()
             await asyncio.sleep(LOOK_EVERY_S)
 
