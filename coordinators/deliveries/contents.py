@@ -10,7 +10,7 @@ from quorumlog.wire.records.compression import decompress
 from quorumlog.wire.records.record import Record, iterate_records, record_slices
 
 from .keys import KEY_BYTES_MAX, shortened
-from .ranges import INFINITY, Span, spans_of
+from .ranges import INFINITY
 
 logger = logging.getLogger(__name__)
 
@@ -24,7 +24,7 @@ class Contents:
     """`keys` and `expiries_ms` have an item for each offset of the batch."""
 
     keys: list[bytes | None]
-    holes: list[Span]  # offsets without a record, as compaction leaves them
+    holes: frozenset[int]  # offsets without a record, as compaction leaves them
     expiries_ms: list[int]
     first_expiry_ms: int = INFINITY
 
@@ -79,7 +79,7 @@ def contents_of(batch: Buffer, header: BatchHeader, config: ShareConfig, decompr
         data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
         found = {delta: key for delta, key, _, _, _ in record_slices(data, header)}
     keys = [key if key is None or len(key) < KEY_BYTES_MAX else shortened(key) for key in map(found.get, range(size))]
-    holes = [] if len(found) == size else spans_of([base + delta for delta in range(size) if delta not in found])
+    holes = frozenset(() if len(found) == size else (base + delta for delta in range(size) if delta not in found))
     return Contents(keys, holes, expiries_ms, min(expiries_ms, default=INFINITY))
 
 

@@ -18,7 +18,6 @@ Each change raises `version`. The shell lets no response leave before the versio
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any, NamedTuple
 
@@ -32,7 +31,7 @@ from .contents import Contents
 from .keys import KeyOrder
 from .ranges import INFINITY, Ranges, Span, spans_of
 
-SLICE_RECORDS_MAX = 10_000  # of one batch at a time; this bounds by how much a batch can exceed the limits
+PATIENCE_S = 0.1
 DOUBLINGS_MAX = 31
 
 
@@ -61,25 +60,6 @@ class Failure(NamedTuple):
     cause: Cause
 
 
-@dataclass(slots=True)
-class Demand:
-    """What one ShareFetch may still get, from all its partitions."""
-
-    member_id: str
-    records: int
-    is_exact: bool  # record_limit; otherwise a batch that is begun is taken to its end
-    has_records: bool = False
-
-
-@dataclass(slots=True)
-class Walk:
-    """One pass over the log for a demand. The shell offers the batch at `offset` until that is None."""
-
-    demand: Demand
-    offset: Offset | None
-    acquired: list[tuple[Offset, Offset, int]] = field(default_factory=list)  # first, end, delivery count
-
-
 class Deliveries:
     """Lives on the leader of the partition. The five sets are for reading only; the values of the first two are counts."""
 
@@ -96,6 +76,8 @@ class Deliveries:
         self.expired = self.failed = 0  # records, since the last reset
         self.outcomes: Counter[str] = Counter()  # records, for metrics
         self.next_deadline = NEVER  # `tick` has nothing to do before
+        self._acknowledged_at = -NEVER
+        self._congested_until: float | None = None
 
     @property
     def sets(self) -> tuple[Ranges[Any], ...]:
@@ -118,106 +100,42 @@ class Deliveries:
         waiting = self.blocked.size + self.backing_off.size + self.archiving.size
         return WAITING_MAX if waiting >= self.config.share_partition_max_waiting_records else None
 
-    # --- acquiring
+    @property
+    def may_read(self) -> bool:
+        return self._congested_until is None and self.limit_reached is None
 
-    def walk(self, demand: Demand) -> Walk:
-        return Walk(demand, self._next_offset(demand, 0))
+    # --- for a walk (acquiring.py), which also takes records out of `available`, and blocks them
 
-    def skip(self, walk: Walk, end: Offset) -> None:
-        """The log has nothing to deliver from the offset of the walk to `end`: markers, aborted or deleted records."""
-        assert walk.offset is not None and walk.offset < end, (walk.offset, end)
-        self._drop(walk.offset, end)
+    def read_to(self, end: Offset) -> None:
+        self.available.add(self.end_offset, end, 0)
+        self.end_offset = end
+        self.version += 1
+
+    def skip(self, first: Offset, end: Offset) -> None:
+        """There are no records to deliver at these offsets."""
+        while dropped := self.available.take(first, end):  # each may unblock the next of its key
+            for low, high, _ in dropped:
+                self._finish(low, high)
         self.end_offset = max(self.end_offset, end)
         self.version += 1
-        walk.offset = self._next_offset(walk.demand, end)
 
-    def offer(self, walk: Walk, first: Offset, end: Offset, contents: Contents | None, *, now: float, wall_ms: int) -> bool:
-        """Acquire records of the batch that contains the offset of the walk. False if the member does not need the batch."""
-        offset, before = walk.offset, len(walk.acquired)
-        assert offset is not None and first <= offset < end, (first, offset, end)
+    def lock(self, spans: Sequence[Span], lock: Lock) -> int:
+        """Returns the number of records."""
+        before = self.locked.size
+        for first, end in spans:
+            self.locked.add(first, end, lock)
+        if lock.until < self.next_deadline:
+            self.next_deadline = lock.until
         self.version += 1
-        if offset == self.end_offset:
-            self.end_offset = min(end, offset + SLICE_RECORDS_MAX)
-            self.available.add(offset, self.end_offset, 0)
-        elif self.end_offset < end and self.end_offset - offset < SLICE_RECORDS_MAX and self.limit_reached is None:
-            self.available.add(self.end_offset, new_end := min(end, offset + SLICE_RECORDS_MAX), 0)
-            self.end_offset = new_end
-        if contents is not None:
-            self._sift(offset, first, contents, wall_ms)
-        is_whole = self._acquire(walk, self.available.within(offset, end), first, end, contents, now)
-        walk.offset = self._next_offset(walk.demand, end) if is_whole else None
-        return len(walk.acquired) > before
+        return self.locked.size - before
 
-    def _next_offset(self, demand: Demand, least: Offset) -> Offset | None:
-        if self._room(demand) <= 0:
-            return None
-        if (offset := self.available.first_from(least)) is not None:
-            return offset
-        return self.end_offset if self.end_offset >= least and self.limit_reached is None else None
+    def on_congested(self, now: float) -> None:
+        """Many new records have busy keys. If members acknowledge quickly, their keys are soon free, and reading waits for that.
 
-    def _room(self, demand: Demand) -> int:
-        return min(demand.records, self.config.share_partition_max_record_locks - self.locked.size)
-
-    def _sift(self, offset: Offset, base: Offset, contents: Contents, wall_ms: int) -> None:
-        """Finish the available offsets of a batch that have no record, or an expired one."""
-        for first, end in contents.holes:
-            self._drop(max(first, offset), end)
-        if contents.first_expiry_ms > wall_ms:
-            return
-        # If an expired record is finished, the next one of its key becomes available, and may have expired, too.
-        while (found := self.available.first_from(offset)) is not None and found < base + len(contents.keys):
-            (first, offset, count), *_ = self.available.within(found, base + len(contents.keys))
-            for span in spans_of([one for one in range(first, offset) if contents.expiries_ms[one - base] <= wall_ms]):
-                self.available.take(*span)
-                self._fail(*span, Failure(count, Cause.EXPIRED))
-
-    def _acquire(
-        self,
-        walk: Walk,
-        ranges: list[tuple[Offset, Offset, int]],
-        base: Offset,
-        batch_end: Offset,
-        contents: Contents | None,
-        now: float,
-    ) -> bool:
-        """False if it has stopped before the end of the ranges."""
-        demand, config = walk.demand, self.config
-        room = self._room(demand) if demand.is_exact else SLICE_RECORDS_MAX
-        until = now + config.share_record_lock_duration_ms / 1000
-        self.next_deadline = min(self.next_deadline, until)
-        for first, end, delivered in ranges:
-            count = min(delivered, config.share_delivery_count_limit - 1)  # a fail-over alone does not end a record
-            isolated = _isolated(count, config.share_delivery_count_limit, batch_end - base) if count > 1 else None
-            if room <= 0 or (isolated is not None and demand.has_records):
-                return False
-            spans, reached = self._take_free(first, end, delivered, min(room, isolated or room), base, contents)
-            lock = Lock(count + 1, demand.member_id, now, until)
-            for low, high in spans:
-                self.locked.add(low, high, lock)
-                walk.acquired.append((low, high, count + 1))
-                room -= high - low
-                demand.records -= high - low
-                demand.has_records = True
-            if spans and isolated is not None:
-                demand.records = room = 0
-            if reached < end:
-                return False
-        return True
-
-    def _take_free(
-        self, first: Offset, end: Offset, count: int, room: int, base: Offset, contents: Contents | None
-    ) -> tuple[list[Span], Offset]:
-        """Take up to `room` available records whose keys are free. Also returns the offset up to which it has looked."""
-        if self.order is None or contents is None:
-            end = min(end, first + room)
-            self.available.take(first, end)
-            return [(first, end)], end
-        free, waiting = self.order.divide(first, contents.keys[first - base : end - base], room)
-        end = first + len(free) + len(waiting)
-        self.available.take(first, end)
-        for span in spans_of(waiting):
-            self.blocked.add(*span, count)
-        return spans_of(free), end
+        Otherwise the waiting records would spread over many batches, each of which is sent again for a few of them.
+        """
+        if now < (until := self._acknowledged_at + PATIENCE_S):
+            self._congested_until, self.next_deadline = until, min(self.next_deadline, until)
 
     def learn_keys(self, base: Offset, contents: Contents) -> None:
         """After loading, before the first walk: a batch with records that back off or are archiving. They hold their keys."""
@@ -234,6 +152,7 @@ class Deliveries:
         start_offset = self.start_offset
         for first, end, kind in acknowledgments:
             self._check(member_id, max(first, start_offset), end, kind)
+        self._acknowledged_at, self._congested_until = now, None
         for first, end, kind in acknowledgments:
             for low, high, lock in self.locked.take(first, end):
                 self._end_lock(low, high, lock, kind, now)
@@ -263,7 +182,7 @@ class Deliveries:
             self.outcomes["released"] += end - first
             self._return(first, end, lock.deliveries, now=now, pause_s=self._backoff_s(lock.deliveries))
         elif kind is Kind.REJECT:
-            self._fail(first, end, Failure(lock.deliveries, Cause.REJECTED))
+            self.fail(first, end, Failure(lock.deliveries, Cause.REJECTED))
         else:
             self.outcomes["accepted" if kind is Kind.ACCEPT else "gap"] += end - first
             self._finish(first, end)
@@ -289,7 +208,7 @@ class Deliveries:
 
     def _return(self, first: Offset, end: Offset, deliveries: int, *, now: float, pause_s: float) -> None:
         if deliveries >= self.config.share_delivery_count_limit:
-            self._fail(first, end, Failure(deliveries, Cause.EXHAUSTED))
+            self.fail(first, end, Failure(deliveries, Cause.EXHAUSTED))
         elif pause_s > 0:
             self.pause(first, end, Pause(deliveries, now + pause_s))
         else:
@@ -301,8 +220,10 @@ class Deliveries:
 
     # --- finishing
 
-    def _fail(self, first: Offset, end: Offset, failure: Failure) -> None:
+    def fail(self, first: Offset, end: Offset, failure: Failure) -> None:
+        """These records, which are in none of the sets now, are not delivered again."""
         config, is_expired = self.config, failure.cause is Cause.EXPIRED
+        self.version += 1
         self.outcomes[failure.cause.name.lower()] += end - first
         if is_expired:
             self.expired += end - first
@@ -318,11 +239,6 @@ class Deliveries:
         self.version += 1
         for low, high, _ in self.archiving.take(first, end):
             self._finish(low, high)
-
-    def _drop(self, first: Offset, end: Offset) -> None:
-        while dropped := self.available.take(first, end):  # each may unblock the next of its key
-            for low, high, _ in dropped:
-                self._finish(low, high)
 
     def _finish(self, first: Offset, end: Offset) -> None:
         if self.order is not None and (successors := self.order.finish(first, end)):
@@ -340,24 +256,15 @@ class Deliveries:
             self.backing_off.take(first, end)
             self.available.add(first, end, pause.deliveries)
         timed: list[Lock | Pause] = [*self.locked.values, *self.backing_off.values]
-        self.next_deadline = min([one.until for one in timed], default=NEVER)
+        if self._congested_until is not None and self._congested_until <= now:
+            self._congested_until = None
+        self.next_deadline = min([*(one.until for one in timed), self._congested_until or NEVER])
 
     def cut(self, end_offset: Offset) -> None:
         """After loading: the log has lost the records from here on, and others may have their offsets."""
         for ranges in self.sets:
             ranges.take(end_offset, INFINITY)
         self.end_offset = min(self.end_offset, end_offset)
-
-
-def _isolated(deliveries: int, limit: int, batch_records: int) -> int | None:
-    """How many records with so many failed deliveries go out together, apart from all others; None if they are not suspect.
-
-    A record that crashes its consumer must not use up the deliveries of its neighbours. The rule is Kafka's.
-    """
-    suspect_from = max(2, (limit + 1) // 2)
-    if deliveries < suspect_from:
-        return None
-    return 1 if deliveries == limit - 1 else max(1, batch_records >> (deliveries - suspect_from + 1))
 
 
 def _not_held(offset: Offset) -> ClusterError:

@@ -77,6 +77,11 @@ class Ranges(Generic[V]):
         firsts[0], ends[-1] = max(first, firsts[0]), min(end, ends[-1])
         return list(zip(firsts, ends, self.values[low:high], strict=True))
 
+    def range_at(self, offset: Offset) -> tuple[V, Offset]:
+        """The value of an offset that is here, and the end of its range."""
+        at = bisect_right(self.ends, offset)
+        return self.values[at], self.ends[at]
+
     def first_from(self, offset: Offset) -> Offset | None:
         """The lowest offset here that is not below `offset`."""
         at = bisect_right(self.ends, offset)

@@ -8,7 +8,7 @@ acknowledge -> take from each partition, waiting until there is something -> bot
 import asyncio
 from collections.abc import Awaitable
 
-from quorumlog.coordinators.deliveries.deliveries import Demand
+from quorumlog.coordinators.deliveries.acquiring import Demand
 from quorumlog.coordinators.groups.share.records import Place
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.access.quotas import CONSUMER_BYTE_RATE

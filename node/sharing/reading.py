@@ -5,8 +5,9 @@ import re
 from collections.abc import AsyncIterator, Iterable, Iterator
 from dataclasses import dataclass, field
 
+from quorumlog.coordinators.deliveries.acquiring import Demand, Walk
 from quorumlog.coordinators.deliveries.contents import ContentsCache
-from quorumlog.coordinators.deliveries.deliveries import Deliveries, Demand, Walk
+from quorumlog.coordinators.deliveries.deliveries import Deliveries
 from quorumlog.coordinators.deliveries.ranges import Span
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.share import BY_DURATION, DURATION, ShareConfig
@@ -60,11 +61,11 @@ class ShareReader:
 
     def take(self, deliveries: Deliveries, demand: Demand, room: int, brought: Brought, *, now: float, wall_ms: int) -> Taken:
         """Acquire records whose batches fit into `room` bytes; the first of a response always fits. Raises ClusterError."""
-        walk, partition = deliveries.walk(demand), self._partition
+        walk, partition = Walk(deliveries, demand, now=now, wall_ms=wall_ms), self._partition
         taken = Taken(walk.acquired)
         while (offset := walk.offset) is not None and offset < self.end_offset and not taken.is_interrupted:
             if offset < partition.log_start_offset:
-                deliveries.skip(walk, partition.log_start_offset)
+                walk.skip(partition.log_start_offset)
                 continue
             size = max(READ_BYTES_MIN, min(demand.records * self._record_bytes, room - taken.size, READ_BYTES_MAX))
             try:
@@ -77,40 +78,36 @@ class ShareReader:
                 taken.elsewhere = read.elsewhere
                 break
             taken.work += WORK_OF_READ
-            self._offer(deliveries, walk, read, taken, room, now, wall_ms)
+            self._offer(walk, read, taken, room)
         if taken.work:
             self.contents.drop_below(deliveries.start_offset)
         return taken
 
-    def _offer(
-        self, deliveries: Deliveries, walk: Walk, read: ReadResult, taken: Taken, room: int, now: float, wall_ms: int
-    ) -> None:
+    def _offer(self, walk: Walk, read: ReadResult, taken: Taken, room: int) -> None:
         for batch, header in _batches(read):
             first, end = header.base_offset, header.next_offset
             if walk.offset is not None and walk.offset < first:
-                deliveries.skip(walk, first)
+                walk.skip(first)
             if walk.offset is None or taken.is_interrupted:
                 return
             if walk.offset >= end:
                 continue
             taken.work += WORK_OF_BATCH
             if header.is_control or not header.record_count or (read.aborted and _is_aborted(header, read)):
-                deliveries.skip(walk, end)
+                walk.skip(end)
             elif walk.demand.has_records and taken.size + len(batch) > room:
                 walk.offset = None
             else:
                 self._record_bytes = len(batch) // header.record_count + 1
                 contents = self.contents.get(batch, header)
                 taken.work += 0 if contents is None else header.record_count
-                if deliveries.offer(walk, first, end, contents, now=now, wall_ms=wall_ms):
+                if walk.offer(first, end, contents):
                     taken.batches.append(batch)
                     taken.size += len(batch)
-                elif walk.offset is None and deliveries.walk(walk.demand).offset == deliveries.end_offset < end:
-                    taken.work = WORK_MAX  # a large batch is read in slices
 
     def bytes_ready(self, deliveries: Deliveries, demand: Demand) -> int:
         """About how many bytes a member could get, for one that wants to wait for more."""
-        offset = deliveries.walk(demand).offset
+        offset = Walk(deliveries, demand, now=0.0, wall_ms=0).offset
         return 0 if offset is None else max(0, self.end_offset - offset) * self._record_bytes
 
     # --- for the share partition itself

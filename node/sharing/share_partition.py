@@ -13,7 +13,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from quorumlog.coordinators.deliveries.acknowledgments import Acknowledgment
-from quorumlog.coordinators.deliveries.deliveries import Deliveries, Demand
+from quorumlog.coordinators.deliveries.acquiring import Demand
+from quorumlog.coordinators.deliveries.deliveries import Deliveries
 from quorumlog.coordinators.deliveries.progress import deliveries_of, progress_of
 from quorumlog.host.ports import NEVER, Clock
 from quorumlog.metadata.configs.share import ShareConfig

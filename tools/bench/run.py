@@ -27,6 +27,7 @@ from tools.bench.workloads import (
     latency,
     many,
     publishing,
+    shares,
     start,
     throughput,
     transactions,
@@ -38,6 +39,7 @@ WORKLOADS: dict[str, Workload] = {
     "latency": latency.measure,
     "transactions": transactions.measure,
     "consuming": consuming.measure,
+    "shares": shares.measure,
     "many": many.measure,
     "failover": failover.measure,
     "moves": failover.measure_moves,
@@ -53,7 +55,7 @@ ANY_PROTOCOL = ("publish", "crash", "restart")
 OF_FAULTS = ("failover", "moves", "crash")
 BUSY = 0.5  # load average per core
 ONLY_OURS = ("idle", "kit")
-LONG = {"many", "start", "growth", "restart"}
+LONG = {"shares", "many", "start", "growth", "restart"}
 
 
 def rounds_of(workload: str, rounds: int) -> int:

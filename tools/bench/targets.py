@@ -51,6 +51,9 @@ TARGETS = (
     ratio("latency", "1,000 records/s", "acknowledged, p99", 1.0),
     ratio("latency", "100 records/s", "acknowledged, p50", 1.0),
     ratio("consuming", "from the page cache", "rate", 1.0, at_least=True),
+    ratio("shares", "[0-9]* member", "rate", 1.0, at_least=True),
+    ratio("shares", "[0-9]* member", "brokers' processor time", 1.0),
+    Target("shares", "order by key", "rate to that without order", 0.5, at_least=True),
     ratio("failover", "kill -9", ACKNOWLEDGED, 1 / 10),
     Target("failover", "kill -9", ACKNOWLEDGED, 0.7),
     # A node that is silent keeps its connections: clients that were there wait for their own timeouts, whoever the cluster is.

@@ -11,7 +11,6 @@ from operator import itemgetter
 from typing import NoReturn
 from uuid import UUID
 
-from quorumlog.metadata.configs.group import check_has_share_groups
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -58,7 +57,6 @@ class ShareGroups:
 
     def heartbeat(self, request: Request[requests.ShareGroupHeartbeat], now: float) -> None:
         message = request.message
-        check_has_share_groups(self._context.image, ErrorCode.unsupported_version)
         _check_request(message)
         group = self._group_for(message)
         known = group.members.get(message.member_id)

@@ -7,7 +7,6 @@ position was reset, therefore cannot answer a member: each response waits until 
 from dataclasses import dataclass
 from uuid import UUID
 
-from quorumlog.metadata.configs.group import check_has_share_groups
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -120,7 +119,6 @@ class Positions:
     def alter(self, request: Request[requests.AlterShareGroupOffsets]) -> None:
         """Creates a missing group. Delivery counts, and dead letters that are not written yet, are forgotten."""
         message = request.message
-        check_has_share_groups(self._context.image, ErrorCode.unsupported_version)
         if message.group_id not in self._context.groups:
             self._journal.log(ShareGroupEpoch(message.group_id, pb.Group()))
         group = self._empty(message.group_id)

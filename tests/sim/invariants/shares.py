@@ -44,7 +44,8 @@ class Delivery:
     received_at: float
 
     def __str__(self) -> str:
-        return f"delivery {self.count} to {self.member} by node {self.session.node_id} ({self.asked_at:.4f} to {self.received_at:.4f} s)"
+        times = f"{self.asked_at:.4f} to {self.received_at:.4f} s"
+        return f"delivery {self.count} to {self.member} by node {self.session.node_id} ({times})"
 
 
 @dataclass(slots=True)

@@ -25,6 +25,7 @@ from .replication import REPLICATION
 from .requests import REQUESTS
 from .schemas import SCHEMAS
 from .scrubbing import SCRUBBING
+from .shares import SHARES
 from .sickness import SICKNESS
 from .storage import STORAGE
 from .tiering import TIERING
@@ -45,6 +46,7 @@ CATALOGUE: tuple[Mutant, ...] = (
     *SCHEMAS,
     *SCRUBBING,
     *SICKNESS,
+    *SHARES,
     *TIERING,
 )
 

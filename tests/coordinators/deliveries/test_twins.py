@@ -1,0 +1,161 @@
+"""Ranges against a dictionary, and deliveries against a list with one state for each record."""
+
+from dataclasses import dataclass
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from quorumlog.coordinators.deliveries.acknowledgments import Kind
+from quorumlog.coordinators.deliveries.acquiring import Demand, Walk
+from quorumlog.coordinators.deliveries.contents import Contents
+from quorumlog.coordinators.deliveries.deliveries import Deliveries
+from quorumlog.coordinators.deliveries.progress import deliveries_of, progress_of
+from quorumlog.coordinators.deliveries.ranges import INFINITY, Ranges, spans_of
+from quorumlog.metadata.configs.share import ShareConfig
+from quorumlog.wire.errors import ClusterError
+
+offsets = st.integers(0, 30)
+
+
+def spread(ranges):
+    return {offset: value for first, end, value in ranges for offset in range(first, end)}
+
+
+@given(st.lists(st.tuples(offsets, offsets, st.none() | st.integers(0, 1))))
+def test_ranges_are_a_dictionary(steps):
+    ranges, twin = Ranges(), {}
+    for first, end, value in steps:
+        expected = {offset: twin.pop(offset) for offset in range(first, end) if offset in twin}
+        assert spread(ranges.within(first, end)) == expected == spread(ranges.take(first, end))
+        if value is not None and first < end:
+            ranges.add(first, end, value)
+            twin |= dict.fromkeys(range(first, end), value)
+        assert (spread(ranges), ranges.size) == (twin, len(twin))
+        assert ranges.first_from(first) == min((offset for offset in twin if offset >= first), default=None)
+        assert len(ranges.firsts) == sum(twin.get(offset - 1, "none") != value for offset, value in twin.items())
+
+
+@given(st.sets(offsets))
+def test_spans_are_their_offsets(chosen):
+    spans = spans_of(sorted(chosen))
+    assert [offset for span in spans for offset in range(*span)] == sorted(chosen)
+    assert len(spans) == sum(offset - 1 not in chosen for offset in chosen)
+
+
+@dataclass
+class Naive:
+    key: bytes | None
+    state: str = "available"  # or locked, archiving, finished
+    count: int = 0
+    member: str = ""
+    until: float = 0.0
+
+
+class Twin:
+    """The limit of deliveries is 2, at which no record is isolated."""
+
+    def __init__(self, keys, config):
+        self.records, self.config = [Naive(key) for key in keys], config
+
+    def acquire(self, member, room, now):
+        got, busy = {}, set()
+        for offset, record in enumerate(self.records):
+            is_free = self.config.share_ordering == "none" or record.key is None or record.key not in busy
+            if record.state == "available" and record.until <= now and is_free and len(got) < room:
+                record.state, record.member, record.until = "locked", member, now + 30
+                record.count = got[offset] = min(record.count + 1, 2)
+            if record.state != "finished":
+                busy.add(record.key)
+        return got
+
+    def end(self, record, kind, now, pause=0.0):
+        if kind is Kind.RENEW:
+            record.until = now + 30
+        elif kind is Kind.ACCEPT:
+            record.state = "finished"
+        elif kind is Kind.REJECT or record.count == 2:
+            record.state = "archiving" if self.config.errors_deadletterqueue_topic_name else "finished"
+        else:
+            record.state, record.until = "available", now + pause
+
+    def locked(self, test):
+        return [record for record in self.records if record.state == "locked" and test(record)]
+
+
+def acquire(deliveries, batches, member, room, now):
+    walk = Walk(deliveries, Demand(member, room, is_exact=True), now=now, wall_ms=0)
+    for base, contents in batches:
+        if walk.offset is not None and walk.offset < base + len(contents.keys):
+            walk.offer(base, base + len(contents.keys), contents)
+    return spread(walk.acquired)
+
+
+members = st.sampled_from("ab")
+steps = st.one_of(
+    st.tuples(st.just("acquire"), members, st.integers(1, 8)),
+    st.tuples(st.just("acknowledge"), members, st.integers(0, 9), st.integers(1, 3), st.sampled_from(list(Kind)[1:])),
+    st.tuples(st.just("close"), members),
+    st.tuples(st.just("wait"), st.sampled_from((1, 5, 30))),
+    st.tuples(st.sampled_from(("archive", "reload"))),
+)
+configs = st.builds(
+    ShareConfig,
+    share_delivery_count_limit=st.just(2),
+    share_ordering=st.sampled_from(("none", "key")),
+    share_backoff_ms=st.sampled_from((0, 5_000)),
+    errors_deadletterqueue_topic_name=st.sampled_from(("", "dlq")),
+)
+
+
+@settings(max_examples=300)
+@given(
+    configs,
+    st.lists(st.lists(st.sampled_from((b"x", b"y", b"z", None)), min_size=1, max_size=4), max_size=4),
+    st.lists(steps, min_size=10),
+)
+def test_deliveries_are_a_list_of_states(config, keys, steps):
+    batches = [(sum(map(len, keys[:at])), Contents(of_batch, frozenset(), [], INFINITY)) for at, of_batch in enumerate(keys)]
+    deliveries, twin, now = Deliveries(config, 0), Twin([key for of_batch in keys for key in of_batch], config), 0.0
+    for step in steps:
+        match step:
+            case "acquire", member, room:
+                assert acquire(deliveries, batches, member, room, now) == twin.acquire(member, room, now)
+            case "acknowledge", member, first, length, kind:
+                _acknowledge(deliveries, twin, member, range(first, first + length), kind, now)
+            case "close", member:
+                deliveries.release_all(member, now)
+                for record in twin.locked(lambda one, member=member: one.member == member):
+                    twin.end(record, Kind.RELEASE, now)
+            case "wait", seconds:
+                now += seconds
+                if now >= deliveries.next_deadline:
+                    deliveries.tick(now)
+                for record in twin.locked(lambda one, now=now: one.until <= now):
+                    twin.end(record, Kind.RELEASE, now)
+            case ("archive",):
+                deliveries.on_archived(0, INFINITY)
+                for record in twin.records:
+                    record.state = "finished" if record.state == "archiving" else record.state
+            case ("reload",):
+                deliveries = deliveries_of(progress_of(deliveries, 0, now=now, wall_ms=0), config, now=now, wall_ms=0)
+                for base, contents in batches if deliveries.order else ():
+                    deliveries.learn_keys(base, contents)
+                for record in twin.locked(bool):
+                    record.state, record.until = "available", now
+        unfinished = [offset for offset, record in enumerate(twin.records) if record.state != "finished"]
+        held = sorted(offset for ranges in deliveries.sets for offset in spread(ranges))
+        assert held + list(range(deliveries.end_offset, len(twin.records))) == unfinished
+        assert deliveries.start_offset == min(unfinished, default=len(twin.records))
+
+
+def _acknowledge(deliveries, twin, member, offsets, kind, now):
+    start = min((offset for offset, one in enumerate(twin.records) if one.state != "finished"), default=len(twin.records))
+    records = [twin.records[offset] if offset < len(twin.records) else Naive(None) for offset in offsets if offset >= start]
+    if all(record.state == "locked" and record.member == member for record in records):
+        deliveries.acknowledge(member, [(offsets.start, offsets.stop, kind)], now)
+        for record in records:
+            twin.end(record, kind, now, twin.config.share_backoff_ms / 1000)
+    else:
+        with pytest.raises(ClusterError):
+            deliveries.acknowledge(member, [(offsets.start, offsets.stop, kind)], now)

@@ -1,0 +1,84 @@
+"""Conversations of members with a node. Each line of a script is a command, and after `=>` what it must return.
+
+The first paragraph has the settings of the group. `produce` takes a number of records, or their keys. A range is FIRST-LAST, and
+`#` is followed by its delivery count. `offsets` returns start offset and lag. `letters` returns offset and delivery count.
+"""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.errors import ErrorCode
+from tests.fakes.virtual_time import run
+
+from .stage import LETTERS, queue_with
+
+SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.txt"))
+KINDS = ("gap", "accept", "release", "reject", "renew")
+
+
+async def perform(queue, members, words):
+    match words:
+        case ["produce", count] if count.isdigit():
+            await queue.produce(int(count))
+        case ["produce", *keys]:
+            await queue.produce([None if key == "-" else key.encode() for key in keys])
+        case ["wait", seconds]:
+            await asyncio.sleep(float(seconds))
+        case ["fail-over"]:
+            queue.fail_over()
+        case ["delete-records", offset]:
+            topics = [{"name": "jobs", "partitions": [{"partition_index": 0, "offset": int(offset)}]}]
+            await queue.ask(ApiKey.DELETE_RECORDS, 2, {"topics": topics, "timeout_ms": 1_000})
+        case ["set", name, value]:
+            return await queue.configure({name: value}) or ""
+        case ["reset", offset]:
+            return ErrorCode(await queue.reset(int(offset))).name
+        case ["offsets"]:
+            return "{} {}".format(*(await queue.offsets())[0])
+        case ["letters"]:
+            await asyncio.sleep(0.1)
+            headers = [dict(record.headers) for record in queue.records("dlq.jobs")]
+            return " ".join(f"{int(one['__dlq.errors.offset'])}#{int(one['__dlq.errors.delivery.count'])}" for one in headers)
+        case [name, *rest]:
+            if name not in members:
+                members[name] = await queue.member(name)
+            return await perform_as(members[name], rest)
+    return ""
+
+
+async def perform_as(member, words):
+    match words:
+        case ["fetch", *limit]:
+            fields = {"max_records": int(limit[0]), "share_acquire_mode": int(limit[1:] == ["exactly"])} if limit else {}
+            return " ".join(f"{first}-{last}#{count}" for first, last, count in await member.fetch(**fields))
+        case ["disconnect"]:
+            member.disconnect()
+            member.epoch = 0
+        case ["leave"]:
+            await member.heartbeat(-1)
+        case [kind, *ranges]:
+            acknowledgments = [(int(one.split("-")[0]), int(one.split("-")[-1]), KINDS.index(kind)) for one in ranges]
+            code = await member.acknowledge(*acknowledgments, is_renew_ack=kind == "renew")
+            return ErrorCode(code).name if code else ""
+    return ""
+
+
+@pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.stem)
+def test_script(script):
+    head, _, body = script.read_text().partition("\n\n")
+    settings = dict(line.split("=") for line in head.splitlines() if not line.startswith("#"))
+    expected = [" ".join(line.split()) for line in body.splitlines() if line and not line.startswith("#")]
+    trace = []
+
+    async def main():
+        async with queue_with(LETTERS | settings) as queue:
+            members = {}
+            for command in [line.partition("=>")[0].strip() for line in expected]:
+                result = await perform(queue, members, command.split())
+                trace.append(f"{command} => {result}" if result else command)
+
+    run(main())
+    assert trace == expected

@@ -1,0 +1,84 @@
+"""Bugs in share groups: answers before the state is stored, records with two holders, lost letters, keys out of order."""
+
+from .mutant import Mutant, edit
+
+SHARE = "quorumlog.node.sharing.share_partition:SharePartition"
+DELIVERIES = "quorumlog.coordinators.deliveries.deliveries:Deliveries"
+POSITIONS = "quorumlog.coordinators.groups.share.positions:Positions"
+
+SHARES: tuple[Mutant, ...] = (
+    Mutant(
+        name="answers-members-before-storing",
+        breaks="A response to a member waits until the state that it saw is stored.",
+        needs="A leader that fails, or is cut off, just after a response.",
+        edits=(edit(f"{SHARE}.stored", "544a7d7c0265", ("if version <= self._stored_version:", "if version >= 0:")),),
+        seeds=40,
+        judge="shares",
+    ),
+    Mutant(
+        name="stores-without-the-lease",
+        breaks="Only the leader that has loaded a position last may store it.",
+        needs="A deposed leader that reaches the coordinator after its successor has.",
+        edits=(edit(f"{POSITIONS}._store", "8ac878203019", ("held is None or held.lease != request.lease", "held is None")),),
+        seeds=200,
+        judge="shares",
+    ),
+    Mutant(
+        name="stores-no-locked-records",
+        breaks="A locked record is unfinished, and a new leader delivers it again.",
+        needs="A fail-over while a member holds records.",
+        edits=(
+            edit(
+                "quorumlog.coordinators.deliveries.progress:progress_of",
+                "690f95e75c61",
+                ("_put(progress.deliverable, deliveries.locked, start,", "_put(pb.Ranges(), deliveries.locked, start,"),
+            ),
+        ),
+        seeds=40,
+        judge="shares",
+    ),
+    Mutant(
+        name="releases-the-locks-of-others",
+        breaks="The end of a session releases the records of its own member.",
+        needs="Two members with records of one partition, of which one leaves.",
+        edits=(edit(f"{DELIVERIES}.release_all", "031716203f15", ("one[2].member_id == member_id", "member_id")),),
+        seeds=60,
+        judge="shares",
+    ),
+    Mutant(
+        name="forgets-unwritten-letters",
+        breaks="A new leader writes the dead letters that its predecessor has not (KAFKA-20672).",
+        needs="A fail-over between a rejection and the commit of its letter.",
+        edits=(
+            edit(
+                "quorumlog.coordinators.deliveries.progress:deliveries_of",
+                "6a94d1f6f401",
+                ("_ranges(progress.archiving, start)", "_ranges(pb.Ranges(), start)"),
+            ),
+        ),
+        seeds=60,
+        judge="shares",
+    ),
+    Mutant(
+        name="loads-without-the-keys",
+        breaks="After a fail-over, a record that backs off still holds its key.",
+        needs="A fail-over during a back-off, in a group with order by key.",
+        edits=(edit(f"{SHARE}._continued", "13b0b7d17104", ("if deliveries.order is not None:", "if not deliveries:")),),
+        seeds=100,
+        judge="shares",
+    ),
+    Mutant(
+        name="delivers-aborted-records",
+        breaks="A group with read_committed gets no record of an aborted transaction.",
+        needs="An aborted transaction in a topic that such a group reads.",
+        edits=(
+            edit(
+                "quorumlog.node.sharing.reading:_is_aborted",
+                "c30a237a53ac",
+                ("one.first_offset <= header", "one.first_offset < header"),
+            ),
+        ),
+        seeds=40,
+        judge="shares",
+    ),
+)
