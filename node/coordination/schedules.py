@@ -6,6 +6,7 @@ the leader:     Schedule.decide or tidy -> Appender.append_entry -> wait for the
 
 import asyncio
 import logging
+from collections.abc import Callable
 from dataclasses import replace
 
 from quorumlog.host.ports import Clock, Peers
@@ -53,6 +54,20 @@ class Runner:
         self.next_due_ms: int | None = None  # for the metrics, which must not read the store
 
 
+class Waker(Listener):
+    """Subscribed when the first topic has delayed records: these notifications come with each batch of any topic."""
+
+    def __init__(self, runner_of: Callable[[Partition], Runner]) -> None:
+        self._runner_of = runner_of
+
+    def on_watermarks(self, partition: Partition) -> None:
+        if partition.log.derived.history.entries.newest >= 0:
+            self._runner_of(partition).woken.set()
+
+    def on_follower_flushed(self, partition: Partition) -> None:
+        self.on_watermarks(partition)
+
+
 class Schedules(Listener):
     """Owned by the node."""
 
@@ -65,7 +80,7 @@ class Schedules(Listener):
         self._running: dict[Partition, asyncio.Task[None]] = {}
         self._reading: asyncio.Task[None] | None = None
         self._is_enabled = False  # for any topic
-        self._is_closed = False
+        self._is_closed = self._has_waker = False
         self._report_at = 0.0
         replicas.effects.subscribe(self)
         cluster.subscribe(self._on_image)
@@ -115,14 +130,6 @@ class Schedules(Listener):
 
     # --- what the node says
 
-    def on_watermarks(self, partition: Partition) -> None:
-        if partition.log.derived.history.entries.newest >= 0:
-            self._runner(partition).woken.set()
-
-    def on_follower_flushed(self, partition: Partition) -> None:
-        if partition.log.derived.history.entries.newest >= 0:
-            self._runner(partition).woken.set()
-
     def on_role_changed(self, partition: Partition) -> None:
         if partition.status.is_retired:
             self._end(partition)
@@ -141,7 +148,7 @@ class Schedules(Listener):
     def _on_image(self, old: Image, image: Image, _records: tuple[Record, ...] | None) -> None:
         if image.topic_configs is not old.topic_configs:
             self._is_enabled = bool(topics_with_delays(image))
-            self._read_clocks()
+            self._start_or_stop()
 
     def _runner(self, partition: Partition) -> Runner:
         runner = self.runners.get(partition)
@@ -150,16 +157,19 @@ class Schedules(Listener):
             if not self._is_closed and not partition.status.is_retired:
                 self.runners[partition] = runner
                 self._running[partition] = self._tasks.spawn(self._run(runner), f"delayed records of {partition.tp}")
-                self._read_clocks()
+                self._start_or_stop()
         return runner
 
     def _end(self, partition: Partition) -> None:
         if self.runners.pop(partition, None) is not None:
             self._running.pop(partition).cancel()
-            self._read_clocks()
+            self._start_or_stop()
 
-    def _read_clocks(self) -> None:
+    def _start_or_stop(self) -> None:
         is_needed = (self._is_enabled or bool(self.runners)) and not self._is_closed
+        if is_needed and not self._has_waker:
+            self._has_waker = True
+            self._replicas.effects.subscribe(Waker(self._runner))
         if is_needed and self._reading is None:
             self._reading = self._tasks.spawn(self.clocks.keep_reading(), "clocks of other nodes")
         elif not is_needed and self._reading is not None:

@@ -3,12 +3,15 @@
 import json
 import time
 from collections import Counter
+from contextlib import closing
+from itertools import islice
 
 import pytest
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, ShareConsumer, TopicPartition
+from kafka import KafkaConsumer
 
 from quorumlog.admin import Admin, AdminError
-from quorumlog.admin.configs import Resource
+from quorumlog.admin.configs import Kind, Resource
 from quorumlog.admin.topics import LATEST
 from quorumlog.node.handlers.shared import waiting_records
 from quorumlog.testing import Cluster, LocalCluster
@@ -171,6 +174,31 @@ def test_a_group_that_produces_each_record_again_with_a_delay_gets_each_round_on
         again = [(one.value(), [*one.headers(), ("deliver-after-ms", "50")]) for one in messages]
         assert send(cluster, topic, *again, producer=producer) == []
     assert [name for name, _ in messages[0].headers()] == ["delayed-until"]
+
+
+@pytest.mark.slow
+def test_share_groups_and_other_libraries_get_a_record_when_it_is_due(cluster, admin):
+    topic, servers = cluster.create_topic(partitions=1, configs=ENABLED), cluster.bootstrap_servers
+    admin.configs.alter(Resource(Kind.GROUP, topic), {"share.auto.offset.reset": "earliest"})
+    for value, headers in ((b"later", {"deliver-after-ms": HOUR}), (b"now", {}), (b"never", {"deliver-after-ms": "7200000"})):
+        send(cluster, topic, (value, headers))
+
+    def shared(count):
+        consumer, found = ShareConsumer({"bootstrap.servers": servers, "group.id": topic, "log_level": 2}), []
+        consumer.subscribe([topic])
+        eventually(lambda: found.extend(one.value() for one in consumer.poll(0.2)) or len(found) >= count or None)
+        consumer.commit_sync()
+        consumer.close()
+        return found
+
+    def read(count):
+        consumer = KafkaConsumer(topic, bootstrap_servers=servers, auto_offset_reset="earliest", consumer_timeout_ms=60_000)
+        with closing(consumer):
+            return [one.value for one in islice(consumer, count)]
+
+    assert shared(1) == read(1) == [b"now"]
+    cluster.advance(3600)
+    assert (shared(1), read(2)) == ([b"later"], [b"now", b"later"])
 
 
 def test_the_setting_needs_its_level(run):

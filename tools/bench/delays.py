@@ -37,9 +37,10 @@ def command(timed: int, waiting: int) -> None:
                 before_mib, before_s, began = resident_mib(leader), cpu_s(leader), time.monotonic()
                 _park(producer, topic, part)
                 (state,) = admin.delays.counts(topic)
+                record_us = (cpu_s(leader) - before_s) / part * 1e6
                 click.echo(
                     f"{state.waiting:,} wait after {time.monotonic() - began:.0f} s: the leader has "
-                    f"{resident_mib(leader):.0f} MiB after {before_mib:.0f}, and took {(cpu_s(leader) - before_s) / part * 1e6:.0f} us a record"
+                    f"{resident_mib(leader):.0f} MiB after {before_mib:.0f}, and took {record_us:.0f} us a record"
                 )
             _lateness_ms(producer, consumer, topic, 1, within_ms=1)  # the leader has replayed all of them
             late_ms = _lateness_ms(producer, consumer, topic, 200, within_ms=4_000, kills=cluster)
