@@ -151,7 +151,9 @@ def test_restarts_of_all_nodes_deliver_nothing_early_or_again_and_lose_nothing_o
             for node in cluster.nodes:
                 end(node.node_id)
             cluster.advance(down_s)
-            cluster.heal()
+            for node in cluster.nodes:
+                cluster.start(node.node_id, wait=False)
+            cluster.wait_ready()
             cluster.advance(5)
             assert values(cluster, topic) == sorted(expected)
 
