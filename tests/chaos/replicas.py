@@ -45,7 +45,7 @@ class Replica:
     def batches(self) -> Iterator[Batch]:
         """From the beginning to the end of the log, each with its CRC checked. Raises DamagedBatch."""
         offset, leader_epoch = None, -1
-        for base_offset in sorted(self._base_offsets()):
+        for base_offset in sorted(self.base_offsets()):
             segment = Segment(self.disk, self.directory, base_offset, created_ms=0)
             with closing(segment.file):
                 segment.size = segment.file.size()
@@ -56,7 +56,7 @@ class Replica:
                     offset, leader_epoch = found.header.next_offset, found.header.leader_epoch
                     yield Batch(found.header.base_offset, offset, segment.read(found.position, found.header.size))
 
-    def _base_offsets(self) -> list[int]:
+    def base_offsets(self) -> list[int]:
         names = (base_offset_of(name) for name in self.disk.list(self.directory))
         return [base_offset for base_offset in names if base_offset is not None]
 
@@ -136,7 +136,7 @@ class _Reading:
         self._name = f"{name} on node {replica.node_id}"
         self._batches = replica.batches()
         self._end = end
-        self._reached = 0
+        self._reached = min(replica.base_offsets(), default=0)  # retention may have left no batch
         self._complaints = complaints
         self.is_broken = False
         self.head: Batch | None = None
