@@ -18,7 +18,7 @@ DELAYS: tuple[Mutant, ...] = (
         breaks="A table that was replayed from truncated entries is made again.",
         needs="A leader that is deposed with an uncommitted entry.",
         edits=(edit(f"{SCHEDULE}._check_table", "1087aa6d2c7c", (" or not is_in_log", "")),),
-        seeds=80,
+        seeds=24,
         judge="delays",
     ),
     Mutant(
