@@ -131,7 +131,7 @@ class ShareFetch:
         if taken.ranges:
             self._taken[share.place] = taken, share.stored()
             self._session.on_served(share.place)
-        elif taken.elsewhere is not None:
+        elif taken.elsewhere is not None and taken.elsewhere.arrival is None:  # an object is awaited like new records
             self._elsewhere.append(taken.elsewhere)
         self._is_interrupted |= taken.is_interrupted
         return taken.size
@@ -145,6 +145,8 @@ class ShareFetch:
     async def _wait(self) -> None:
         now, progress, late_rounds = asyncio.get_running_loop().time, asyncio.Event(), 0
         deadline = now() + min(WAIT_MAX_S, self._call.message.max_wait_ms / 1000)
+        tps = [share.partition.tp for share in self._shares.values()]
+        self._services.replicas.reads.add(tps, progress.set)
         self._services.shares.subscribe(self._session, progress.set)
         progress.set()  # something may have changed since the first attempt
         try:
@@ -162,6 +164,7 @@ class ShareFetch:
                 progress.clear()
                 self.attempt(is_last=now() >= deadline)
         finally:
+            self._services.replicas.reads.remove(tps, progress.set)
             self._services.shares.unsubscribe(self._session, progress.set)
 
     def _response(self) -> Fields:

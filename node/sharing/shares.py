@@ -130,11 +130,6 @@ class Shares(Listener):
 
     # --- what the node says
 
-    def on_watermarks(self, partition: Partition) -> None:
-        if self._waiting:
-            for share in self._by_place.get((partition.topic_id, partition.tp.partition), {}).values():
-                self._wake(share)
-
     def on_role_changed(self, partition: Partition) -> None:
         if self._by_place and partition.role is not Role.LEADER:
             for share in list(self._by_place.get((partition.topic_id, partition.tp.partition), {}).values()):
