@@ -54,7 +54,8 @@ class EventsOnce(Invariant):
         held = {one: offset for one, offset in dedup.ids.since(0)[1] if offset >= start}
         there = {
             hashed(value): record.offset
-            for number in range(len(copy.headers))
+            for number, header in enumerate(copy.headers)
+            if header.next_offset > start  # the files of earlier ones may be deleted
             for record in copy.records_of(number)
             for name, value in record.headers
             if name == "event-id" and value and record.offset >= start
