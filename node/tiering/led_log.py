@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 
-from quorumlog.host.objects import ObjectStoreError
+from quorumlog.host.objects import NoSuchObject, ObjectStoreError
 from quorumlog.host.ports import Buffer, Clock
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import RemoteLog
@@ -129,8 +129,8 @@ class LedLog:
         return held if held is not None and held.stamp == stamp else None
 
     async def _load(self) -> None:
-        shared, store = self._shared, self._shared.bucket.store
-        key = self._directory + manifest_name(Stamp(*self._recorded.manifest))
+        shared, store, recorded = self._shared, self._shared.bucket.store, self._recorded
+        key = self._directory + manifest_name(Stamp(*recorded.manifest))
         try:
             async with shared.loads:
                 head = decode_head(await store.get(key))
@@ -139,6 +139,8 @@ class LedLog:
             shared.health.on_end(self)
         except (ObjectStoreError, CorruptObject) as error:
             shared.health.on_failure(self, f"{key} is damaged: {error}" if isinstance(error, CorruptObject) else error)
+            if isinstance(error, NoSuchObject | CorruptObject) and not recorded.has_records:  # an operator has given them up
+                self._adopt(Manifest(self.partition.tp.topic, Stamp(*recorded.manifest)))
             await sleep(PAUSE_S)
         self._loading = None
         self._loaded.set()

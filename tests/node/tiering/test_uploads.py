@@ -6,7 +6,7 @@ import pytest
 
 from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
 from quorumlog.metadata.records import PartitionChange
-from quorumlog.metadata.requests import DeleteTopics, TopicReference
+from quorumlog.metadata.requests import DeleteTopics, TopicReference, TrimRemote
 from quorumlog.node.tiering import led_log
 from quorumlog.partitions.results import OutOfRange, Position
 from tests.metadata.test_remote_logs import alteration
@@ -82,6 +82,23 @@ async def test_a_new_leader_loads_a_manifest_with_pages_and_expires_them(monkeyp
     assert 0 < len(stage.keys("pages/")) < pages
     assert len(stage.keys()) == len(list(partition.tier.manifest.names()))
     assert data.endswith(await stage.read_all(partition))
+
+
+@on_virtual_time
+async def test_after_the_loss_of_a_manifest_uploads_resume_when_its_records_are_deleted() -> None:
+    stage = Stage()
+    partition = await stage.topic()
+    stage.fill(partition, 30)
+    await stage.settle()
+    del stage.objects.objects[stage.keys(f"{partition.topic_id.hex}/0/manifests/")[0]]
+    stage.commit([PartitionChange(partition.topic_id, 0, 1, leader_epoch=1)])
+    stage.fill(partition, 30)
+    await stage.settle()
+    assert (stage.tiering.state, partition.log_start_offset, partition.tier.end_offset) == ("failing", 0, 30)
+    stage.decide(TrimRemote(partition.topic_id, 0, 1, 30))
+    await stage.settle()
+    assert (stage.tiering.state, partition.log_start_offset, partition.tier.end_offset) == ("ok", 30, 60)
+    assert len(stage.keys()) == len(list(partition.tier.manifest.names()))
 
 
 @on_virtual_time

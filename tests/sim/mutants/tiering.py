@@ -78,7 +78,8 @@ TIERING: tuple[Mutant, ...] = (
             "c3dc947a079c",
             (
                 "partition.config,",
-                "replace(partition.config, retention_bytes=partition.config.retention_bytes - getattr(self, 'vain', 0)),",
+                "replace(config := partition.config, retention_bytes=min(config.retention_bytes, "
+                "max(0, config.retention_bytes - getattr(self, 'vain', 0)))),",
             ),
         ),
     ),
