@@ -9,7 +9,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import partly
 from quorumlog.admin.logs import Directory
-from quorumlog.admin.tiers import ENABLE, Tier, TopicTiers, read_tiers
+from quorumlog.admin.tiers import ENABLE, Tier, TopicTiers, read_tiers, store_failures
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
@@ -71,12 +71,15 @@ def _logs(
 ) -> tuple[dict[TopicPartition, Log], dict[str, dict[int, Tier]]]:
     """The partitions of these topics, with the age of their first records, and what retention does."""
     topics = admin.metadata(names).topics
-    written, _ = partly(lambda: admin.topics.first_times(place for topic in topics.values() for place in topic.leaders()))
     found, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics)))
     if refusals := [error for error in errors.values() if error.code is not ErrorCode.unknown_topic_or_partition]:
         raise refusals[0]
     settings = {topic.name: {key: one.value or "" for key, one in ones.items()} for topic, ones in found.items()}
     tiers = {name: read_tiers(admin, name) for name, values in settings.items() if values.get(ENABLE) == "true"}
+    # The first record of a tiered topic is in the object store. If that fails, the disks fill, and the answer must not wait.
+    unreadable = set(tiers) if tiers and store_failures(admin, admin.metadata(()).brokers) else set()
+    places = [place for topic in topics.values() if topic.name not in unreadable for place in topic.leaders()]
+    written, _ = partly(lambda: admin.topics.first_times(places))
     logs = {
         place: Log(
             size=size,

@@ -73,6 +73,7 @@ def test_a_deleted_key_stays_deleted_if_its_tombstone_was_never_saved(cluster, a
     assert restored_prices(store) == {b"kept": b"2", b"other": b"3"}
 
 
+@pytest.mark.slow
 def test_back_ups_survive_lost_and_late_requests_and_new_leaders(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     store.faults = ObjectFaults(failing=0.1, lost_responses=0.2, late_writes=0.2, late_s=0.3, stale_listings_s=0.2)
@@ -99,6 +100,7 @@ def test_replaced_objects_and_deleted_topics_leave_the_bucket(cluster, admin, st
     assert store.requests["put"] <= puts + 3, "an idle cluster writes only its metadata, after the elections of the jump"
 
 
+@pytest.mark.slow
 def test_a_new_leader_keeps_the_old_back_up_until_it_knows_what_is_committed(cluster, admin, store):
     cluster.create_topic("prices", configs=COMPACTED)
     write(cluster, "prices", [(b"key", b"1")])
@@ -154,7 +156,7 @@ def test_a_delayed_record_of_a_compacted_topic_is_delivered_after_a_restore(clus
         assert [one[4] for one in until(lambda: read(restored, "prices"), "the delivery")] == [b"later"]
 
 
-def test_the_commands_and_the_console_show_sizes_the_lag_and_a_failing_store(cluster, admin, run):
+def test_the_commands_and_the_console_show_sizes_the_lag_and_a_failing_store(cluster, admin, store, run):
     at = ("-b", cluster.bootstrap_servers)
     cluster.create_topic("orders", configs=TIERED)
     write(cluster, "orders", [(None, bytes(1000))] * 10)
@@ -168,8 +170,10 @@ def test_the_commands_and_the_console_show_sizes_the_lag_and_a_failing_store(clu
 
     tier = json.loads(run("topics", "describe", "orders", "--output=json", *at).stdout)["partitions"][0]["tier"]
     assert (tier["local_start_offset"], tier["remote_bytes"] // 1000, tier["lag_bytes"] // 1000) == (10, 10, 5)
+    reads = store.requests["get"]
     usage = json.loads(run("disk", "usage", "--output=json", *at).stdout)["topics"][0]
     assert (usage["topic"], usage["size"] // 1000, usage["tiers"]["remote_bytes"]) == ("orders", 15, tier["remote_bytes"])
+    assert (usage["oldest_s"], store.requests["get"]) == (None, reads), "it does not wait for the store"
     assert "remote" in run("disk", "usage", *at).stdout.lower()
     with Console(Settings(Servers(cluster.bootstrap_servers), port=0)) as console, (api := Api(console)).http:
         shown = api.get("topic/tiers", name="orders")

@@ -132,6 +132,7 @@ def test_a_restored_cluster_has_everything_at_its_offsets(lost, nodes):
     assert (old.objects, old.requests["put"], old.requests["delete"]) == (lost.objects, 0, 0)
 
 
+@pytest.mark.slow
 def test_a_restored_cluster_can_lose_a_node_and_be_restored_again(lost):
     second = MemoryObjects()
     with (
@@ -273,6 +274,7 @@ def test_damage_is_named_and_stops_the_restore(restore, lost, tmp_path, topic, k
         assert (result.exit_code, f"not restored: {path}" in result.stdout) == (3, True)
 
 
+@pytest.mark.slow
 def test_the_records_around_skipped_objects_can_be_read(lost, monkeypatch):
     choice = restoration.Choice
     monkeypatch.setattr(restoration, "Choice", lambda nodes: choice(nodes, skip_damaged=True))
@@ -294,6 +296,7 @@ def test_a_lost_manifest_or_list_is_named(restore, lost, tmp_path, topic, kind, 
     assert (result.exit_code, f"all records of {topic}-0" in result.stdout) == (1, True)
 
 
+@pytest.mark.slow
 def test_a_manifest_with_pages_is_restored_twice(lost, monkeypatch):
     monkeypatch.setattr(copying, "PAGE_ENTRIES", 2)
     bucket = lost.bucket()
