@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from .nodes import Nodes
     from .quorum import Quorum
     from .quotas import Quotas
+    from .shares import Shares
     from .tokens import Tokens
     from .transactions import Transactions
     from .users import Users
@@ -65,10 +66,17 @@ class Admin:
 
     @cached_property
     def groups(self) -> "Groups":
-        """Consumer groups and their offsets."""
+        """Groups of all types, and the offsets of consumer groups."""
         from .groups import Groups
 
         return Groups(self.transport)
+
+    @cached_property
+    def shares(self) -> "Shares":
+        """The positions and deliveries of share groups."""
+        from .shares import Shares
+
+        return Shares(self.transport)
 
     @cached_property
     def acls(self) -> "Acls":

@@ -1,4 +1,4 @@
-"""Consumer groups and their committed offsets: `Admin.groups`."""
+"""Groups of all types, and the committed offsets of consumer groups: `Admin.groups`."""
 
 import struct
 from collections.abc import Iterable, Mapping
@@ -11,6 +11,7 @@ from quorumlog.wire.ids import TopicPartition
 
 from .errors import AdminError, NotFound, PartialFailure, Refused, checked, error_in, partly
 from .metadata import by_topic, read_metadata
+from .shares import SHARE
 from .suggest import unknown
 from .transport import Node, Transport
 
@@ -23,7 +24,7 @@ NO_GENERATION = -1
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """`type` is "classic" or "consumer"; `state` is "stable", "empty", ... Old servers leave both "unknown"."""
+    """`type` is "classic", "consumer" or "share"; `state` is "stable", "empty", ... Old servers leave both "unknown"."""
 
     id: str
     type: str
@@ -54,7 +55,7 @@ class Group:
 
     @property
     def owners(self) -> dict[TopicPartition, str]:
-        """The id of the member of each assigned partition."""
+        """The id of the member of each assigned partition; of a share group, one of its members."""
         return {place: member.id for member in self.members for place in member.assigned}
 
 
@@ -72,7 +73,7 @@ class Groups:
         self._transport = transport
 
     def all(self) -> dict[str, Listing]:
-        """The consumer groups that the user may describe, by id and in order. All brokers must respond."""
+        """The consumer groups and share groups that the user may describe, by id and in order. All brokers must respond."""
 
         def attempt() -> list[Struct]:
             nodes = read_metadata(self._transport, ()).brokers  # anew: one that has failed is not in service for long
@@ -81,7 +82,7 @@ class Groups:
         return {
             one.group_id: Listing(one.group_id, _word(getattr(one, "group_type", "")), _word(getattr(one, "group_state", "")))
             for one in sorted(self._transport.persist(attempt), key=lambda one: one.group_id)
-            if one.protocol_type in CONSUMERS
+            if one.protocol_type in (*CONSUMERS, SHARE)
         }
 
     def find(self, group: str) -> Group | None:
@@ -112,6 +113,11 @@ class Groups:
                 for one in self._transport.send(ApiKey.DESCRIBE_GROUPS, body, node=node).groups:
                     is_gone = one.error_code == ErrorCode.group_id_not_found or (not one.error_code and one.group_state == "Dead")
                     found[one.group_id] = None if is_gone else _error(one) or _classic_group(one, node)
+            rest = [group for group in ids if found.get(group) is None]
+            if rest and self._transport.version_of(ApiKey.SHARE_GROUP_DESCRIBE, node=node) is not None:
+                for one in self._transport.send(ApiKey.SHARE_GROUP_DESCRIBE, {"group_ids": rest}, node=node).groups:
+                    if one.error_code not in NOT_OF_NEW_PROTOCOL:
+                        found[one.group_id] = _error(one) or _consumer_group(one, node, SHARE)
             return found
 
         return self._transport.scatter(groups, send, self._transport.coordinators)
@@ -219,14 +225,14 @@ def _commits(result: Struct, group: str) -> dict[TopicPartition, Commit] | Admin
     }
 
 
-def _consumer_group(group: Struct, coordinator: Node) -> Group:
+def _consumer_group(group: Struct, coordinator: Node, kind: str = "consumer") -> Group:
     def member(one: Struct) -> Member:
         topics = one.assignment.topic_partitions
         assigned = sorted(TopicPartition(topic.topic_name, number) for topic in topics for number in topic.partitions)
-        return Member(one.member_id, one.instance_id, one.client_id, one.client_host, tuple(assigned))
+        return Member(one.member_id, getattr(one, "instance_id", None), one.client_id, one.client_host, tuple(assigned))
 
     members = tuple(sorted(map(member, group.members), key=lambda one: one.id))
-    return Group(group.group_id, "consumer", _word(group.group_state), group.assignor_name, coordinator, members)
+    return Group(group.group_id, kind, _word(group.group_state), group.assignor_name, coordinator, members)
 
 
 def _classic_group(group: Struct, coordinator: Node) -> Group:

@@ -9,8 +9,20 @@ from .diagnosis.groups import Logs, Offsets, read_logs
 from .errors import AdminError, InvalidInput, Unavailable
 from .metadata import by_topic
 from .records.positions import Ago, At, Earliest, Exactly, Goal, Latest, Shift
+from .shares import SHARE
 
 NAMED_MAX = 5
+
+
+def offsets_of(admin: Admin, group: str) -> Offsets:
+    """The committed offsets of a consumer group, or the start offsets of a share group."""
+    return admin.groups.offsets(group) or {place: one.offset for place, one in admin.shares.starts([group])[group].items()}
+
+
+def set_offsets(admin: Admin, group: str, new: Offsets, *, is_share: bool = False) -> None:
+    """`is_share` decides the type of a group that does not exist yet."""
+    found = admin.groups.find(group)
+    (admin.shares.reset if is_share or (found is not None and found.type == SHARE) else admin.groups.commit)(group, new)
 
 
 def places_to_reset(admin: Admin, targets: Iterable[tuple[str, Iterable[int]]], committed: Offsets) -> list[TopicPartition]:
@@ -23,20 +35,20 @@ def apply_reset(admin: Admin, group: str, new: Offsets, before: Offsets) -> None
     """Commit offsets that were planned earlier, when the group had the offsets `before`. Raises AdminError."""
     admin.groups.require_idle(group)
     places = [place for name, numbers in by_topic(new).items() for place in admin.topics.describe(name).places(numbers)]
-    committed, logs = admin.groups.offsets(group), logs_to_reset(admin, places)
+    committed, logs = offsets_of(admin, group), logs_to_reset(admin, places)
     for place, offset in new.items():
         if committed.get(place) != before.get(place):
             raise AdminError(f"the offset of group {group!r} in {place.topic}:{place.partition} has changed; preview again")
         if not logs.starts[place] <= offset <= logs.ends[place]:
             span = f"{logs.starts[place]} to {logs.ends[place]}"
             raise AdminError(f"{place.topic}:{place.partition} has the offsets {span}, not {offset}; preview again")
-    admin.groups.commit(group, new)
+    set_offsets(admin, group, new)
 
 
 def plan_reset(
     admin: Admin, wanted: Goal, places: Sequence[TopicPartition], committed: Offsets, now_ms: int, logs: Logs | None = None
 ) -> Offsets:
-    """The offsets for `Groups.commit`. `logs` saves requests. Raises AdminError."""
+    """The offsets for `set_offsets`. `logs` saves requests. Raises AdminError."""
     logs = logs or logs_to_reset(admin, places)
     return new_offsets(
         wanted,

@@ -56,8 +56,8 @@ def letter_options(command: Callable[..., None]) -> Callable[..., None]:
 def dlq() -> None:
     """Show dead letters and their causes, and replay them.
 
-    Dead letters are records that a service could not handle. They can be from quorumlog.clients.retries, Kafka Connect or Spring
-    Kafka.
+    Dead letters are records that a service could not handle. They can be from share groups, quorumlog.clients.retries, Kafka
+    Connect or Spring Kafka.
     """
 
 
@@ -163,6 +163,7 @@ def replay(
     quorumlog dlq replay billing.orders.dlq --cause TimeoutError
 
     Each letter is replayed once, also if the command is interrupted and run again. The group tries it as often as a new record.
+    Letters of share groups, Kafka Connect and Spring Kafka need --to-source.
     """
     admin, wanted, target = admin_of(bootstrap_servers), wants(places, cause, group), to_source if is_to_source else to_group
     letters = (letter for letter in read_letters(admin, topic, start) if accepts(letter.message) and wanted(letter))

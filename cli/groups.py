@@ -1,4 +1,4 @@
-"""`quorumlog groups`: consumer groups, their members, lag and offsets."""
+"""`quorumlog groups`: consumer groups and share groups, their members, lag and offsets."""
 
 import time
 from typing import Any
@@ -9,7 +9,8 @@ from quorumlog.admin import Servers, TopicPartition
 from quorumlog.admin.diagnosis.groups import describe_group, summaries
 from quorumlog.admin.plain import plain
 from quorumlog.admin.records.positions import Goal, goal
-from quorumlog.admin.resets import places_to_reset, plan_reset
+from quorumlog.admin.resets import offsets_of, places_to_reset, plan_reset, set_offsets
+from quorumlog.admin.shares import SHARE
 from quorumlog.admin.units import age
 from quorumlog.cli.options import Target, admin_of, bootstrap_option, may_remove, parsed, removal_options, topic_partitions
 from quorumlog.cli.output import output_option, print_data, print_rows, printable, watch_option
@@ -17,6 +18,7 @@ from quorumlog.cli.output import output_option, print_data, print_rows, printabl
 SHOWN_MAX = 20
 EXPLAINED_COLUMNS = ("member", "client", "host", "partitions", "lag", "waiting", "last_commit")
 PARTITION_COLUMNS = ("topic", "partition", "committed", "log_end", "lag", "member")
+SHARE_COLUMNS = ("topic", "partition", "start", "lag", "in_flight", "oldest_lock", "waiting", "failed", "expired")
 MEMBER_COLUMNS = ("member", "instance", "client", "host", "assigned")
 
 target_option = click.option(
@@ -26,7 +28,7 @@ target_option = click.option(
 
 @click.group()
 def groups() -> None:
-    """List, describe and delete consumer groups, and reset their offsets."""
+    """List, describe and delete consumer groups and share groups, and reset their offsets."""
 
 
 @groups.command("list")
@@ -35,7 +37,7 @@ def groups() -> None:
 @bootstrap_option
 @output_option
 def list_groups(with_time: bool, bootstrap_servers: Servers, output: str) -> None:
-    """List the consumer groups of the cluster, with their members and the number of records that they have not read yet.
+    """List the groups of the cluster, with their members and the number of records that they have not read yet.
 
     \b
     Groups with the oldest waiting records:
@@ -57,8 +59,17 @@ def describe(group: str, bootstrap_servers: Servers, output: str) -> None:
 
     \b
     quorumlog groups describe billing --watch 2
+
+    \b
+    Of a share group:
+    start     the first offset that is not finished
+    waiting   records that wait for their key, a back-off or their dead letter
+    failed    records that were rejected, or have reached the delivery limit
     """
-    description = plain(describe_group(admin_of(bootstrap_servers), group))
+    admin = admin_of(bootstrap_servers)
+    description = plain(describe_group(admin, group))
+    if description["type"] == SHARE:
+        description["deliveries"] = plain(admin.shares.deliveries(group))
     if output != "table":
         print_data(output, description)
         return
@@ -68,7 +79,22 @@ def describe(group: str, bootstrap_servers: Servers, output: str) -> None:
     if members:
         print_rows(members, output, columns=MEMBER_COLUMNS)
         click.echo()
-    print_rows(description["partitions"], output, columns=PARTITION_COLUMNS)
+    if description["type"] == SHARE:
+        print_rows(_share_rows(description), output, columns=SHARE_COLUMNS)
+    else:
+        print_rows(description["partitions"], output, columns=PARTITION_COLUMNS)
+
+
+def _share_rows(description: dict[str, Any]) -> list[dict[str, Any]]:
+    known = {(one["topic"], one["partition"]): one for one in description["deliveries"]}
+    rows = []
+    for row in description["partitions"]:
+        shown = dict.fromkeys(SHARE_COLUMNS) | row | {"start": row["committed"]}
+        if (one := known.get((row["topic"], row["partition"]))) is not None:
+            waiting, lock = one["backing_off"] + one["waiting_for_key"] + one["archiving"], one["oldest_lock"]
+            shown |= one | {"waiting": waiting, "oldest_lock": lock and age(lock["age_s"])}
+        rows.append(shown)
+    return rows
 
 
 @groups.command()
@@ -78,6 +104,7 @@ def describe(group: str, bootstrap_servers: Servers, output: str) -> None:
 @click.option("--to", "wanted", type=parsed(goal), required=True, metavar="earliest|latest|OFFSET|+N|-N|AGE|TIME")
 @click.option("--execute", is_flag=True, help="Change the offsets. Without this option, the command only shows the new offsets.")
 @click.option("--create", is_flag=True, help="GROUP may be new: do not look for a group with a similar name.")
+@click.option("--share", "is_share", is_flag=True, help="If GROUP is new, create it as a share group.")
 @bootstrap_option
 @output_option
 def reset(
@@ -87,10 +114,13 @@ def reset(
     wanted: Goal,
     execute: bool,
     create: bool,
+    is_share: bool,
     bootstrap_servers: Servers,
     output: str,
 ) -> None:
     """Reset the committed offsets of GROUP. The group must not have members. One that does not exist is created.
+
+    A share group delivers everything from the new offsets on, also records that it has finished. Its delivery counts begin again.
 
     \b
     earliest, latest   the first record; the end
@@ -109,11 +139,11 @@ def reset(
     exists = admin.groups.require_idle(group)
     if not exists and not create:
         click.echo(printable(str(admin.groups.not_found(group))), err=True)  # it names a similar one, in case of a typing error
-    committed = admin.groups.offsets(group)
+    committed = offsets_of(admin, group)
     places = places_to_reset(admin, targets, committed)
     new = plan_reset(admin, wanted, places, committed, round(time.time() * 1000))
     if execute and new:
-        admin.groups.commit(group, new)
+        set_offsets(admin, group, new, is_share=is_share)
     rows = [place._asdict() | {"committed": committed.get(place), "new": new[place]} for place in places]
     print_rows(rows, output, columns=("topic", "partition", "committed", "new"))
     if not execute:
@@ -150,7 +180,12 @@ def delete_offsets(group: str, targets: tuple[Target, ...], bootstrap_servers: S
     if not targets:
         raise click.UsageError("give --topic TOPIC[:PARTITION,...]")
     admin = admin_of(bootstrap_servers)
-    admin.groups.describe(group)
+    if admin.groups.describe(group).type == SHARE:
+        if any(numbers for _, numbers in targets):
+            raise click.UsageError("the offsets of a share group can be deleted only for whole topics")
+        admin.shares.forget(group, topics := sorted({topic for topic, _ in targets}))
+        click.echo(printable(f"{group}: deleted the offsets in {', '.join(topics)}"))
+        return
     places: set[TopicPartition] = set()
     for topic, numbers in targets:
         places.update([TopicPartition(topic, number) for number in numbers] or admin.topics.describe(topic).places())
@@ -181,7 +216,7 @@ def explain(group: str, bootstrap_servers: Servers, output: str) -> None:
         print_data(output, report)
         return
     click.echo("\n".join(printable(sentence) for sentence in report["findings"]))
-    if report["members"]:
+    if report["members"] and report["type"] != SHARE:  # the lag of a share group belongs to no member
         click.echo()
         rows = [_shown(member) for member in sorted(report["members"], key=lambda one: -one["lag"])]
         print_rows(rows[:SHOWN_MAX], "table", columns=EXPLAINED_COLUMNS)

@@ -23,6 +23,8 @@ from .layout import LocalClusterError
 
 T = TypeVar("T")
 REQUEST_TIMEOUT_S = 15.0
+GROUP_RESOURCE = 32
+DESCRIBE_APIS = {"consumer": ApiKey.CONSUMER_GROUP_DESCRIBE, "share": ApiKey.SHARE_GROUP_DESCRIBE}
 CLIENT_ID = "quorumlog-testing"
 
 
@@ -133,8 +135,8 @@ class Admin:
         for listed in self._request(ApiKey.LIST_GROUPS).groups:
             if listed.group_state == "Empty":
                 continue
-            if listed.group_type.lower() == "consumer":
-                (group,) = self._request(ApiKey.CONSUMER_GROUP_DESCRIBE, group_ids=[listed.group_id]).groups
+            if (api := DESCRIBE_APIS.get(listed.group_type.lower())) is not None:
+                (group,) = self._request(api, group_ids=[listed.group_id]).groups
             else:
                 (group,) = self._request(ApiKey.DESCRIBE_GROUPS, groups=[listed.group_id]).groups
             for one in _checked(group, ErrorCode.group_id_not_found).members:
@@ -149,7 +151,16 @@ class Admin:
     def expel(self, member: GroupMember) -> None:
         gone, members = ErrorCode.unknown_member_id, [{"member_id": member.member_id}]
         for result in self._request(ApiKey.LEAVE_GROUP, gone, group_id=member.group, members=members).members:
-            _checked(result, gone)
+            if _checked(result, gone).error_code:  # it may be a member of a share group
+                leave = {"group_id": member.group, "member_id": member.member_id, "member_epoch": -1}
+                self._request(
+                    ApiKey.SHARE_GROUP_HEARTBEAT, gone, ErrorCode.group_id_not_found, ErrorCode.unsupported_version, **leave
+                )
+
+    def configure_group(self, group: str, settings: Mapping[str, str]) -> None:
+        changes = [{"name": name, "config_operation": 0, "value": value} for name, value in settings.items()]
+        resource = {"resource_type": GROUP_RESOURCE, "resource_name": group, "configs": changes}
+        _checked(self._request(ApiKey.INCREMENTAL_ALTER_CONFIGS, resources=[resource]).responses[0])
 
     def transactions(self, *states: str) -> list[str]:
         """The transactional ids in these states that this node coordinates."""

@@ -212,6 +212,10 @@ class Controls(ABC):
         """Remove a member from its group, as the end of its session does. A living consumer joins again."""
         eventually(lambda: self._admin(self.coordinator(member.group)).expel(member), TIMEOUT_S)
 
+    def configure_group(self, group: str, settings: Mapping[str, str]) -> None:
+        """Change settings of a group, such as `share.auto.offset.reset`. The group need not exist."""
+        eventually(lambda: self._admin(self.controller()).configure_group(group, settings), TIMEOUT_S)
+
     def abort_transactions(self) -> None:
         """Abort all open transactions, and fence their producers."""
         eventually(self._abort_transactions, TIMEOUT_S)

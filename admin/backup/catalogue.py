@@ -1,7 +1,7 @@
 """What a back-up contains: its documents, and the state of each topic and partition in it.
 
 DIRECTORY/backup.json                       the cluster, groups, rules; the names of the topics
-DIRECTORY/settings.json                     settings of brokers and groups, metadata of offsets; version 0.2 has no such file
+DIRECTORY/settings.json                     settings of brokers and groups, metadata of offsets, share groups; not in version 0.2
 DIRECTORY/topics/TOPIC/topic.json           settings, and the files of each partition with their sizes and offsets
 DIRECTORY/topics/TOPIC/0-000001.records     records of partition 0 (blocks.py)
 
@@ -103,6 +103,8 @@ class Settings:
     resources: dict[str, dict[str, Values]] = field(default_factory=dict)  # kind -> name -> values; broker "" is all brokers
     inherited: dict[str, dict[str, str]] = field(default_factory=dict)  # topic -> the defaults that decide its retention
     offsets: list[tuple[str, str, int, int, str]] = field(default_factory=list)  # group, topic, partition, offset, metadata
+    # Group, topic, partition, start offset. Version 0.2 would restore them as consumer groups if they were among the others.
+    share_starts: list[tuple[str, str, int, int]] = field(default_factory=list)
 
 
 class DiskError(AdminError):
@@ -140,7 +142,7 @@ class Catalogue:
         if not path.exists():
             return None
         content = read_document(path)
-        return Settings(content["resources"], content["inherited"], content["offsets"])
+        return Settings(content["resources"], content["inherited"], content["offsets"], content.get("share_starts", []))
 
     def save_settings(self, settings: Settings) -> None:
         write_document(self.root / SETTINGS, asdict(settings))

@@ -2,9 +2,9 @@
 
 import time
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, TypeVar
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
@@ -14,6 +14,7 @@ from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.gapless import TopicReading, stable_spans
 from quorumlog.admin.records.positions import Span
+from quorumlog.admin.shares import SHARE, Start
 from quorumlog.wire.ids import TopicPartition
 
 from .catalogue import Backup, Catalogue, DiskError, PartitionCopy, Settings, TopicCopy, chosen
@@ -23,6 +24,7 @@ from .retention import CLUSTER_NAMES
 from .rules import add_rules
 from .settings import read_settings
 
+T = TypeVar("T")
 INTERNAL = ("__consumer_offsets", "__transaction_state", "__share_group_state")
 SAVE_S = 15.0  # at most this much is read again after an interruption
 PASS_S = 10.0  # while a pass takes longer, compaction can remove what it has not read yet
@@ -82,7 +84,7 @@ class Creation:
     def run(self) -> list[dict[str, Any]]:
         """A row for each topic: how much was added, and how much there is."""
         # Before the ends: what a group has committed is then also in the back-up.
-        commits = self._commits()
+        commits, starts = self._offsets()
         if self._wants_all:
             self._note_hidden_topics()
         self._catalogue.protect()
@@ -93,7 +95,7 @@ class Creation:
         for work in planned:
             if not work.replaces:
                 self._catalogue.save_topic(work.topic)
-        self._add_settings(list(commits))
+        self._add_settings([*commits, *starts])
         self._catalogue.save_settings(self._settings)
         self._catalogue.save(self.backup)
         for work in planned:
@@ -108,15 +110,25 @@ class Creation:
                 rows.append(_row(work.topic, new_records=work.topic.records - before))
         self.problems += add_rules(self.backup, self._admin, self._notify)
         self._add_offsets(commits)
+        self._settings.share_starts = [
+            (group, *place, one.offset) for group in starts for place, one in sorted(starts[group].items())
+        ]
         self._catalogue.save_settings(self._settings)
         if not self.problems:
             self.backup.finished_ms = round(1000 * time.time())
         self._catalogue.save(self.backup)
         return rows
 
-    def _commits(self) -> dict[str, dict[TopicPartition, Commit]]:
-        groups = self._admin.groups.all()
-        found, errors = partly(lambda: self._admin.groups.commits(groups))
+    def _offsets(self) -> tuple[dict[str, dict[TopicPartition, Commit]], dict[str, dict[TopicPartition, Start]]]:
+        """Of consumer groups, and of share groups."""
+        listed = self._admin.groups.all().values()
+        commits = self._permitted(self._admin.groups.commits, [one.id for one in listed if one.type != SHARE])
+        return commits, self._permitted(self._admin.shares.starts, [one.id for one in listed if one.type == SHARE])
+
+    def _permitted(
+        self, read: Callable[[list[str]], dict[str, dict[TopicPartition, T]]], groups: list[str]
+    ) -> dict[str, dict[TopicPartition, T]]:
+        found, errors = partly(lambda: read(groups))
         for group, error in errors.items():
             if not error.is_not_permitted:
                 raise error

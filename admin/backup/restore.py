@@ -101,6 +101,10 @@ class Restoration:
         self._document = catalogue.root / "restores" / f"{self._cluster.cluster_id}.json"
         self._states: dict[str, dict[str, Any]] = read_document(self._document) if self._document.exists() else {}
         self._settings = catalogue.load_settings()
+        self._share_groups: set[str] = set()
+        for group, topic, number, offset in (self._settings or Settings()).share_starts:
+            self._share_groups.add(group)
+            self.backup.groups.setdefault(group, {}).setdefault(topic, {})[number] = offset
         self._changes: list[Change] = []
         self.notes: list[str] = []
         self.problems: list[str] = []
@@ -132,7 +136,7 @@ class Restoration:
             wanted["group"] = {name: values for name, values in of_groups.items() if name in groups or not self._choice.patterns}
         others = sorted(self._cluster.topics.keys() - {*topics, *INTERNAL, SCHEMAS})
         self._changes, notes = plan_settings(
-            self._admin, wanted, brokers=self._cluster.brokers, other_topics=others, may_replace=self._choice.rules
+            self._admin, wanted, brokers=self._cluster.brokers, topics=topics, other_topics=others, may_replace=self._choice.rules
         )
         self.notes += notes
 
@@ -368,7 +372,10 @@ class Restoration:
             try:
                 if offsets:
                     self._admin.groups.require_idle(group)
-                    self._admin.groups.commit(group, offsets)
+                    if group in self._share_groups:
+                        self._admin.shares.reset(group, {place: one.offset for place, one in offsets.items()})
+                    else:
+                        self._admin.groups.commit(group, offsets)
             except AdminError as error:
                 self.problems.append(f"no offsets were restored for group {group!r}: {error}. Then repeat the command")
                 continue

@@ -15,6 +15,7 @@ from .retention import CLUSTER_NAMES
 KINDS = {"broker": Kind.BROKER, "client metrics": Kind.CLIENT_METRICS, "group": Kind.GROUP}  # also the sources of their values
 EVERY = ALL_BROKERS.name
 GROUPS_AT_ONCE = 500
+DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
 # They describe work in progress on the nodes of the origin.
 STATES = ("quorumlog.drained.nodes", "quorumlog.decommissioned.nodes", "quorumlog.balance.moving", "quorumlog.balance.run")
 
@@ -91,6 +92,7 @@ def plan_settings(
     brokers: Collection[int],
     other_topics: Sequence[str],
     may_replace: bool,
+    topics: Collection[str] = (),
 ) -> tuple[list[Change], list[str]]:
     """The changes that the cluster would accept, and a note for each setting that is left out or replaces another value."""
     changes, notes = [], []
@@ -108,6 +110,8 @@ def plan_settings(
                     notes.append(f"not restored: {change}, because the cluster has no such broker")
                 elif held is not None and not may_replace:
                     notes.append(f"not restored without --rules: {change}, which has the value {held}")
+                elif key == DEAD_LETTER_TOPIC and value in topics:  # the cluster would accept it only once that is restored
+                    changes.append(change)
                 elif reason := _harm(change, brokers, other_topics) or _alter(admin, change, validate_only=True):
                     notes.append(f"not restored: {change}: {reason}")
                 else:

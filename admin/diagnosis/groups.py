@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing
-from dataclasses import astuple, dataclass
+from dataclasses import astuple, dataclass, replace
 from typing import Generic, TypeVar
 
 from quorumlog.admin.client import Admin
@@ -11,6 +11,7 @@ from quorumlog.admin.errors import partly
 from quorumlog.admin.groups import Member
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.shares import SHARE, Start
 from quorumlog.admin.topics import EARLIEST, LATEST
 from quorumlog.wire.ids import TopicPartition
 
@@ -51,7 +52,7 @@ class TimedSummary(Summary):
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """A group in one partition. Without a leader, `log_end` and `lag` are None."""
+    """A group in one partition. Without a leader, `log_end` and `lag` are None. `committed` is a share group's start offset."""
 
     topic: str
     partition: int
@@ -114,11 +115,14 @@ def overview(admin: Admin, topics: Mapping[str, Topic] | None = None) -> tuple[l
     topics = admin.topics.all() if topics is None else topics
     owners = {group: found.owners if (found := described.get(group)) else {} for group in listed}
     committed = {group: {place: one.offset for place, one in commits.get(group, {}).items()} for group in listed}
+    starts = _permitted(lambda: admin.shares.starts([group for group, one in listed.items() if one.type == SHARE]))
+    committed |= {group: {place: one.offset for place, one in found.items()} for group, found in starts.items()}
     places = {group: _places_read({*owners[group], *committed[group]}, topics) for group in listed}
     logs = read_logs(admin, {place for some in places.values() for place in some}, topics)
     results = []
     for group, one in listed.items():
         partitions = [_position(place, committed[group], logs, owners[group]) for place in places[group]]
+        partitions = _with_lags(partitions, starts.get(group, {}))
         members = len(found.members) if (found := described.get(group)) else None
         results.append((Summary(group, one.type, one.state, members, lag_of(partitions)), partitions))
     return results, logs
@@ -131,11 +135,13 @@ def describe_group(admin: Admin, group: str) -> Description[Owner, Position]:
 
 def describe_with_logs(admin: Admin, group: str) -> tuple[Description[Owner, Position], Logs, Mapping[str, Topic]]:
     """The same, with the logs and the topics from which it was computed."""
-    found, committed, topics = admin.groups.describe(group), admin.groups.offsets(group), admin.topics.all()
+    found, topics = admin.groups.describe(group), admin.topics.all()
+    starts = admin.shares.starts([group])[group] if found.type == SHARE else {}
+    committed = {place: one.offset for place, one in starts.items()} or admin.groups.offsets(group)
     owners = found.owners
     places = _places_read({*owners, *committed}, topics)
     logs = read_logs(admin, places, topics)
-    partitions = tuple(_position(place, committed, logs, owners) for place in places)
+    partitions = tuple(_with_lags([_position(place, committed, logs, owners) for place in places], starts))
     members = tuple(map(_owner, found.members))
     about = group, found.state, found.type, found.assignor, found.coordinator
     return Description(*about, lag_of(partitions), members, partitions), logs, topics
@@ -228,6 +234,11 @@ def _position(place: TopicPartition, committed: Offsets, logs: Logs, owners: Map
     done = offset if offset is not None else logs.starts.get(place)
     lag = max(0, end - done) if done is not None and end is not None else None
     return Position(*place, offset, end, lag, owners.get(place))
+
+
+def _with_lags(rows: list[Position], starts: Mapping[TopicPartition, Start]) -> list[Position]:
+    """A share group may have finished records after its start offset."""
+    return [row if (start := starts.get(row.place)) is None or start.lag is None else replace(row, lag=start.lag) for row in rows]
 
 
 def _owner(one: Member) -> Owner:

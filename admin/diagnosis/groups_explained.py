@@ -16,11 +16,13 @@ from quorumlog.admin.errors import AdminError
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.records.positions import Shift, spans
 from quorumlog.admin.records.reading import Reader
+from quorumlog.admin.shares import SHARE
 from quorumlog.admin.topics import LATEST
 from quorumlog.wire.ids import TopicPartition
 
 from .groups import Description, Owner, Position, describe_with_logs, known_offsets, lag_of, look_ahead, unread_offsets
-from .groups_findings import TimedGroup, TimedOwner, TimedPosition, findings
+from .groups_findings import Reason, TimedGroup, TimedOwner, TimedPosition, reasons
+from .shares import share_reasons
 
 TOPIC = "__consumer_offsets"
 SEARCHED = 20_000  # last records of the group's partition
@@ -31,17 +33,18 @@ SHORT, INT = struct.Struct(">h"), struct.Struct(">i")
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The most important finding comes first."""
+    """The most important finding comes first. `reasons` has the same findings, each with what it is about."""
 
     findings: Sequence[str]
     group: TimedGroup
+    reasons: Sequence[Reason] = ()
 
 
 def explain_group(admin: Admin, group: str) -> Explanation:
     """Raises AdminError."""
     found, logs, topics = describe_with_logs(admin, group)
     stable = known_offsets(admin, logs.ends, LATEST, committed=True)
-    commits = _last_commits(admin, group, topics)
+    commits = {} if found.type == SHARE else _last_commits(admin, group, topics)
     written, ended = look_ahead(admin.servers, unread_offsets(found.partitions, logs))
     now_s = time.time()
 
@@ -57,7 +60,8 @@ def explain_group(admin: Admin, group: str) -> Explanation:
     partitions = tuple(map(timed, found.partitions))
     members = tuple(_with_sums(member, [one for one in partitions if one.member == member.member]) for member in found.members)
     report = Description(group, found.state, found.type, found.assignor, found.coordinator, found.lag, members, partitions)
-    return Explanation(findings(report), report)
+    why = share_reasons(report, admin.shares.deliveries(group)) if found.type == SHARE else reasons(report)
+    return Explanation([one.text for one in why], report, why)
 
 
 def _with_sums(member: Owner, partitions: Sequence[TimedPosition]) -> TimedOwner:

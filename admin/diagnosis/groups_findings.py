@@ -53,6 +53,12 @@ Kind = Literal[
     "slowest",
     "no_members",
     "fine",
+    "dead_letters",
+    "blocking_key",
+    "limit",
+    "old_lock",
+    "backing_off",
+    "failed",
 ]
 
 
@@ -74,7 +80,7 @@ def findings(group: TimedGroup) -> list[str]:
 def reasons(group: TimedGroup) -> list[Reason]:
     """The same findings, each with what it is about."""
     members, partitions = group.members, group.partitions
-    found = [*_no_leader(partitions), *_deleted(partitions), *_ahead(partitions)]
+    found = [*lost_records(group), *_ahead(partitions)]
     only_gaps = bool(group.lag) and all(row.is_drained for row in partitions if row.lag)
     if members:
         found += [*_rebalance(group), *_not_owned(partitions), *_blocked(partitions), *_stuck(partitions), *_idle(members)]
@@ -89,6 +95,11 @@ def reasons(group: TimedGroup) -> list[Reason]:
         found.append(Reason("fine", f"The group has no members, and has read everything.{_last_commit(partitions)}"))
     fine = "The group reads, and no problem is visible." if group.lag else "The group has read everything."
     return found or [Reason("fine", fine)]
+
+
+def lost_records(group: TimedGroup) -> list[Reason]:
+    """Records that no group of any type can read."""
+    return [*_no_leader(group.partitions), *_deleted(group.partitions)]
 
 
 def _about(kind: Kind, text: str, rows: Sequence[TimedPosition]) -> list[Reason]:

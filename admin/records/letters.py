@@ -1,6 +1,7 @@
 """Dead letters: records with headers that say why they could not be handled.
 
 Those of quorumlog.clients.retries and of Kafka Connect have the same headers. Spring Kafka's have others, with binary numbers.
+Those of share groups have Kafka's (KIP-1191). Such a letter may only name its record, and may have been written twice.
 
 A replay adds a record to the topic of dead letters, in the same transaction: a tombstone without a key, whose header names the
 letters of its partition that were replayed. So a letter is replayed once, whatever fails.
@@ -42,6 +43,18 @@ SPRINGS_NAMES = {
     "exception-stacktrace": STACK,
 }
 SPRINGS_NUMBERS = {PARTITION, OFFSET, TIMESTAMP}
+SHARE = "__dlq.errors."
+SHARE_ID, COPIED = f"{SHARE}id", f"{SHARE}copied"
+SHARES_NAMES = {
+    "topic": TOPIC,
+    "partition": PARTITION,
+    "offset": OFFSET,
+    "timestamp": TIMESTAMP,
+    "group": GROUP,
+    "delivery.count": ATTEMPTS,
+    "message": MESSAGE,
+}
+SHARES_ERRORS = {"rejected": "Rejected", "delivery count": "DeliveryLimit", "expired": "Expired"}  # by words of the message
 TOPIC_NAME = re.compile(r"(^|[._-])(dlq|dlt)($|[._-])", re.IGNORECASE)
 NO_CAUSE = "(no cause)"
 
@@ -54,6 +67,11 @@ class Letter:
 
     message: Message
     causes: Mapping[str, str]
+    original: Message | None = None  # if the letter only names its record, and that was read
+
+    @property
+    def record(self) -> Message:
+        return self.message if self.original is None else self.original
 
     @property
     def place(self) -> Place:
@@ -72,6 +90,15 @@ class Letter:
         """TOPIC:PARTITION:OFFSET of the record."""
         found = [self.causes.get(name) for name in (TOPIC, PARTITION, OFFSET)]
         return ":".join(one or "?" for one in found) if found[0] else None
+
+    @property
+    def is_of_share_group(self) -> bool:
+        return COPIED in self.causes
+
+    @property
+    def has_record(self) -> bool:
+        """Otherwise it only names its record."""
+        return self.causes.get(COPIED) != "false"
 
     def number(self, name: str) -> int | None:
         return _number(self.causes.get(name, ""))
@@ -125,6 +152,7 @@ def letter_batches(admin: Admin, wanted: Mapping[TopicPartition, Span]) -> Gener
     It takes two passes, because a letter comes before the record which says that it was replayed.
     """
     replayed, begun = set[Place](), dict[int, list[Letter]]()
+    ids: set[str] = set()
     done, total = 0, 2 * sum(span.count for span in wanted.values())
     with Reader(admin.servers, frugal(admin.servers)) as reader:
         for batch in reader.batches(wanted):
@@ -134,7 +162,17 @@ def letter_batches(admin: Admin, wanted: Mapping[TopicPartition, Span]) -> Gener
         for batch in reader.batches(wanted):
             letters = (letter_of(message) for message in batch if replayed_offsets(message) is None)
             done += len(batch)
-            yield [letter for letter in _joined(letters, begun) if letter.place not in replayed], done / total
+            yield [letter for letter in _joined(_once(letters, ids), begun) if letter.place not in replayed], done / total
+
+
+def _once(letters: Iterable[Letter], ids: set[str]) -> Iterator[Letter]:
+    """Without the letters that a share group has written again after a fail-over."""
+    for letter in letters:
+        if (name := letter.causes.get(SHARE_ID)) is None:
+            yield letter
+        elif name not in ids:
+            ids.add(name)
+            yield letter
 
 
 def _joined(letters: Iterable[Letter], begun: dict[int, list[Letter]]) -> Iterator[Letter]:
@@ -165,7 +203,7 @@ def causes_of(letters: Iterable[Letter], earlier: Iterable[Cause] = ()) -> list[
 
 
 def is_cause(header: str) -> bool:
-    return header.startswith((CONNECT, OWN, SPRING, "_connect.errors."))
+    return header.startswith((CONNECT, OWN, SPRING, SHARE, "_connect.errors."))
 
 
 def letter_of(message: Message) -> Letter:
@@ -180,7 +218,15 @@ def letter_of(message: Message) -> Letter:
                 causes[known] = str(int.from_bytes(value, "big")) if is_number else _text(value)
         elif is_cause(name):
             causes[name] = _text(value)
-    return Letter(message, causes)
+    return Letter(message, _of_share_group(message, causes) if f"{SHARE}topic" in causes else causes)
+
+
+def _of_share_group(message: Message, headers: Mapping[str, str]) -> dict[str, str]:
+    """Other headers of causes belong to the record, which was a dead letter before."""
+    causes = {SHARES_NAMES.get(name.removeprefix(SHARE), name): text for name, text in headers.items() if name.startswith(SHARE)}
+    causes.setdefault(COPIED, "false" if message.key() is None and message.value() is None else "true")  # Kafka does not say
+    error = next((name for words, name in SHARES_ERRORS.items() if words in causes.get(MESSAGE, "")), "")
+    return causes | {ERROR: error}
 
 
 def _text(value: bytes | None) -> str:

@@ -5,17 +5,21 @@ A transaction has some letters and the notes about them. A second replay of the 
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from itertools import islice
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import InvalidInput, Refused
+from quorumlog.admin.errors import InvalidInput, NotFound, Refused
+from quorumlog.wire.ids import TopicPartition
 
 from . import clients
 from .headers import headers_of
-from .letters import ATTEMPTS, GROUP, OFFSET, PARTITION, REPLAYED, TIMESTAMP, TOPIC, Letter, is_cause
+from .letters import ATTEMPTS, GROUP, OFFSET, PARTITION, REPLAYED, SHARE_ID, TIMESTAMP, TOPIC, Letter, is_cause
 from .lines import Header
+from .positions import Span
+from .reading import Reader, frugal
 
 TIMEOUT_S = 60.0
 COUNT_MAX = 500  # letters in one transaction
@@ -27,7 +31,7 @@ Target = tuple[str, Sequence[Header]]
 def to_group(letter: Letter) -> Target:
     """The first retry topic of the group: no other group receives the record again. Raises InvalidInput."""
     group, source = letter.causes.get(GROUP), letter.causes.get(TOPIC)
-    if not group or not source or ATTEMPTS not in letter.causes:
+    if not group or not source or ATTEMPTS not in letter.causes or letter.is_of_share_group:
         raise InvalidInput(
             f"letter {letter.place[0]}:{letter.place[1]} is not from a group with retries of quorumlog.clients; "
             "replay it to its own topic (--to-source)"
@@ -45,7 +49,7 @@ def to_source(letter: Letter) -> Target:
 
 
 def _own_headers(letter: Letter) -> list[Header]:
-    found = headers_of(letter.message) or ()
+    found = headers_of(letter.record) or ()
     return [(name, value) for name, value in found if not is_cause(name)]
 
 
@@ -94,9 +98,9 @@ class Replay:
 
     def _fill(self, batch: Sequence[Letter], target: Callable[[Letter], Target]) -> None:
         replayed = defaultdict(list)
-        for letter in batch:
+        for letter in _with_records(self._admin, batch):
             topic, headers = target(letter)
-            self._produce(topic, self._partition_of(letter, topic), letter.message, headers)
+            self._produce(topic, self._partition_of(letter, topic), letter.record, headers)
             replayed[letter.place[0]].append(str(letter.place[1]))
         for partition, offsets in replayed.items():
             self._produce(self._topic, partition, None, [(REPLAYED, ",".join(offsets).encode())])
@@ -118,6 +122,32 @@ class Replay:
             self._partitions[topic] = len(self._admin.topics.describe(topic).partitions)
         partition, count = letter.number(PARTITION), self._partitions[topic]
         return letter.place[0] % count if partition is None or partition >= count else partition
+
+
+def _with_records(admin: Admin, letters: Sequence[Letter]) -> Sequence[Letter]:
+    """Letters that only name their record get it from its topic. Raises AdminError if it is not there any more."""
+    if all(letter.has_record for letter in letters):
+        return letters
+    with Reader(admin.servers, frugal(admin.servers)) as reader:
+        return [letter if letter.has_record else replace(letter, original=_original(admin, reader, letter)) for letter in letters]
+
+
+def _original(admin: Admin, reader: Reader, letter: Letter) -> Message:
+    topic, partition, offset = letter.causes.get(TOPIC), letter.number(PARTITION), letter.number(OFFSET)
+    if topic and partition is not None and offset is not None:
+        place = TopicPartition(topic, partition)
+        start, end = admin.topics.watermarks([place])[place]
+        is_same = letter.causes.get(SHARE_ID, "").startswith(_topic_id(admin, topic)) or SHARE_ID not in letter.causes
+        for message in reader.read({place: Span(offset, offset + 1)} if is_same and start <= offset < end else {}):
+            return message
+    raise NotFound(
+        f"letter {letter.place[0]}:{letter.place[1]} only names its record, and {letter.origin} does not exist any more; "
+        "choose the other letters with --from or --letter"
+    )
+
+
+def _topic_id(admin: Admin, topic: str) -> str:
+    return admin.topics.describe(topic).id.hex
 
 
 def _abort(producer: Producer) -> None:

@@ -198,6 +198,10 @@ class Cluster(Controls):
         """Let time pass for all nodes at once: records, member sessions and transactions expire. Clients keep the real time."""
         self._machines.run(self._machines.advance(_duration(seconds)))
 
+    def expire_locks(self, group: str) -> int:
+        """End the locks of a share group as if their time were over. Returns the number of their records."""
+        return self._machines.run(self._machines.expire_locks(group))
+
     # --- the object store
 
     def slow_store(self, *, seconds: float) -> None:

@@ -121,6 +121,13 @@ class Machines:
                 machine.notify(lambda node: node.services.schedules.on_time_jumped())
             await sleep(CHECK_S)
 
+    async def expire_locks(self, group: str) -> int:
+        counts: list[int] = []
+        for machine in self.all.values():
+            machine.notify(lambda node: counts.append(node.services.shares.expire_locks(group)))
+        await sleep(CHECK_S)
+        return sum(counts)
+
     def inject(self, injection: Injection) -> None:
         self.around.injections[:] = [*(one for one in self.around.injections if one.is_active), injection]
 

@@ -26,6 +26,7 @@ METHODS = (
     *("states", "log", "kill", "stop", "start", "restart", "pause", "resume", "settled", "heal", "advertise"),
     *("disconnect", "isolate", "slow_link", "reconnect", "slow_disk", "fail_sync", "fill_disk", "step_clock", "advance"),
     *("slow_store", "fail_store", "fail", "delay", "drop", "throttle", "abort_transactions"),
+    *("configure_group", "expire_locks"),
     *("create_topic", "delete_topic", "topics", "leader", "controller", "coordinator", "move"),
 )
 TYPES = {int: "integer", float: "number", str: "string", bool: "boolean", NoneType: "null", Mapping: "object"}

@@ -8,7 +8,7 @@ from fastapi import APIRouter
 
 from quorumlog.admin.diagnosis.groups import Position, first_unread, unread_offsets, waiting_s
 from quorumlog.admin.diagnosis.groups_explained import explain_group
-from quorumlog.admin.diagnosis.groups_findings import Kind, Reason, reasons
+from quorumlog.admin.diagnosis.groups_findings import Kind, Reason
 from quorumlog.web.console.api.common import Int64, Viewing
 from quorumlog.web.console.api.polled import PARTITIONS_PER_S, TREND_POINTS, Name, all_groups, one_group
 from quorumlog.web.console.history import Point
@@ -17,6 +17,7 @@ router = APIRouter()
 
 EXPLAINED_S = 15.0  # an explanation reads records
 TIMED_S = 15.0
+DELIVERIES_S = 2.0
 TIMED_MAX = 10  # groups, of which each needs a consumer
 TIMING_MAX_S = 5.0
 PICTURED_MAX = 6  # partitions of one finding
@@ -50,6 +51,7 @@ class GroupMember:
     instance: str | None
     client: str
     host: str
+    assigned: Sequence[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +112,22 @@ class GroupExplanation:
     last_commit_s: float | None
 
 
+@dataclass(frozen=True, slots=True)
+class ShareDeliveries:
+    """The unfinished records of a share group in one partition, by their state. `failed` and `expired` are sums."""
+
+    topic: str
+    partition: int
+    in_flight: int
+    backing_off: int
+    waiting_for_key: int
+    archiving: int
+    failed: Int64
+    expired: Int64
+    oldest_lock_s: float | None
+    oldest_lock_member: str | None
+
+
 @router.get("/groups")
 def list_groups(viewer: Viewing) -> list[GroupRow]:
     """List the consumer groups with their lag."""
@@ -157,9 +175,30 @@ def describe_group(viewer: Viewing, name: Name) -> GroupDetails:
         lag=found.lag,
         lags=viewer.history.of_group(name),
         lags_s=viewer.history.seconds_of_group(name),
-        members=[GroupMember(one.member, one.instance, one.client, one.host) for one in found.members],
+        members=[GroupMember(one.member, one.instance, one.client, one.host, one.assigned) for one in found.members],
         partitions=[position(one) for one in found.partitions],
     )
+
+
+@router.get("/group/deliveries")
+def describe_deliveries(viewer: Viewing, name: Name) -> list[ShareDeliveries]:
+    """List the records of a share group that are in flight or wait. The list is empty for Apache Kafka."""
+    return [
+        ShareDeliveries(
+            *(
+                one.topic,
+                one.partition,
+                one.in_flight,
+                one.backing_off,
+                one.waiting_for_key,
+                one.archiving,
+                one.failed,
+                one.expired,
+            ),
+            *((one.oldest_lock.age_s, one.oldest_lock.member) if one.oldest_lock else (None, None)),
+        )
+        for one in viewer.recent(("deliveries", name), DELIVERIES_S, lambda: viewer.admin.shares.deliveries(name))
+    ]
 
 
 @router.get("/group/explanation")
@@ -168,7 +207,8 @@ def explain(viewer: Viewing, name: Name) -> GroupExplanation:
     now, _ = one_group(viewer, name)
     key = "explanation", name, now.state, len(now.members), now.lag > 0  # such a change is explained at once
     age_s = max(EXPLAINED_S, 2 * len(now.partitions) / PARTITIONS_PER_S)
-    group = viewer.recent(key, age_s, lambda: explain_group(viewer.admin, name).group)
+    explanation = viewer.recent(key, age_s, lambda: explain_group(viewer.admin, name))
+    group = explanation.group
     rows = {one.place: one for one in group.partitions}
 
     def finding(reason: Reason) -> GroupFinding:
@@ -185,7 +225,7 @@ def explain(viewer: Viewing, name: Name) -> GroupExplanation:
     waiting = [one.waiting_s for one in group.partitions if one.lag and one.waiting_s is not None]
     commits = [one.last_commit_s for one in group.partitions if one.last_commit_s is not None]
     waiting_s = max(waiting, default=None) if group.lag else 0.0
-    return GroupExplanation([finding(one) for one in reasons(group)], waiting_s, min(commits, default=None))
+    return GroupExplanation([finding(one) for one in explanation.reasons], waiting_s, min(commits, default=None))
 
 
 @router.delete("/group")

@@ -10,7 +10,7 @@ from pydantic import Field
 
 from quorumlog.admin import InvalidInput, TopicPartition
 from quorumlog.admin.records.positions import goal
-from quorumlog.admin.resets import apply_reset, logs_to_reset, places_to_reset, plan_reset
+from quorumlog.admin.resets import apply_reset, logs_to_reset, offsets_of, places_to_reset, plan_reset
 from quorumlog.web.console.api.common import Body, Int64, Viewing, changes_nothing
 from quorumlog.web.console.api.polled import Name
 
@@ -73,7 +73,7 @@ def preview_reset(viewer: Viewing, name: Name, wish: ResetWish) -> ResetPreview:
     admin, wanted = viewer.admin, goal(wish.to)
     if not admin.groups.require_idle(name):
         raise admin.groups.not_found(name)
-    committed = admin.groups.offsets(name)
+    committed = offsets_of(admin, name)
     places = places_to_reset(admin, [(one.topic, one.partitions) for one in wish.targets], committed)
     if not places:
         raise InvalidInput(f"group {name!r} has committed no offsets; choose a topic")

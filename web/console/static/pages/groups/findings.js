@@ -21,6 +21,12 @@ const KINDS = {
   idle_members: ["info", "Idle members"],
   slowest: ["info", "Where the lag is", ({ topic }) => ["Look for hot partitions", href("topic", { name: topic, tab: "hot" })]],
   no_members: ["warn", "Nobody reads"],
+  dead_letters: ["bad", "Dead letters wait"],
+  blocking_key: ["warn", "A key blocks"],
+  limit: ["warn", "A limit is reached"],
+  old_lock: ["warn", "An old lock"],
+  backing_off: ["info", "Records back off"],
+  failed: ["info", "Records have failed"],
   fine: ["good", "Nothing holds it back"],
 };
 

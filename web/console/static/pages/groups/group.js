@@ -5,6 +5,7 @@ import { html, useMemo } from "../../lib/ui.js";
 import { Bar, Card, Chart, Empty, Loaded, Page, Stat, Table, Tabs, Text } from "../../parts/index.js";
 import { GroupState, Link, PartitionLink, atLeast } from "../topics/shared.js";
 import { DeleteGroup, ResetGroup } from "./changes.js";
+import { Deliveries } from "./deliveries.js";
 import { Findings } from "./findings.js";
 import { Owners, owners } from "./owners.js";
 
@@ -28,7 +29,7 @@ export function Group({ name = "", tab }) {
           ${current === "partitions"
             ? html`<${Positions} group=${found} members=${members} />`
             : html`<${Findings} explanation=${explanation} members=${members} lags=${found.lag > 0} />
-                <${Charts} ...${found} /><${Owners} group=${found} members=${members} />`}
+                <${Charts} ...${found} /><${found.type === "share" ? Deliveries : Owners} group=${found} members=${members} />`}
         `}
       <//>
     <//>
@@ -87,7 +88,7 @@ function Positions({ group, members }) {
     { title: "Partition", value: (one) => one.partition, cell: (one) => html`<${PartitionLink} ...${one} />` },
     { title: "Member", value: owner, cell: (one) => html`<span title=${one.member}><${Text}>${owner(one) ?? "–"}<//></span>` },
     {
-      title: "Committed offset",
+      title: group.type === "share" ? "Start offset" : "Committed offset",
       number: true,
       value: (one) => one.committed,
       cell: (one) =>

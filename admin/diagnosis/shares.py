@@ -1,0 +1,72 @@
+"""Why a share group lags, as sentences: old locks, keys that block, limits, and dead letters that cannot be written."""
+
+from collections.abc import Sequence
+
+from quorumlog.admin.shares import BlockingKey, Deliveries
+from quorumlog.admin.units import age
+from quorumlog.admin.wording import some_of
+
+from .groups_findings import NAMED_MAX, Reason, TimedGroup, lost_records
+
+OLD_LOCK_S = 10.0
+KEYS_MAX = 3
+LIMITS = {
+    "share.partition.max.record.locks": "Members get no more until they acknowledge some. If members are idle, raise it, "
+    "or let them use share.acquire.mode=record_limit.",
+    "share.partition.max.waiting.records": "No new records are read until fewer wait for a key, a back-off or a dead letter.",
+}
+
+
+def share_reasons(group: TimedGroup, deliveries: Sequence[Deliveries]) -> list[Reason]:
+    """The most important comes first."""
+    found = [*lost_records(group), *_letters(deliveries), *_keys(deliveries), *_limits(deliveries), *_old_lock(deliveries)]
+    if not group.members and group.lag:
+        found.append(Reason("no_members", f"The group has no members, so nothing reads its {group.lag} unfinished records."))
+    if count := sum(one.backing_off for one in deliveries):
+        found.append(Reason("backing_off", f"{count} records were released, and wait for their next delivery."))
+    if not found:
+        found.append(
+            Reason("fine", "The group works, and no problem is visible." if group.lag else "The group has finished everything.")
+        )
+    failed, expired = sum(one.failed for one in deliveries), sum(one.expired for one in deliveries)
+    if failed or expired:
+        text = f"{failed} records were rejected or have reached the delivery limit, and {expired} have expired."
+        found.append(Reason("failed", f"{text} If the group has a topic for dead letters, see `quorumlog dlq list`."))
+    return found
+
+
+def _letters(deliveries: Sequence[Deliveries]) -> list[Reason]:
+    if not (stuck := [one for one in deliveries if one.dead_letters_problem]):
+        return []
+    text = f"{sum(one.archiving for one in stuck)} dead letters cannot be written: {stuck[0].dead_letters_problem}."
+    return [Reason("dead_letters", text)]
+
+
+def _keys(deliveries: Sequence[Deliveries]) -> list[Reason]:
+    keys = sorted(((key, one) for one in deliveries for key in one.blocking_keys), key=lambda pair: -pair[0].waiting)
+    return [
+        Reason("blocking_key", _about_key(key, one), members=[key.member] if key.member else []) for key, one in keys[:KEYS_MAX]
+    ]
+
+
+def _about_key(key: BlockingKey, partition: Deliveries) -> str:
+    name = "One key" if key.key is None else f"Key {key.key!r}"
+    state = f"is held by member {key.member}" if key.member else f"is {key.state}"
+    return f"{name} blocks {key.waiting} records of {partition.topic}:{partition.partition}: its offset {key.offset} {state}."
+
+
+def _limits(deliveries: Sequence[Deliveries]) -> list[Reason]:
+    found = []
+    for setting, advice in LIMITS.items():
+        if names := [f"{one.topic}:{one.partition}" for one in deliveries if one.limit_reached == setting]:
+            found.append(Reason("limit", f"{setting} is reached in {some_of(names, NAMED_MAX)}. {advice}"))
+    return found
+
+
+def _old_lock(deliveries: Sequence[Deliveries]) -> list[Reason]:
+    locks = [(one.oldest_lock, one) for one in deliveries if one.oldest_lock is not None and one.oldest_lock.age_s >= OLD_LOCK_S]
+    if not locks:
+        return []
+    lock, one = max(locks, key=lambda pair: pair[0].age_s)
+    text = f"Member {lock.member} has held offset {lock.offset} of {one.topic}:{one.partition} for {age(lock.age_s)}."
+    return [Reason("old_lock", text, members=[lock.member])]

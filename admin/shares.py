@@ -1,0 +1,169 @@
+"""The positions and deliveries of share groups: `Admin.shares`. `Admin.groups` lists, describes and deletes them."""
+
+from base64 import b64decode
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.ids import TopicPartition
+
+from .configs import Configs, Kind, Resource
+from .errors import AdminError, PartialFailure, Refused, checked, error_in
+from .metadata import by_topic
+from .transport import Node, Transport
+
+SHARE = "share"
+DELIVERIES = "quorumlog.share.deliveries"
+NO_SHARE_GROUP = (ErrorCode.group_id_not_found, ErrorCode.unsupported_version)
+
+
+class Start(NamedTuple):
+    """The first offset that is not finished, and the number of such offsets. `lag` is None if the leader does not respond."""
+
+    offset: int
+    lag: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Lock:
+    offset: int
+    member: str
+    age_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class BlockingKey:
+    """`waiting` records wait for the one at `offset`. `key` has at most 79 bytes, and is None without READ for its topic."""
+
+    key: str | None
+    offset: int
+    waiting: int
+    state: str
+    member: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class Deliveries:
+    """The records of one partition by their state. `expired` and `failed` count since the last reset.
+
+    `limit_reached` names the setting that holds further records back.
+    """
+
+    topic: str
+    partition: int
+    in_flight: int
+    backing_off: int
+    waiting_for_key: int
+    archiving: int
+    expired: int
+    failed: int
+    oldest_lock: Lock | None
+    limit_reached: str | None
+    dead_letters_problem: str | None
+    blocking_keys: Sequence[BlockingKey]
+
+    @property
+    def place(self) -> TopicPartition:
+        return TopicPartition(self.topic, self.partition)
+
+
+class Shares:
+    """Each method raises AdminError; those about several groups or partitions raise PartialFailure."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def starts(self, groups: Iterable[str]) -> dict[str, dict[TopicPartition, Start]]:
+        """Where each group is in the partitions that it has begun to read. Empty for a group that is no share group."""
+
+        def send(node: Node, ids: list[str]) -> dict[str, dict[TopicPartition, Start] | AdminError]:
+            if self._transport.version_of(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, node=node) is None:
+                return {group: {} for group in ids}
+            body = {"groups": [{"group_id": group, "topics": None} for group in ids]}
+            response = self._transport.send(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, body, node=node)
+            return {one.group_id: _starts(one) for one in response.groups}
+
+        return self._transport.scatter(groups, send, self._transport.coordinators)
+
+    def reset(self, group: str, offsets: Mapping[TopicPartition, int]) -> None:
+        """Let a group without members deliver everything from these offsets on. A group that does not exist is created."""
+        topics = [
+            {
+                "topic_name": name,
+                "partitions": [{"partition_index": one, "start_offset": offsets[TopicPartition(name, one)]} for one in numbers],
+            }
+            for name, numbers in by_topic(offsets).items()
+        ]
+        outcomes = {
+            TopicPartition(topic.topic_name, one.partition_index): error_in(one, f"{topic.topic_name}:{one.partition_index}")
+            for topic in self._change(ApiKey.ALTER_SHARE_GROUP_OFFSETS, group, topics)
+            for one in topic.partitions
+        }
+        _check_all(outcomes)
+
+    def forget(self, group: str, topics: Iterable[str]) -> None:
+        """Delete the positions of a group without members in these topics."""
+        results = self._change(ApiKey.DELETE_SHARE_GROUP_OFFSETS, group, [{"topic_name": name} for name in topics])
+        _check_all({one.topic_name: error_in(one, f"topic {one.topic_name!r}") for one in results})
+
+    def deliveries(self, group: str) -> list[Deliveries]:
+        """Empty with Apache Kafka, and without the permission DESCRIBE_CONFIGS for the group."""
+
+        def send(node: Node, _: list[str]) -> dict[str, list[Any]]:
+            try:
+                return {group: Configs(self._transport).state(Resource(Kind.GROUP, group), DELIVERIES, node=node) or []}
+            except Refused as error:
+                if not error.is_not_permitted:
+                    raise
+                return {group: []}
+
+        return [_deliveries(one) for one in self._transport.scatter([group], send, self._transport.coordinators)[group]]
+
+    def _change(self, api: ApiKey, group: str, topics: Sequence[Mapping[str, object]]) -> Sequence[Struct]:
+        def send(node: Node, _: list[str]) -> dict[str, Sequence[Struct]]:
+            response = self._transport.send(api, {"group_id": group, "topics": topics}, node=node)
+            return {group: checked(response, f"share group {group!r}").responses}
+
+        return self._transport.scatter([group], send, self._transport.coordinators)[group]
+
+
+def _check_all(outcomes: Mapping[Any, Refused | None]) -> None:
+    if errors := {name: error for name, error in sorted(outcomes.items()) if error is not None}:
+        raise PartialFailure(dict.fromkeys(outcomes.keys() - errors.keys()), errors)
+
+
+def _starts(group: Struct) -> dict[TopicPartition, Start] | AdminError:
+    if group.error_code in NO_SHARE_GROUP:
+        return {}
+    partitions = {
+        TopicPartition(topic.topic_name, one.partition_index): one for topic in group.topics for one in topic.partitions
+    }
+    errors = (error_in(one, f"group {group.group_id!r}") for one in (group, *partitions.values()))
+    return next(filter(None, errors), None) or {
+        place: Start(one.start_offset, one.lag if one.lag >= 0 else None)
+        for place, one in partitions.items()
+        if one.start_offset >= 0
+    }
+
+
+def _deliveries(fields: Mapping[str, Any]) -> Deliveries:
+    lock = fields.get("oldest_lock")
+    return Deliveries(
+        topic=fields["topic"],
+        partition=fields["partition"],
+        in_flight=fields.get("acquired", 0),
+        **{name: fields.get(name, 0) for name in ("backing_off", "waiting_for_key", "archiving", "expired", "failed")},
+        oldest_lock=lock and Lock(lock["offset"], lock["member_id"], lock["age_ms"] / 1000),
+        limit_reached=fields.get("limit_reached"),
+        dead_letters_problem=fields.get("dead_letters_problem"),
+        blocking_keys=[
+            BlockingKey(_key(one["key_base64"]), one["offset"], one["waiting"], one["state"], one["member_id"])
+            for one in fields.get("blocking_keys", ())
+        ],
+    )
+
+
+def _key(encoded: str | None) -> str | None:
+    return None if encoded is None else b64decode(encoded).decode(errors="backslashreplace")

@@ -1,0 +1,111 @@
+"""Share groups as operators and tests see them: `groups`, `dlq`, back-ups, and the test kit."""
+
+import json
+import time
+from contextlib import closing
+
+import pytest
+from click.testing import CliRunner
+from confluent_kafka import AcknowledgeType, Producer, ShareConsumer
+
+from quorumlog.cli.main import quorumlog
+from quorumlog.testing import Cluster
+
+pytestmark = pytest.mark.slow
+
+SETTINGS = {"share.auto.offset.reset": "earliest", "share.ordering": "key", "errors.deadletterqueue.topic.name": "dlq.jobs"}
+
+
+def run(cluster, *words, status=0):
+    result = CliRunner().invoke(quorumlog, [*map(str, words), "-b", cluster.bootstrap_servers])
+    assert result.exit_code == status, result.output
+    return json.loads(result.stdout) if "json" in words else result.output
+
+
+def fill(cluster):
+    cluster.create_topic("jobs", partitions=1)
+    cluster.create_topic("dlq.jobs", partitions=1, configs={"errors.deadletterqueue.group.enable": "true"})
+    cluster.configure_group("workers", SETTINGS)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "linger.ms": 100})
+    for number, key in enumerate(("bad", "slow\x1b", "slow\x1b", "good")):
+        producer.produce("jobs", f"job {number}", key, headers={"own": "header"})
+    assert producer.flush(30) == 0
+
+
+def worker(cluster):
+    settings = {"group.id": "workers", "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 20}
+    consumer = ShareConsumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})
+    consumer.subscribe(["jobs"])
+    return closing(consumer)
+
+
+def receive(consumer):
+    deadline = time.monotonic() + 30
+    while not (found := {message.offset(): message for message in consumer.poll(0.1)}):
+        assert time.monotonic() < deadline
+    return found
+
+
+def test_an_operator_finds_the_blocking_key_and_replays_the_letter(tmp_path):
+    with Cluster() as cluster, Cluster(nodes=1) as restored:
+        fill(cluster)
+        with worker(cluster) as consumer:
+            jobs = receive(consumer)
+            consumer.acknowledge(jobs[0], AcknowledgeType.REJECT)
+            consumer.acknowledge(jobs[3])
+            consumer.commit_sync(30)
+            while run(cluster, "groups", "list", "--output", "json")[0]["lag"] != 2:  # until the letter is written
+                time.sleep(0.05)
+            described = run(cluster, "groups", "describe", "workers", "--output", "json")
+            (partition,) = described["deliveries"]
+            assert (described["type"], described["partitions"][0]["committed"], len(described["members"])) == ("share", 1, 1)
+            assert (partition["in_flight"], partition["waiting_for_key"], partition["oldest_lock"]["offset"]) == (1, 1, 1)
+            assert "oldest_lock" in run(cluster, "groups", "describe", "workers").lower().replace(" ", "_")
+            assert "Key 'slow\\x1b' blocks 1 records of jobs:0: its offset 1 is held" in run(
+                cluster, "groups", "explain", "workers"
+            )
+            assert "is in use" in run(cluster, "groups", "reset", "workers", "--all-topics", "--to", "0", status=1)
+            assert [member.group for member in cluster.group_members()] == ["workers"]
+            assert cluster.expire_locks("workers") == 1
+            consumer.acknowledge(jobs[1])
+            assert [error.args[0].name() for error in consumer.commit_sync(30).values()] == ["INVALID_RECORD_STATE"]
+            assert receive(consumer)[1].delivery_count() == 2
+
+        run(cluster, "backup", "create", tmp_path / "backup")
+        assert "not restored" not in run(restored, "backup", "restore", tmp_path / "backup").replace(
+            "not restored without --rules", ""
+        )
+        with worker(restored) as consumer:
+            assert sorted(receive(consumer)) == [1, 3]
+        assert "dlq.jobs" in run(restored, "configs", "describe", "group", "workers")
+
+        assert run(cluster, "dlq", "list", "--output", "json")[0]["cause"] == "Rejected"
+        assert "--to-source" in run(cluster, "dlq", "replay", "dlq.jobs", status=1)
+        assert "1 letters replayed" in run(cluster, "dlq", "replay", "dlq.jobs", "--to-source")
+        (again,) = cluster.records("jobs")[4:]
+        assert (again.key, again.value, dict(again.headers)) == (b"bad", b"job 0", {"own": b"header"})
+
+        run(cluster, "groups", "reset", "workers", "--all-topics", "--to", "+2", "--execute")
+        run(cluster, "groups", "reset", "others", "--share", "--topic", "jobs", "--to", "earliest", "--execute")
+        assert [(one["group"], one["type"]) for one in run(cluster, "groups", "list", "--output", "json")] == [
+            ("others", "share"),
+            ("workers", "share"),
+        ]
+        assert run(cluster, "groups", "describe", "workers", "--output", "json")["partitions"][0]["committed"] == 3
+        run(cluster, "groups", "delete-offsets", "workers", "--topic", "jobs")
+        assert run(cluster, "groups", "describe", "workers", "--output", "json")["partitions"] == []
+        run(cluster, "groups", "delete", "workers", "--yes")
+
+
+def test_a_letter_that_was_written_twice_counts_once_and_one_without_its_record_is_not_replayed():
+    with Cluster(nodes=1) as cluster:
+        cluster.create_topic("jobs", partitions=1)
+        cluster.create_topic("dlq.jobs", partitions=1)
+        context = {"topic": "jobs", "partition": "0", "offset": "7", "id": "same", "message": "The record has expired."}
+        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+        for _ in range(2):
+            producer.produce("dlq.jobs", headers={f"__dlq.errors.{name}": value for name, value in context.items()})
+        assert producer.flush(30) == 0
+        assert [(one["letters"], one["cause"]) for one in run(cluster, "dlq", "list", "--output", "json")] == [(1, "Expired")]
+        assert "jobs:0:7 does not exist any more" in run(cluster, "dlq", "replay", "dlq.jobs", "--to-source", status=1)
+        assert cluster.records("jobs") == []
