@@ -43,7 +43,7 @@ from .cache import PAUSE_S, Cache
 from .health import Health
 
 OBJECTS_AT_ONCE = 4  # of one partition, for one manifest
-READ_BYTES = 512 << 10  # of the local log, before the event loop does other work
+READ_BYTES = 1 << 20  # of the local log, before the event loop does other work; a larger batch is read twice
 VERIFIED_BYTES = 4096  # at the end of an object, which has the CRC of all of it
 PREFETCH_BYTES, PREFETCH_OBJECTS = 32 << 20, 16
 MARKS_MAX = 64

@@ -25,15 +25,17 @@ SETTINGS = {"remote_upload_interval_ms": 2000, "retention_check_interval_ms": 50
 PLAIN = {"segment.bytes": str(32 << 20), "retention.bytes": str(32 << 20)}
 TIERED = {"segment.bytes": str(32 << 20), "local.retention.bytes": str(32 << 20), "remote.storage.enable": "true"}
 EARLIEST_PENDING = -6
+IDLE_S = 4.0
 PARTS = ("cost", "reads", "replacement", "memory")
 
 
 @click.command("tiering")
 @click.option("--only", default=",".join(PARTS), show_default=True)
 @click.option("--store", type=click.Choice(["s3", "directory"]), default="s3", show_default=True, help="s3 needs `weed`.")
+@click.option("--unsigned-payload", is_flag=True, help="Requests to S3 have no SHA-256 of their bytes.")
 @click.option("--megabytes", default=500, show_default=True, help="Of a turn. The long log has four times as many.")
 @click.option("--objects", default=10_000, show_default=True, help="For the memory.")
-def command(only: str, store: str, megabytes: int, objects: int) -> None:
+def command(only: str, store: str, unsigned_payload: bool, megabytes: int, objects: int) -> None:
     """The cost of uploads; reads from a slow store; the replacement of a replica; the memory for many objects."""
     if unknown := set(only.split(",")) - set(PARTS):
         raise click.UsageError(f"--only takes {', '.join(PARTS)}, not {', '.join(sorted(unknown))}")
@@ -42,7 +44,7 @@ def command(only: str, store: str, megabytes: int, objects: int) -> None:
         server = stack.enter_context(seaweed.seaweed_server()) if store == "s3" else None
         os.environ |= seaweed.environment() | {delayed_store_node.VARIABLE: str(directory / "delay")}
         for part in only.split(","):
-            url = server.url(part) if server else str(directory / part)
+            url = server.url(part) + "&unsigned_payload=true" * unsigned_payload if server else str(directory / part)
             if part == "memory":
                 _memory(url, objects)
                 continue
@@ -60,14 +62,20 @@ def _cluster(url: str, *, nodes: int, **settings: int) -> Iterator[LocalCluster]
 def _cost(cluster: LocalCluster, megabytes: int) -> None:
     pids = [pid for node in cluster.nodes if (pid := cluster.pid(node.node_id))]
     costs: dict[bool, list[float]] = {False: [], True: []}
+    time.sleep(IDLE_S)
+    before = cpu_s(pids)
+    time.sleep(IDLE_S)
+    idle = (cpu_s(pids) - before) / IDLE_S  # a turn with tiering lasts as long as the store needs
     for turn, is_tiered in enumerate((True, False, True, True, False, False, True)):  # the first one warms up
         cluster.create_topic(f"t{turn}", partitions=1, configs=TIERED if is_tiered else PLAIN)
-        before = cpu_s(pids)
+        before, started = cpu_s(pids), time.monotonic()
         _fill(cluster, f"t{turn}", megabytes, is_tiered=is_tiered)
-        costs[is_tiered] += [(cpu_s(pids) - before) / megabytes * 1000] * (turn > 0)
+        used_s = cpu_s(pids) - before - idle * (time.monotonic() - started)
+        costs[is_tiered] += [used_s / megabytes * 1000] * (turn > 0)
         cluster.delete_topic(f"t{turn}")
     plain, tiered = (statistics.median(costs[is_tiered]) for is_tiered in (False, True))
-    _say(f"processor time of three nodes: {plain:.2f} ms a MB, with tiering {tiered:.2f}", tiered / plain, most=1.25)
+    what = f"time of three nodes, without their idle {idle:.0%} of a core: {plain:.2f} ms a MB, with tiering {tiered:.2f}"
+    _say(what, tiered / plain, most=1.25)
 
 
 def _reads(cluster: LocalCluster, megabytes: int) -> None:

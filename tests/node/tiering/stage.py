@@ -44,11 +44,13 @@ def on_virtual_time(test):
     @functools.wraps(test)
     def run(*arguments, **named) -> None:
         async def main() -> None:
-            await test(*arguments, **named)
-            others = asyncio.all_tasks() - {asyncio.current_task()}
-            for task in others:
-                task.cancel()
-            await asyncio.gather(*others, return_exceptions=True)
+            try:
+                await test(*arguments, **named)
+            finally:
+                others = asyncio.all_tasks() - {asyncio.current_task()}
+                for task in others:
+                    task.cancel()
+                await asyncio.gather(*others, return_exceptions=True)
 
         loop = SimLoop(random.Random(0))
         try:

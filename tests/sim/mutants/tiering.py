@@ -82,6 +82,7 @@ TIERING: tuple[Mutant, ...] = (
                 "max(0, config.retention_bytes - getattr(self, 'vain', 0)))),",
             ),
         ),
+        seeds=40,
     ),
     _in_cluster(
         "sweeps-earlier-epochs",
