@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
+from typing import NamedTuple
 
 from quorumlog.host.objects import ObjectStore, ObjectStoreError
 from quorumlog.host.ports import Disk, StorageError
@@ -30,6 +31,7 @@ OBJECTS_MAX = 256  # each keeps a file open
 DOWNLOAD_BYTES_MAX = 96 << 20  # in memory at once
 IN_USE_S = 1.0  # after its last use, an object is not evicted for so long
 KEPT_FROM_PREFETCH_S = 10.0  # the same if the room is only for a guess
+UNREAD_S = 10.0  # the same until the reader that wanted it has returned; also the longest wait of the first one for room
 PAUSE_S = 0.25  # after a failure, or if there is no room
 FAILURE_KEPT_S = 60.0
 
@@ -42,6 +44,13 @@ class _Entry:
     cached: Cached | None = None  # None during the download
     ended: asyncio.Event = field(default_factory=asyncio.Event)  # the download, perhaps in a failure
     on_end: Callable[[], None] | None = None
+
+
+class _Wanted(NamedTuple):
+    key: str
+    segment: RemoteSegment
+    since: float
+    on_change: Callable[[], None]
 
 
 class Cache:
@@ -57,7 +66,7 @@ class Cache:
         self._numbers = count()
         self._without_room: dict[Callable[[], None], None] = {}
         self._waker: asyncio.TimerHandle | None = None
-        self._first: tuple[str, float] | None = None  # the object that gets the next room, and when it was last wanted
+        self._first: _Wanted | None = None  # gets the next room; otherwise small objects and guesses would take it all
         self._failed_at = 0.0
         self._downloading_bytes = 0
         self.size = self.downloaded_bytes = 0
@@ -68,9 +77,9 @@ class Cache:
 
     def find(self, key: str, segment: RemoteSegment, on_change: Callable[[], None]) -> Cached | Elsewhere:
         """If the object is not here, `on_change` is called when it is worth trying again."""
-        entry = self._entries.get(key) or (self._begin(key, segment, IN_USE_S) if self._has_turn(key) else None)
+        entry = self._entries.get(key) or (self._begin(key, segment, IN_USE_S) if self._first is None else None)
         if entry is None:
-            self._wait_for_room(key, on_change)
+            self._wait_for_room(key, segment, on_change)
             return Elsewhere.arriving(key, partial(sleep, PAUSE_S))
         entry.used_at, entry.on_end = self._now(), on_change
         return entry.cached or Elsewhere.arriving(key, entry.ended.wait)
@@ -80,7 +89,7 @@ class Cache:
         if key in self._entries:
             return True
         may_begin = (
-            self._has_turn(key) and 2 * self._downloading_bytes < DOWNLOAD_BYTES_MAX and self._health.error_of(self) is None
+            self._first is None and 2 * self._downloading_bytes < DOWNLOAD_BYTES_MAX and self._health.error_of(self) is None
         )
         return may_begin and self._begin(key, segment, KEPT_FROM_PREFETCH_S) is not None
 
@@ -98,6 +107,7 @@ class Cache:
             self._health.on_end(self)
 
     def close(self) -> None:
+        self._first = None
         if self._waker is not None:
             self._waker.cancel()
         for entry in self._entries.values():
@@ -106,27 +116,27 @@ class Cache:
 
     # --- inside
 
-    def _has_turn(self, key: str) -> bool:
-        """Otherwise small objects and guesses would take all room that becomes free."""
-        if self._first is not None and self._now() - self._first[1] > IN_USE_S:
-            self._first = None
-        return self._first is None or self._first[0] == key
-
-    def _wait_for_room(self, key: str, on_change: Callable[[], None]) -> None:
-        if self._has_turn(key):
-            self._first = key, self._now()
+    def _wait_for_room(self, key: str, segment: RemoteSegment, on_change: Callable[[], None]) -> None:
+        if self._first is None:
+            self._first = _Wanted(key, segment, self._now(), on_change)
         self._without_room[on_change] = None
         if self._waker is None:
             self._wake_in(PAUSE_S)
 
     def _wake_in(self, delay_s: float) -> None:
-        if self._without_room:
+        if self._without_room or self._first is not None:
             if self._waker is not None:
                 self._waker.cancel()
             self._waker = asyncio.get_running_loop().call_later(delay_s, self._wake)
 
     def _wake(self) -> None:
+        """Begin the first download even if its reader is not here: a client may send one fetch after another on a connection."""
         waiting, self._without_room, self._waker = self._without_room, {}, None
+        if (first := self._first) is not None:
+            idle_s = IN_USE_S if self._now() - first.since < UNREAD_S else -UNREAD_S
+            if (entry := self._begin(first.key, first.segment, idle_s)) is not None:
+                self._first, entry.on_end = None, first.on_change
+        self._wake_in(PAUSE_S)
         for on_change in waiting:
             on_change()
 
@@ -138,8 +148,6 @@ class Cache:
         self.size += segment.size
         self._downloading_bytes += segment.object_size
         self._tasks.spawn(self._download(key, entry), "download")
-        if self._first is not None and self._first[0] == key:
-            self._first = None
         return entry
 
     def _make_room(self, size: int, idle_s: float) -> bool:
@@ -163,7 +171,8 @@ class Cache:
             data = await self._store.get(key)
             self.downloaded_bytes += len(data)
             contents = await self._thread.run(partial(self._write, entry, data))
-            entry.cached, entry.used_at = Cached(self._opened(entry, contents), contents), self._now()
+            entry.cached = Cached(self._opened(entry, contents), contents)
+            entry.used_at = self._now() + (0 if entry.on_end is None else UNREAD_S - IN_USE_S)
             self._health.on_end(self)
         except (ObjectStoreError, CorruptObject, StorageError) as error:
             self._failed_at = self._now()

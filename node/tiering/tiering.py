@@ -81,8 +81,8 @@ class Tiering(Listener):
         self._is_closed = True
         for partition in list(self.led):
             self._follow(partition)
-        await self._tasks.close()
         self.cache.close()
+        await self._tasks.close()
         for worker in self._workers:
             worker.close()
 

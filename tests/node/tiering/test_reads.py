@@ -155,3 +155,19 @@ async def test_a_reader_of_committed_records_waits_for_one_object() -> None:
     stage.objects.faults = ObjectFaults(delay_s=0.1)
     read = await asyncio.wait_for(stage.read(partition, 0, isolation_committed=True), 0.15)
     assert [(one.producer_id, one.first_offset, one.last_offset) for one in read.aborted] == [(1, 0, 201)]
+
+
+@on_virtual_time
+async def test_readers_that_return_only_every_few_seconds_get_their_objects() -> None:
+    """As the fetches of one connection do, which are served one after another."""
+    stage = Stage(remote_cache_bytes=2_000)
+    partitions = [await stage.topic(f"t{number}") for number in range(4)]
+    for partition in partitions:
+        stage.fill(partition, 30)
+    await stage.settle()
+    offsets = dict.fromkeys(partitions, 0)
+    for _ in range(40):
+        for partition, offset in offsets.items():
+            offsets[partition] = partition.reader.read(offset, max_bytes=5_000).next_offset
+            await asyncio.sleep(0.5)
+    assert list(offsets.values()) == [30] * 4

@@ -151,7 +151,7 @@ TIERING: tuple[Mutant, ...] = (
         "A slow store, and a measurement of the time.",
         edit(
             "quorumlog.node.tiering.cache:Cache._begin",
-            "6e199f83e8fb",
+            "f40a825af415",
             (" and self._downloading_bytes + segment.object_size > DOWNLOAD_BYTES_MAX", ""),
         ),
     ),
