@@ -7,6 +7,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -16,6 +17,7 @@ from tests.clients.access import Access
 from tests.clients.catalogue import JVM, QUIET
 from tests.clients.peers import Peer
 from tests.clients.stage import eventually
+from tests.cluster.group_settings import configure_group
 from tests.cluster.libraries import Confluent, Message
 
 TIMEOUT_S = 150
@@ -30,12 +32,12 @@ class Bench:
     peer: Peer
     java: tuple[str, ...] = ()
 
-    def tool(self, name: str, *arguments: str, stdin: str = "", status: int = 0) -> str:
-        """What a tool of Kafka's prints."""
+    def tool(self, name: str, *arguments: str, stdin: str = "", status: int | None = 0) -> str:
+        """What a tool of Kafka's prints. A `status` of None allows any."""
         full = name if name.startswith("kafka.") else TOOLS + name
         return _run([*self.java, full, *arguments], stdin, status)
 
-    def ask(self, name: str, *arguments: str, stdin: str = "", status: int = 0, access: Access | None = None) -> str:
+    def ask(self, name: str, *arguments: str, stdin: str = "", status: int | None = 0, access: Access | None = None) -> str:
         """The same, with the cluster's address; `access` is that of another user."""
         return self.tool(name, *self.where(access), *arguments, stdin=stdin, status=status)
 
@@ -63,13 +65,13 @@ class Bench:
         return name
 
 
-def _run(command: list[str], stdin: str, status: int) -> str:
+def _run(command: list[str], stdin: str, status: int | None) -> str:
     try:
         done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     except subprocess.TimeoutExpired as error:
         raise AssertionError(f"{command[-8:]} did not end within {TIMEOUT_S} s: {error.stdout!r}") from None
     said = done.stdout + done.stderr
-    assert done.returncode == status, f"{command[-8:]} ended with {done.returncode}: {said[-800:]}"
+    assert status in (None, done.returncode), f"{command[-8:]} ended with {done.returncode}: {said[-800:]}"
     return said
 
 
@@ -128,6 +130,29 @@ def groups(at: Bench) -> None:
     holds(command("--describe", "--group", group), rf"{group}\s+{topic}\s+0\s+5\s+20\s+15")
     holds(command("--delete-offsets", "--group", group, "--topic", topic), r"Successful")
     holds(command("--delete", "--group", group), r"successful")
+
+
+def share_groups(at: Bench) -> None:
+    """A console share consumer's group: shown with its member and its lag, reset, read again, deleted."""
+    topic, group = at.topic("tool-shares"), "tool-shares"
+    configure_group(at.peer.bootstrap_servers, group, {"share.auto.offset.reset": "earliest"})
+    command = partial(at.ask, "consumer.group.ShareGroupCommand", "--group", group)
+    read = partial(at.ask, "consumer.ConsoleShareConsumer", "--topic", topic, "--group", group, "--timeout-ms", "120000")
+    with ThreadPoolExecutor(1) as pool:
+        reading = pool.submit(read, "--max-messages", "20")
+        try:
+            member = rf"{group}\s.*console-share-consumer\s.*{topic}:0"
+            eventually(lambda: re.search(member, command("--describe", "--members", status=None)), "the member is shown")
+            holds(command("--describe", "--state"), rf"{group}\s.*Stable\s+1")
+        finally:
+            at.reference.produce(topic, [Message(b"job-%d" % number) for number in range(20)])
+        assert re.findall(r"job-(\d+)", reading.result()) == [str(number) for number in range(20)]
+    holds(at.ask("consumer.group.ShareGroupCommand", "--list", "--state"), rf"{group}\s+Empty")
+    holds(command("--reset-offsets", "--topic", topic, "--to-earliest", "--execute"), rf"{topic}\s+0\s+0")
+    holds(command("--describe"), rf"{group}\s+{topic}\s+0\s+0\s+20")
+    holds(read("--max-messages", "1", "--formatter-property", "print.delivery=true"), r"Delivery:1\s+job-0")
+    holds(command("--delete-offsets", "--topic", topic), r"Successful")
+    holds(command("--delete"), r"successful")
 
 
 def offsets(at: Bench) -> None:
@@ -204,7 +229,9 @@ def other_admin(at: Bench) -> None:
     """Versions, quorum, features, log directories, leaders, deletion of records."""
     holds(at.ask("BrokerApiVersionsCommand"), r"\(id: 3 .*ConsumerGroupHeartbeat|ConsumerGroupHeartbeat\(68\)")
     holds(at.ask("MetadataQuorumCommand", "describe", "--status"), r"LeaderId:\s+[123]")
-    holds(at.ask("FeatureCommand", "describe"), r"metadata\.version\s+SupportedMinVersion: 3\.3", r"FinalizedVersionLevel: 4\.")
+    features = at.ask("FeatureCommand", "describe")
+    holds(features, r"metadata\.version\s+SupportedMinVersion: 3\.3", r"FinalizedVersionLevel: 4\.")
+    holds(features, r"share\.version\s.*FinalizedVersionLevel: [12]")
     topic = at.topic("tool-admin")
     at.reference.produce(topic, [Message(b"%d" % number) for number in range(10)])
     holds(at.ask("LogDirsCommand", "--describe", "--topic-list", topic), rf'"partition":"{topic}-0"')
@@ -251,6 +278,7 @@ KAFKA_TOOLS: dict[str, Work] = {
     "kafka-configs": configs,
     "kafka-console-producer, -consumer": console,
     "kafka-consumer-groups": groups,
+    "kafka-share-groups, kafka-console-share-consumer": share_groups,
     "kafka-get-offsets": offsets,
     "kafka-reassign-partitions": reassigned,
     "kafka-dump-log on segment files": dump_log,

@@ -34,9 +34,11 @@ import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.admin.RecordsToDelete;
 import org.apache.kafka.clients.admin.TopicDescription;
+import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -62,6 +64,7 @@ public final class Client {
     private final Map<String, Object> where;
     private final Admin admin;
     private final Map<String, Member> members = new ConcurrentHashMap<>();
+    private final Map<String, Worker> workers = new ConcurrentHashMap<>();
     private final Map<String, KafkaProducer<byte[], byte[]>> producers = new ConcurrentHashMap<>();
     private final Map<String, Transactor> transactors = new ConcurrentHashMap<>();
 
@@ -128,6 +131,10 @@ public final class Client {
                 members.get(text(ask, "member")).order(consumer -> consumer.seek(place(ask), ask.get("offset").asLong()));
                 return null;
             case "leave": members.remove(text(ask, "member")).leave(); return null;
+            case "share_join": workers.put(text(ask, "member"), new Worker(ask)); return null;
+            case "share_poll": return workers.get(text(ask, "member")).poll();
+            case "share_acknowledge": return workers.get(text(ask, "member")).acknowledge(ask.get("verdicts"));
+            case "share_leave": workers.remove(text(ask, "member")).consumer.close(); return null;
             case "transactor": transactors.put(text(ask, "transactor"), new Transactor(text(ask, "transactional_id"))); return null;
             case "transact": return transactors.get(text(ask, "transactor")).transact(ask);
             case "read_committed": return readCommitted(ask);
@@ -368,6 +375,39 @@ public final class Client {
             Set<TopicPartition> sorted = new TreeSet<>(Comparator.comparing(TopicPartition::toString));
             sorted.addAll(places);
             return sorted.stream().map(place -> List.<Object>of(place.topic(), place.partition())).toList();
+        }
+    }
+
+    // --- share groups
+
+    /** A member of a share group. Its operations come one at a time. */
+    private final class Worker {
+        private final KafkaShareConsumer<byte[], byte[]> consumer;
+        private final List<ConsumerRecord<byte[], byte[]>> polled = new ArrayList<>();
+
+        Worker(JsonNode ask) {
+            Map<String, Object> how = new HashMap<>(Map.of("group.id", text(ask, "group"),
+                    "share.acknowledgement.mode", text(ask, "mode"), "fetch.max.wait.ms", 100,
+                    "key.deserializer", ByteArrayDeserializer.class, "value.deserializer", ByteArrayDeserializer.class));
+            if (ask.hasNonNull("limit")) {
+                how.putAll(Map.of("share.acquire.mode", "record_limit", "max.poll.records", ask.get("limit").asInt()));
+            }
+            consumer = new KafkaShareConsumer<>(settings(how));
+            consumer.subscribe(List.of(text(ask, "topic")));
+        }
+
+        Object poll() {
+            polled.clear();
+            consumer.poll(Duration.ofMillis(200)).forEach(polled::add);
+            return polled.stream().map(record -> List.of(base64(record.value()), record.deliveryCount().orElseThrow())).toList();
+        }
+
+        Object acknowledge(JsonNode verdicts) {
+            for (int at = 0; at < verdicts.size(); at++) {
+                consumer.acknowledge(polled.get(at), AcknowledgeType.valueOf(verdicts.get(at).asText().toUpperCase()));
+            }
+            return consumer.commitSync(Duration.ofSeconds(TIMEOUT_S)).values().stream()
+                    .flatMap(Optional::stream).map(error -> Errors.forException(error).code()).toList();
         }
     }
 

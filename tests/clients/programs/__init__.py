@@ -22,6 +22,10 @@ Bytes are base64. A record is {"partition", "offset", "timestamp", "key", "value
     commit               member metadata                                                null
     seek                 member topic partition offset                                  null
     leave                member                                                         null
+    share_join           member group topic mode="implicit" | "explicit" limit          null
+    share_poll           member                                                         [[value, delivery count]]
+    share_acknowledge    member verdicts=["accept" | "release" | "reject" | "renew"]    [error code], of the commit
+    share_leave          member                                                         null
     transactor           transactor transactional_id                                    null; whoever had the id is shut out
     transact             transactor topic records offset end="commit" | "abort" | null  null
     read_committed       topic partition count                                          [value], of the first so many

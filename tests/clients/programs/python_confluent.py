@@ -52,6 +52,29 @@ class ConfluentConsumer:
         self._consumer.close()
 
 
+class ConfluentWorker:
+    """A member of a share group."""
+
+    def __init__(self, settings: dict[str, Any], topic: str) -> None:
+        self.consumer = confluent_kafka.ShareConsumer(settings)
+        self.consumer.subscribe([topic])
+        self._polled: list[confluent_kafka.Message] = []
+
+    def poll(self) -> list[tuple[str | None, int | None]]:
+        self._polled = list(self.consumer.poll(0.2))
+        for one in self._polled:
+            if (error := one.error()) is not None:
+                raise Refused(error.code(), error.str())
+        return [(text_of(one.value()), one.delivery_count()) for one in self._polled]
+
+    def acknowledge(self, verdicts: Sequence[str]) -> list[int]:
+        if "renew" in verdicts:
+            raise Unsupported("confluent-kafka cannot renew a lock")
+        for one, verdict in zip(self._polled, verdicts, strict=False):
+            self.consumer.acknowledge(one, confluent_kafka.AcknowledgeType[verdict.upper()])
+        return [error.args[0].code() for error in self.consumer.commit_sync(TIMEOUT_S).values() if error is not None]
+
+
 class ConfluentTransactor:
     def __init__(self, settings: dict[str, Any], transactional_id: str) -> None:
         self._settings = settings
@@ -91,6 +114,7 @@ class ConfluentProgram(Program):
         self.library = Confluent(bootstrap, security)
         self._settings: dict[str, Any] = {"bootstrap.servers": bootstrap, **security}
         self._admin = AdminClient(self._settings)
+        self._workers: dict[str, ConfluentWorker] = {}
 
     def consumer(self, group: str, topics: Sequence[str], **how: Any) -> Consumer:
         settings: dict[str, Any] = {"group.id": group, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
@@ -104,6 +128,21 @@ class ConfluentProgram(Program):
         if how.get("instance"):
             settings["group.instance.id"] = how["instance"]
         return ConfluentConsumer(self._settings | settings, topics)
+
+    def share_join(self, member: str, group: str, topic: str, mode: str, limit: int | None) -> None:
+        if limit is not None:
+            raise Unsupported("confluent-kafka has no share.acquire.mode")
+        settings = {"group.id": group, "share.acknowledgement.mode": mode, "fetch.wait.max.ms": 100}
+        self._workers[member] = ConfluentWorker(self._settings | settings, topic)
+
+    def share_poll(self, member: str) -> list[tuple[str | None, int | None]]:
+        return self._workers[member].poll()
+
+    def share_acknowledge(self, member: str, verdicts: Sequence[str]) -> list[int]:
+        return self._workers[member].acknowledge(verdicts)
+
+    def share_leave(self, member: str) -> None:
+        self._workers.pop(member).consumer.close()
 
     def make_transactor(self, transactional_id: str) -> Transactor:
         return ConfluentTransactor(self._settings, transactional_id)

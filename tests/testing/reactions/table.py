@@ -115,4 +115,11 @@ NOT_COVERED = {
         ("PushTelemetry", "WriteTxnMarkers", "UnregisterBroker", "AddRaftVoter", "RemoveRaftVoter", "UpdateRaftVoter"),
         "`make clients` has no task that needs it",
     ),
+    **dict.fromkeys(
+        (
+            *("ShareGroupHeartbeat", "ShareGroupDescribe", "ShareFetch", "ShareAcknowledge"),
+            *("DescribeShareGroupOffsets", "AlterShareGroupOffsets", "DeleteShareGroupOffsets"),
+        ),
+        "`calls` has no share group; `make clients` and `make chaos` use it without injected errors",
+    ),
 }

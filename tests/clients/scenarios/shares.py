@@ -1,0 +1,165 @@
+"""Share groups: members take single records, and accept, release or reject each one."""
+
+import base64
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from tests.clients.scenarios import Scenario
+from tests.clients.scenarios.transactions import PARTITIONS, Transactor
+from tests.clients.stage import Stage, eventually
+from tests.cluster.group_settings import configure_group
+from tests.cluster.libraries import Message
+
+SECTION = "share group"
+SHORT_LOCK_MS = 4_000
+INVALID_RECORD_STATE = 121
+
+
+class Delivery(NamedTuple):
+    value: str
+    number: int  # the delivery count
+
+
+class Worker:
+    """A member that polls only when it is asked to."""
+
+    def __init__(self, at: Stage, name: str) -> None:
+        self._client, self._name = at.client, name
+
+    def poll(self) -> list[Delivery]:
+        found = self._client.call("share_poll", member=self._name)
+        return [Delivery(base64.b64decode(value).decode(), number) for value, number in found]
+
+    def take(self) -> list[Delivery]:
+        """The next poll that is not empty."""
+        return eventually(self.poll, f"{self._name} gets records")
+
+    def acknowledge(self, verdicts: Sequence[str]) -> list[int]:
+        """One verdict for each record of the last poll. Returns the error codes."""
+        codes: list[int] = self._client.call("share_acknowledge", member=self._name, verdicts=verdicts)
+        return codes
+
+    def work(self, count: int, verdicts: Mapping[str, str] | None = None) -> list[Delivery]:
+        """Handle at least this many deliveries. `verdicts` are by value; other records are accepted."""
+        found: list[Delivery] = []
+        while len(found) < count:
+            taken = self.take()
+            assert self.acknowledge([(verdicts or {}).get(one.value, "accept") for one in taken]) == []
+            found += taken
+        return found
+
+
+class Queue:
+    """A topic, and a group that reads it from its start."""
+
+    def __init__(self, at: Stage, settings: Mapping[str, str] | None = None, partitions: int = 1) -> None:
+        self._at, self.topic, self._group = at, at.topic(partitions), at.name("g")
+        configure_group(at.peer.bootstrap_servers, self._group, {"share.auto.offset.reset": "earliest", **(settings or {})})
+
+    def send(self, values: str) -> None:
+        """One record for each letter."""
+        self._at.reference().produce(self.topic, [Message(value.encode()) for value in values])
+
+    @contextmanager
+    def worker(self, name: str, mode: str = "explicit", limit: int | None = None) -> Iterator[Worker]:
+        member = self._at.name(name)
+        self._at.client.call("share_join", member=member, group=self._group, topic=self.topic, mode=mode, limit=limit)
+        try:
+            yield Worker(self._at, member)
+        finally:
+            self._at.client.call("share_leave", member=member)
+
+
+def times(number: int, values: Sequence[str]) -> list[Delivery]:
+    return [Delivery(value, number) for value in values]
+
+
+def implicit(at: Stage) -> None:
+    """A commit accepts the records of the last poll, so the next member gets only newer ones."""
+    queue = Queue(at)
+    queue.send("abc")
+    with queue.worker("first", "implicit") as worker:
+        found: list[Delivery] = []
+        while len(found) < 3:
+            found += worker.take()
+        assert found == times(1, "abc")
+        assert worker.acknowledge([]) == []
+    queue.send("d")
+    with queue.worker("second", "implicit") as worker:
+        assert worker.take() == times(1, "d")
+
+
+def explicit(at: Stage) -> None:
+    """Only the released record returns, and only until the limit of deliveries."""
+    queue = Queue(at, {"share.delivery.count.limit": "3"})
+    queue.send("abc")
+    with queue.worker("w") as worker:
+        assert sorted(worker.work(5, {"b": "release", "c": "reject"})) == [("a", 1), ("b", 1), ("b", 2), ("b", 3), ("c", 1)]
+        queue.send("d")
+        assert worker.work(1) == times(1, "d")
+
+
+def closed(at: Stage) -> None:
+    """The lock is longer than the scenario waits."""
+    queue = Queue(at, {"share.record.lock.duration.ms": "300000"})
+    queue.send("a")
+    with queue.worker("first") as worker:
+        assert worker.take() == times(1, "a")
+    with queue.worker("second") as worker:
+        assert worker.work(1) == times(2, "a")
+
+
+def limited(at: Stage) -> None:
+    """Two members share one batch."""
+    queue = Queue(at)
+    with queue.worker("first", limit=2) as first, queue.worker("second", limit=3) as second:
+        queue.send("abcde")
+        assert first.take() == times(1, "ab")
+        assert second.take() == times(1, "cde")
+        assert first.acknowledge(["accept"] * 2) == second.acknowledge(["accept"] * 3) == []
+
+
+def renewed(at: Stage) -> None:
+    """A member holds a record for longer than its lock lasts."""
+    queue = Queue(at, {"share.record.lock.duration.ms": str(SHORT_LOCK_MS)})
+    queue.send("a")
+    with queue.worker("w") as worker:
+        assert worker.take() == times(1, "a")
+        until = time.monotonic() + SHORT_LOCK_MS / 1000 + 1
+        while time.monotonic() < until:
+            assert worker.acknowledge(["renew"]) == []
+            assert worker.take() == times(1, "a")  # the client returns a renewed record again
+            time.sleep(0.2)
+        assert worker.acknowledge(["accept"]) == []
+
+
+def expired(at: Stage) -> None:
+    """The member that has lost the lock cannot acknowledge."""
+    queue = Queue(at, {"share.record.lock.duration.ms": "2000"})
+    queue.send("a")
+    with queue.worker("slow") as slow, queue.worker("other") as other:
+        assert slow.take() == times(1, "a")
+        assert other.take() == times(2, "a")
+        assert slow.acknowledge(["accept"]) == [INVALID_RECORD_STATE]
+
+
+def committed(at: Stage) -> None:
+    queue = Queue(at, {"share.isolation.level": "read_committed"}, PARTITIONS)
+    with queue.worker("w") as worker:
+        producer = Transactor(at, "p", queue.topic, at.name("id"))
+        for values, end in (("ab", "commit"), ("cd", "abort"), ("e", "commit")):
+            producer.transact(values, end)
+        assert sorted(worker.work(3 * PARTITIONS)) == times(1, sorted("abe" * PARTITIONS))
+
+
+SCENARIOS = [
+    Scenario(SECTION, "implicit acknowledgments", implicit),
+    Scenario(SECTION, "accept, release, reject; the delivery limit", explicit),
+    Scenario(SECTION, "closing releases the records", closed),
+    Scenario(SECTION, "record_limit divides a batch", limited),
+    Scenario(SECTION, "a lock is renewed", renewed),
+    Scenario(SECTION, "a lock expires", expired),
+    Scenario(SECTION, "read_committed omits an aborted transaction", committed),
+]
