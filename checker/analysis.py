@@ -16,6 +16,7 @@ from quorumlog.checker.kinds.cycles import find_cycles
 from quorumlog.checker.kinds.losses import find_lost_writes, find_unseen
 from quorumlog.checker.kinds.offsets import find_misplaced
 from quorumlog.checker.kinds.polls import find_internal_poll_steps, find_poll_steps
+from quorumlog.checker.kinds.queues import find_queue_anomalies
 from quorumlog.checker.kinds.sends import find_internal_send_steps, find_send_steps
 from quorumlog.checker.kinds.torn import find_torn
 from quorumlog.checker.kinds.visibility import (
@@ -42,6 +43,7 @@ def _judge(evidence: Evidence) -> Verdict:
     poll_steps, allowed_poll_steps = find_poll_steps(evidence)
     send_steps, allowed_send_steps = find_internal_send_steps(evidence)
     cycles, allowed_cycles = find_cycles(evidence)
+    of_queues, undrained = find_queue_anomalies(evidence)
     anomalies = [
         *find_lost_writes(evidence),
         *unseen,
@@ -55,18 +57,18 @@ def _judge(evidence: Evidence) -> Verdict:
         *send_steps,
         *find_send_steps(evidence),
         *cycles,
+        *of_queues,
     ]
     allowed = [*allowed_poll_steps, *allowed_send_steps, *allowed_cycles]
-    return Verdict(
-        anomalies=_ranked(anomalies), allowed=_ranked(allowed), notes=tuple(_notes(unjudged, count_unwritten(evidence)))
-    )
+    notes = tuple(_notes(unjudged, count_unwritten(evidence), undrained))
+    return Verdict(anomalies=_ranked(anomalies), allowed=_ranked(allowed), notes=notes)
 
 
 def _ranked(anomalies: list[Anomaly]) -> tuple[Anomaly, ...]:
     return tuple(sorted(anomalies, key=lambda anomaly: RANKS[anomaly.kind]))
 
 
-def _notes(unjudged: list[str], unwritten_count: int) -> Iterator[str]:
+def _notes(unjudged: list[str], unwritten_count: int, undrained: list[str]) -> Iterator[str]:
     if unjudged:
         keys = ", ".join(unjudged[:3]) + (", ..." if len(unjudged) > 3 else "")
         yield (
@@ -75,3 +77,5 @@ def _notes(unjudged: list[str], unwritten_count: int) -> Iterator[str]:
         )
     if unwritten_count:
         yield f"values read that no operation of the history sent: {unwritten_count}"
+    if undrained:
+        yield f"groups that were not drained, and may have lost records: {', '.join(undrained)}"

@@ -14,7 +14,8 @@ def excerpt(history: Sequence[Operation], anomaly: Anomaly) -> list[tuple[int, O
 
 def _trimmed(operation: Operation, anomaly: Anomaly) -> Operation:
     steps = (_trimmed_step(step, anomaly.values) for step in operation.steps if anomaly.key in (None, step.key))
-    return replace(operation, steps=tuple(step for step in steps if step is not None))
+    records = tuple(record for record in operation.records if record.key == anomaly.key and record.value in anomaly.values)
+    return replace(operation, steps=tuple(step for step in steps if step is not None), records=records)
 
 
 def _trimmed_step(step: Send | Poll, values: Sequence[str]) -> Send | Poll | None:
@@ -30,7 +31,8 @@ def describe(place: int, operation: Operation) -> str:
     """One line for people: place, process, times, outcome, and what it sent, polled or named."""
     ended = "never completed" if operation.completed is None else f"to {operation.completed:.3f} s"
     when = f"{operation.invoked:.3f} s {ended}"
-    what = "; ".join(map(_describe_step, operation.steps)) or " ".join(operation.keys)
+    queued = (f"{one.value!r} at {one.offset} of {one.key}, count {one.count}" for one in operation.records)
+    what = "; ".join([*map(_describe_step, operation.steps), *queued]) or " ".join(operation.keys)
     return f"operation {place}: process {operation.process}, {when}, {operation.kind} {operation.outcome}: {what or 'nothing'}"
 
 

@@ -22,12 +22,13 @@ from typing import Any, Self
 from quorumlog.checker.collector import collector_paused
 from quorumlog.checker.events import is_event, read_events
 from quorumlog.checker.lines import HistoryError, Line, are_records, as_text, is_number, is_offset, is_whole, json_lines
-from quorumlog.checker.operations import Operation, Outcome, Poll, Send
+from quorumlog.checker.operations import Operation, Outcome, Poll, Queued, Send
 from quorumlog.host import text
 
-__all__ = ["KINDS", "HistoryError", "HistoryWriter", "Operation", "Outcome", "Poll", "Send", "read_history", "to_json"]
+__all__ = ["KINDS", "HistoryError", "HistoryWriter", "Operation", "Outcome", "Poll", "Queued", "Send", "read_history", "to_json"]
 
-KINDS = ("assign", "poll", "seek", "send", "subscribe", "txn")
+QUEUE_KINDS = ("deliver", "accept", "release", "reject", "dead", "drained")
+KINDS = ("assign", "poll", "seek", "send", "subscribe", "txn", *QUEUE_KINDS)
 OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 LINE_BYTES_MAX = 256 << 20  # a poll can have many records
 NAMES = "a list of strings"
@@ -75,6 +76,10 @@ def to_json(operation: Operation) -> str:
         fields["rebalanced"] = operation.rebalanced
     if operation.ending is not None:
         fields["ending"] = operation.ending
+    if operation.group is not None:
+        fields["group"] = operation.group
+    if operation.records:
+        fields["records"] = [(one.key, one.offset, one.value, one.count, one.order) for one in operation.records]
     return json.dumps(fields, ensure_ascii=False)
 
 
@@ -125,6 +130,27 @@ def _operation(line: Line) -> Operation:
         keys=_names(line, "keys"),
         rebalanced=_names(line, "rebalanced"),
         ending=_ending(line, kind),
+        group=_group(line) if kind in QUEUE_KINDS else None,
+        records=_queued(line) if kind in QUEUE_KINDS else (),
+    )
+
+
+def _group(line: Line) -> str:
+    group = line.fields.get("group")
+    if not isinstance(group, str):
+        line.refuse("group", "a string")
+    return group
+
+
+def _queued(line: Line) -> tuple[Queued, ...]:
+    records = line.fields.get("records", [])
+    if not isinstance(records, list) or not all(
+        isinstance(one, list) and len(one) == 5 and is_offset(one[1]) and is_whole(one[3]) for one in records
+    ):
+        line.refuse("records", "a list of [KEY, OFFSET, VALUE, COUNT, ORDER or null]")
+    return tuple(
+        Queued(as_text(key), offset, as_text(value), count, None if order is None else as_text(order))
+        for key, offset, value, count, order in records
     )
 
 

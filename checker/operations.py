@@ -30,12 +30,24 @@ class Poll:
 
 
 @dataclass(frozen=True, slots=True)
+class Queued:
+    """A record of a queue. `count` numbers its deliveries. `order` is the record's own key, if the group orders by key."""
+
+    key: str
+    offset: int
+    value: str
+    count: int
+    order: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Operation:
     """One thing that one process did, from its invocation to its completion (None if that never came).
 
     Times are seconds from any one start. `kind` is one of `history.KINDS`. `keys` is what assign and seek name, and the
     topics of subscribe. `rebalanced` is what the group gave or took away while the operation ran. `ending` is when the client
-    of a txn first requested its commit. None if it never did, or if the history does not say.
+    of a txn first requested its commit. None if it never did, or if the history does not say. `group` and `records`
+    belong to the operations of queues.
     """
 
     process: int
@@ -47,3 +59,5 @@ class Operation:
     keys: tuple[str, ...] = ()
     rebalanced: tuple[str, ...] = ()
     ending: float | None = None
+    group: str | None = None
+    records: tuple[Queued, ...] = ()

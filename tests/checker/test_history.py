@@ -71,7 +71,7 @@ def test_what_is_not_text_is_compared_by_its_json(tmp_path: Path) -> None:
 BAD_LINES: dict[str, tuple[object, str]] = {
     "not JSON": ('{"process": 1', "line 2: Expecting"),
     "not an object": ("[1, 2]", "each line must be one JSON object"),
-    "no kind": ({"process": 1}, '"kind" is missing; it must be one of assign, poll, seek, send, subscribe, txn'),
+    "no kind": ({"process": 1}, '"kind" is missing; it must be one of assign, poll, seek, send, subscribe, txn, deliver'),
     "another kind": (SEND | {"kind": "write"}, '"kind" is "write"; it must be one of assign'),
     "another outcome": (SEND | {"outcome": "maybe"}, '"outcome" is "maybe"; it must be one of ok, fail, unknown'),
     "an outcome that is no text": (SEND | {"outcome": ["ok"]}, '"outcome" is ["ok"]; it must be'),

@@ -85,7 +85,8 @@ def test_a_file_that_is_no_history_is_status_2(run: Run, path: Path) -> None:
     result = run("check", path)
     assert result.exit_code == 2
     assert result.output == (
-        f'Error: {path}, line 1: "kind" is "write"; it must be one of assign, poll, seek, send, subscribe, txn\n'
+        f'Error: {path}, line 1: "kind" is "write"; it must be one of assign, poll, seek, send, subscribe, txn, '
+        "deliver, accept, release, reject, dead, drained\n"
     )
     assert run("check", path.with_name("absent.jsonl")).exit_code == 2
 

@@ -1,0 +1,116 @@
+"""Queues (share groups): records that were never finished, that returned after their end, or that overtook their key."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+from quorumlog.checker.anomalies import Anomaly
+from quorumlog.checker.evidence import Evidence
+from quorumlog.checker.operations import Operation, Outcome, Queued
+
+Position = tuple[str, int]  # key and offset
+Seen = tuple[int, Queued]  # the place of an operation, and one of its records
+
+
+@dataclass(slots=True)
+class Queue:
+    """What a history says of one group. Each mapping has the earliest operation of its kind."""
+
+    deliveries: list[Seen] = field(default_factory=list)
+    maybe_accepted: dict[Position, Seen] = field(default_factory=dict)  # ok or unknown
+    confirmed: dict[Position, Seen] = field(default_factory=dict)  # accepted or rejected, and ok
+    dead: dict[Position, Seen] = field(default_factory=dict)
+    drained: dict[str, int] = field(default_factory=dict)  # key -> the latest operation
+
+
+def find_queue_anomalies(evidence: Evidence) -> tuple[list[Anomaly], list[str]]:
+    """Also returns the groups that were not drained, so that their losses are unknown."""
+    history = evidence.history
+    queues = sorted(_gather(history).items())
+    anomalies = [
+        anomaly
+        for group, queue in queues
+        for find in (_unfinished, _returned, _accepted_and_dead, _overtaken)
+        for anomaly in find(evidence, group, queue)
+    ]
+    return anomalies, [group for group, queue in queues if not queue.drained]
+
+
+def _gather(history: Sequence[Operation]) -> dict[str, Queue]:
+    queues: dict[str, Queue] = defaultdict(Queue)
+    places = [place for place, one in enumerate(history) if one.group is not None and one.outcome is not Outcome.FAIL]
+    for place in sorted(places, key=lambda place: history[place].invoked):
+        operation = history[place]
+        assert operation.group is not None
+        queue, is_ok = queues[operation.group], operation.outcome is Outcome.OK
+        seen = [(place, record) for record in operation.records]
+        if operation.kind == "accept":
+            _keep_first(queue.maybe_accepted, seen)
+        if not is_ok:
+            continue
+        match operation.kind:
+            case "deliver":
+                queue.deliveries += seen
+            case "accept" | "reject":
+                _keep_first(queue.confirmed, seen)
+            case "dead":
+                _keep_first(queue.dead, seen)
+            case "drained":
+                queue.drained |= dict.fromkeys(operation.keys, place)
+    return queues
+
+
+def _keep_first(first: dict[Position, Seen], seen: list[Seen]) -> None:
+    for one in seen:
+        first.setdefault((one[1].key, one[1].offset), one)
+
+
+def _is_before(earlier: Operation, later: Operation) -> bool:
+    return earlier.completed is not None and earlier.completed < later.invoked
+
+
+def _unfinished(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
+    history = evidence.history
+    finished = {(record.key, record.value) for ends in (queue.maybe_accepted, queue.dead) for _, record in ends.values()}
+    for key, drained in sorted(queue.drained.items()):
+        for value, writer in evidence.writers.get(key, {}).items():
+            send = history[writer]
+            if (key, value) not in finished and send.outcome is Outcome.OK and _is_before(send, history[drained]):
+                message = f"{value!r} was acknowledged to operation {writer}; group {group!r} has no work left, but"
+                yield Anomaly("queue-loss", key, f"{message} no acceptance and no dead letter", (writer, drained), (value,))
+
+
+def _returned(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
+    for place, record in queue.deliveries:
+        if (found := queue.confirmed.get((record.key, record.offset))) is None:
+            continue
+        end, ended = found
+        # A delivery with a lower count is an earlier one, which has waited in the network or in its client.
+        if record.count >= ended.count and _is_before(evidence.history[end], evidence.history[place]):
+            message = f"group {group!r} got {record.value!r} at offset {record.offset} again, after operation {end} had ended it"
+            yield Anomaly("queue-return", record.key, message, (end, place), (record.value,))
+
+
+def _accepted_and_dead(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
+    for position, (letter, record) in queue.dead.items():
+        if (found := queue.confirmed.get(position)) is not None and evidence.history[found[0]].kind == "accept":
+            message = f"group {group!r} accepted {record.value!r} at offset {record.offset}, which also has a dead letter"
+            yield Anomaly("accepted-and-dead", record.key, message, (found[0], letter), (record.value,))
+
+
+def _overtaken(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
+    """A record with a dead letter may have ended at any time, so only accepted ones hold their key."""
+    history = evidence.history
+    chains: dict[tuple[str, str], list[Seen]] = defaultdict(list)
+    for place, record in queue.deliveries:
+        if record.order is not None:
+            chains[record.key, record.order].append((place, record))
+    for (key, order), chain in sorted(chains.items()):
+        latest: Seen | None = None  # the latest acceptance at a lower offset, or at this one
+        for place, record in sorted(chain, key=lambda seen: seen[1].offset):
+            if latest is not None and latest[1].offset < record.offset and _is_before(history[place], history[latest[0]]):
+                message = f"group {group!r} got {record.value!r} of {order!r} before {latest[1].value!r} was accepted"
+                yield Anomaly("queue-order", key, message, (place, latest[0]), (record.value, latest[1].value))
+            accepted = None if (key, record.offset) in queue.dead else queue.maybe_accepted.get((key, record.offset))
+            if accepted is not None and (latest is None or history[accepted[0]].invoked > history[latest[0]].invoked):
+                latest = accepted
