@@ -12,13 +12,13 @@ RUN apt-get update -qq -o Acquire::Languages=none \
 COPY pyproject.toml constraints.txt deploy/image-root.sh ./
 # For an image that also runs the commands with these names: --build-arg EXTRAS=outbox,cdc,projections
 ARG EXTRAS=
-# Three wheels have 26 MB of debug symbols. Named volumes inherit the owner of the directories that they cover.
+# Several wheels have symbols for debuggers, over 30 MB in all. Named volumes inherit the owner of the directories that they cover.
 RUN python -c "import sys, tomllib; project = tomllib.load(open('pyproject.toml', 'rb'))['project']; \
 extras = [project['optional-dependencies'][name] for name in sys.argv[1].replace(',', ' ').split()]; \
 print(*sum(extras, project['dependencies']), sep='\n')" "$EXTRAS" > requirements.txt \
     && pip --python /opt/quorumlog install --no-cache-dir --disable-pip-version-check --use-pep517 -c constraints.txt -r requirements.txt \
-    && strip /opt/quorumlog/lib/*/site-packages/uvloop/*.so /opt/quorumlog/lib/*/site-packages/fastavro/*.so \
-        /opt/quorumlog/lib/*/site-packages/obstore/*.so \
+    && (cd /opt/quorumlog/lib/*/site-packages && strip uvloop/*.so fastavro/*.so obstore/*.so rocksdict/*.so \
+        yaml/*.so msgpack/*.so cryptography/hazmat/bindings/*.so) \
     && bash image-root.sh /opt/quorumlog /image \
     && install -d -o quorumlog -m 0700 /image/certs /image/var/lib/quorumlog
 COPY . .
