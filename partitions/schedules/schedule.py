@@ -19,7 +19,6 @@ from .entries import PAIRED, Entry, Item, Kind, read_entry
 from .table import Position, Table
 
 STEP_RECORDS_MAX, STEP_BYTES_MAX = 1_000, 512 << 10  # of one decision
-HELD_READ_MAX = 1_000  # entries of transactions that are examined for one decision
 RECORD_OVERHEAD = 64  # bytes that a record takes beside its body, at most
 GARBAGE_RATIO = 4  # waiting records are moved if they keep so many times their size of the log
 MOVED_BYTES_PER_MS = 100  # the rate at which waiting records are moved for a time limit of the topic, at most
@@ -49,6 +48,8 @@ class Schedule:
         self._checked: object = None  # the state of the log in which the table was last found to belong to it
         self._floor = 0  # in that state
         self._coming: list[Offset] = []  # the next entries to apply, last first
+        self._open_below = 0  # the held entries below this offset belong to transactions that were open
+        self._open: dict[int, Offset] = {}  # these, by producer id
 
     # --- replaying
 
@@ -93,7 +94,7 @@ class Schedule:
         state = log.truncations, log.start_offset, self._entries.floors_learned
         if state == self._checked:
             return
-        self._checked, self._coming = state, []
+        self._checked, self._coming, self._open_below, self._open = state, [], 0, {}
         self._floor = floor = max(log.start_offset, self._entries.floor(log.end_offset))
         offset, seen, epoch = table.position
         is_in_log = seen < log.start_offset or (seen < log.end_offset and log.epochs.epoch_at(seen) == epoch)
@@ -129,9 +130,14 @@ class Schedule:
 
     def _settlement(self) -> Entry | None:
         log, outcomes, count = self._log, list[tuple[Offset, bool]](), 0
-        for location, producer_id in islice(self.table.held(), HELD_READ_MAX):
-            opened = log.producers.transactions.first_offset(producer_id)
+        first_offset = log.producers.transactions.first_offset
+        if any(first_offset(producer_id) != opened for producer_id, opened in self._open.items()):
+            self._open_below, self._open = 0, {}
+        for location, producer_id in self.table.held(self._open_below):
+            opened = first_offset(producer_id)
             if opened is not None and opened <= location + 1:
+                if not outcomes:  # a large open transaction is not read again for each decision
+                    self._open_below, self._open[producer_id] = location + 1, opened
                 continue
             is_commit = all(one.producer_id != producer_id for one in log.aborted.between(location + 1, location + 2))
             if is_commit and (victims := self.table.victims_of(location)):

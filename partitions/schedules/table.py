@@ -98,10 +98,10 @@ class Table:
     def by_id(self, name: bytes, after: Offset = -1) -> Iterator[Item]:
         return map(self._item, self._origins_of(name, after))
 
-    def held(self) -> Iterator[tuple[Offset, int]]:
+    def held(self, start: Offset = 0) -> Iterator[tuple[Offset, int]]:
         """Location and producer id of the entries that wait for a transaction."""
         if self._held.first() is not None:
-            for tail, value in self._held.scan():
+            for tail, value in self._held.scan(_ONE.pack(start)):
                 yield _ONE.unpack(tail)[0], _ONE.unpack(value)[0]
 
     def count_at(self, location: Offset) -> int:

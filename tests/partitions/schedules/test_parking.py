@@ -167,3 +167,16 @@ def test_a_follower_that_has_missed_a_compacted_delivery_does_not_repeat_it():
     compact(stage.partition, stage.host, wall_ms=stage.now_ms)
     assert not any("DELIVERED" in line for line in stage.described(0))
     assert copy() == [b"b"]
+
+
+def test_a_large_open_transaction_does_not_hold_back_others():
+    stage = Stage(segment_bytes=1 << 30)
+    for _ in range(1_001):
+        stage.send([record(b"open", deliver_after_ms=1)], transaction=1)
+    stage.send([record(b"committed", deliver_after_ms=1)], transaction=2)
+    stage.now_ms += 10
+    assert stage.run() == []
+    stage.end(2, commit=True)
+    assert [one.value for one in stage.run()] == [b"committed"]
+    stage.end(1, commit=True)
+    assert len(stage.run()) == 1_001
