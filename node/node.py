@@ -400,7 +400,7 @@ class Node:
         keeper = PositionKeeper(config.node_id, groups, self.cluster, self.peers, *running)
         letters = DeadLetters(self.cluster, self.forwarder, self._first_uses, config.broker_defaults, *running)
         shares = Shares(config, self.cluster, self.replicas, keeper, letters, cold_reads, *running, new_uuid=self.host.new_uuid)
-        self.clients.on_left = shares.sessions.on_disconnected
+        self.clients.on_left, self.clients.holds_locks = shares.sessions.on_disconnected, shares.holds_locks
         return shares
 
     def _make_transactions(self, producer_ids: ProducerIds, markers: MarkerWriter) -> TransactionCoordinator:

@@ -59,12 +59,12 @@ class Appender:
         """The first step for a coordinator's batch, whose records need no inspection. Raises ClusterError."""
         tp, config = self._status.tp, self._log.config
         header = header_of(tp, records, config)
-        admit(
-            tp, records, header, replace(config, max_message_bytes=len(records)) if may_be_large else config, by_coordinator=True
-        )
+        rules = replace(config, max_message_bytes=sys.maxsize) if may_be_large else config
+        admit(tp, records, header, rules, by_coordinator=True)
         most = self._settings.decompressed_bytes_max
-        batch = prepared(tp, Inspected(records, header, config), decompressed_bytes_max=most, at_once_bytes_max=most)
+        batch = prepared(tp, Inspected(records, header, rules), decompressed_bytes_max=most, at_once_bytes_max=most)
         assert batch is not None
+        batch.config = config
         return batch
 
     def append(

@@ -27,6 +27,7 @@ class Contents:
     holes: frozenset[int]  # offsets without a record, as compaction leaves them
     expiries_ms: list[int]
     first_expiry_ms: int = INFINITY
+    size: int = 0  # about the bytes that were decompressed
 
 
 class ContentsCache:
@@ -71,16 +72,16 @@ def contents_of(batch: Buffer, header: BatchHeader, config: ShareConfig, decompr
     if config.has_expiry:
         records = list(iterate_records(batch, header, decompressed_bytes_max=decompressed_bytes_max))
         found = {record.offset - base: record.key for record in records}
-        expiries_ms = [INFINITY] * size
+        expiries_ms, data_size = [INFINITY] * size, sum(len(record.value or b"") for record in records)
         for record in records:
             expiries_ms[record.offset - base] = _expiry_ms(record, config)
     else:
         payload = memoryview(batch)[HEADER_SIZE : header.size]
         data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
-        found = {delta: key for delta, key, _, _, _ in record_slices(data, header)}
+        found, data_size = {delta: key for delta, key, _, _, _ in record_slices(data, header)}, len(data)
     keys = [key if key is None or len(key) < KEY_BYTES_MAX else shortened(key) for key in map(found.get, range(size))]
     holes = frozenset(() if len(found) == size else (base + delta for delta in range(size) if delta not in found))
-    return Contents(keys, holes, expiries_ms, min(expiries_ms, default=INFINITY))
+    return Contents(keys, holes, expiries_ms, min(expiries_ms, default=INFINITY), data_size)
 
 
 def _expiry_ms(record: Record, config: ShareConfig) -> int:

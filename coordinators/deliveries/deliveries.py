@@ -141,7 +141,10 @@ class Deliveries:
         """After loading, before the first walk: a batch with records that back off or are archiving. They hold their keys."""
         assert self.order is not None
         end = base + len(contents.keys)
-        for first, high, _ in [*self.backing_off.within(base, end), *self.archiving.within(base, end)]:
+        failed = [
+            one for one in self.archiving.within(base, end) if one[2].cause is not Cause.EXPIRED
+        ]  # that may never have held it
+        for first, high, _ in [*self.backing_off.within(base, end), *failed]:
             for offset in range(first, high):
                 self.order.hold(offset, contents.keys[offset - base])
 

@@ -202,6 +202,7 @@ class GroupShard:
     @decides
     def delete_group(self, group_id: str, waiter: Waiter) -> None:
         """DeleteGroups, for one of them: its offsets go with it."""
+        self._positions.check_no_letters(group_id)
         self._offsets.delete_group(group_id, waiter)
 
     def describe(self, group_id: str) -> Body:

@@ -65,6 +65,7 @@ class Clients:
         """
         self.now = now
         self.on_left: Callable[[Client], None] = lambda _: None  # its connection has ended
+        self.holds_locks: Callable[[Client], bool] = lambda _: False  # of share groups, which would end with its connection
         self.times = RequestTimes()
         self.starts = Starts(now)
         self._wait_of_connection = wait_of_connection
@@ -148,10 +149,10 @@ class Clients:
                 connection.close()
 
     def close_idle(self, idle_max_ms: int) -> None:
-        """Close each connection that has sent nothing for so long and waits for no response."""
+        """Close each connection that has sent nothing for so long, waits for no response, and holds no record."""
         received_before = asyncio.get_running_loop().time() - idle_max_ms / 1000
         for connection in list(self.connections):
-            if connection.received_at < received_before and not connection.is_waiting:
+            if connection.received_at < received_before and not connection.is_waiting and not self.holds_locks(connection.client):
                 connection.refuse(f"nothing received for {idle_max_ms} ms")
 
     def log_refusal(self, client: str, reason: object) -> None:

@@ -22,7 +22,7 @@ from ..replication.cold_reads import ColdReads
 
 READ_BYTES_MIN, READ_BYTES_MAX = 4 << 10, 1 << 20
 # Work is counted in records that are parsed, about a microsecond each. Other requests have their turn after so much.
-WORK_MAX, WORK_OF_READ, WORK_OF_BATCH = 20_000, 100, 8
+WORK_MAX, WORK_OF_READ, WORK_OF_BATCH, BYTES_OF_WORK = 20_000, 100, 8, 1_000
 SEARCH_TIMEOUT_S = 30.0
 UNITS_S = (86_400, 3_600, 60, 1)
 
@@ -100,7 +100,7 @@ class ShareReader:
             else:
                 self._record_bytes = len(batch) // header.record_count + 1
                 contents = self.contents.get(batch, header)
-                taken.work += 0 if contents is None else header.record_count
+                taken.work += 0 if contents is None else header.record_count + contents.size // BYTES_OF_WORK
                 if walk.offer(first, end, contents):
                     taken.batches.append(batch)
                     taken.size += len(batch)

@@ -86,8 +86,11 @@ class ShareSessions:
             self._remove(session)
             self._on_closed(session)
 
+    def of(self, client: Client) -> list[ShareSession]:
+        return list(self._of_clients.get(client, ()))
+
     def on_disconnected(self, client: Client) -> None:
-        for session in list(self._of_clients.get(client, ())):
+        for session in self.of(client):
             self.close(session)
 
     def _add(self, session: ShareSession) -> None:

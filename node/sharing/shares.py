@@ -12,6 +12,7 @@ from quorumlog.metadata.configs.group import effective_group_config
 from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.metadata.image import Image
 from quorumlog.partitions.partition import Partition, Role
+from quorumlog.security.client import Client
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..config import NodeConfig
@@ -98,6 +99,15 @@ class Shares(Listener):
         for place in places:
             if (share := self.find(group_id, place)) is not None:
                 self._keeper.send(share)
+
+    def holds_locks(self, client: Client) -> bool:
+        return any(
+            lock.member_id == session.member_id
+            for session in self.sessions.of(client)
+            for place in session.used
+            if (share := self.find(session.group_id, place)) is not None and share.deliveries is not None
+            for lock in share.deliveries.locked.values
+        )
 
     def expire_locks(self, group_id: str) -> int:
         """For tests: end the locks of a group as if their time were over. Returns the number of their records."""

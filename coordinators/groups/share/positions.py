@@ -7,6 +7,7 @@ position was reset, therefore cannot answer a member: each response waits until 
 from dataclasses import dataclass
 from uuid import UUID
 
+from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -117,7 +118,7 @@ class Positions:
         return found | {place: one.progress if one.HasField("progress") else None for place, one in group.positions.items()}
 
     def alter(self, request: Request[requests.AlterShareGroupOffsets]) -> None:
-        """Creates a missing group. Delivery counts, and dead letters that are not written yet, are forgotten."""
+        """Creates a missing group. Delivery counts are forgotten."""
         message = request.message
         if message.group_id not in self._context.groups:
             self._journal.log(ShareGroupEpoch(message.group_id, pb.Group()))
@@ -159,7 +160,16 @@ class Positions:
         group = share_group(self._context, group_id)
         if group.members:
             raise ClusterError(ErrorCode.non_empty_group, f"share group {group_id} has {len(group.members)} members")
+        self.check_no_letters(group_id)
         return group
+
+    def check_no_letters(self, group_id: str) -> None:
+        """Raises NON_EMPTY_GROUP if the group has dead letters to write, which would be lost with its positions."""
+        group = self._context.groups.get(group_id)
+        positions = group.positions.values() if isinstance(group, ShareGroup) else ()
+        if count := sum(sum(one.progress.archiving.lengths) for one in positions):
+            reason = f"{count} dead letters of group {group_id} are not written yet; to drop them, delete {DEAD_LETTER_TOPIC}"
+            raise ClusterError(ErrorCode.non_empty_group, reason)
 
     def drop_deleted_topics(self) -> None:
         known = self._context.image.topic_names

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from quorumlog.coordinators.deliveries.acknowledgments import Kind
 from quorumlog.coordinators.deliveries.acquiring import Demand, Walk
 from quorumlog.coordinators.deliveries.contents import Contents
-from quorumlog.coordinators.deliveries.deliveries import Deliveries
+from quorumlog.coordinators.deliveries.deliveries import Cause, Deliveries, Failure, Pause
 from quorumlog.coordinators.deliveries.progress import deliveries_of, progress_of
 from quorumlog.coordinators.deliveries.ranges import INFINITY, Ranges, spans_of
 from quorumlog.metadata.configs.share import ShareConfig
@@ -159,3 +159,14 @@ def _acknowledge(deliveries, twin, member, offsets, kind, now):
     else:
         with pytest.raises(ClusterError):
             deliveries.acknowledge(member, [(offsets.start, offsets.stop, kind)], now)
+
+
+def test_an_expired_record_does_not_take_the_key_of_one_that_backs_off():
+    config, contents = ShareConfig(share_ordering="key"), Contents([b"k"] * 3, frozenset(), [])
+    deliveries = Deliveries(config, 2)
+    deliveries.archiving.add(0, 1, Failure(0, Cause.EXPIRED))
+    deliveries.learn_keys(0, contents)
+    deliveries.pause(1, 2, Pause(1, 60.0))
+    deliveries.learn_keys(0, contents)
+    deliveries.on_archived(0, 1)
+    assert acquire(deliveries, [(0, contents)], "a", 5, 0.0) == {}

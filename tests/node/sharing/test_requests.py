@@ -3,6 +3,7 @@
 import asyncio
 import json
 from base64 import b64decode
+from unittest.mock import Mock
 
 import pytest
 
@@ -114,6 +115,21 @@ async def test_an_empty_group_keeps_its_name_and_position_until_it_is_deleted(qu
     assert partitions_in(stranger.last)[0]["error_code"] == ErrorCode.unknown_topic_or_partition
 
 
+@on_a_queue({"share.record.lock.duration.ms": "3600000"})
+async def test_a_connection_that_holds_a_record_is_not_idle(queue):
+    await queue.produce(1)
+    member, closed = await queue.member(), []
+    connection = Mock(client=member.client, received_at=-3_000.0, is_waiting=False, refuse=closed.append)
+    queue.node.clients.connections[connection] = None
+    await member.fetch()
+    queue.node.clients.close_idle(600_000)
+    assert closed == []
+    await member.acknowledge((0, 0, ACCEPT))
+    queue.node.clients.close_idle(600_000)
+    assert len(closed) == 1
+    del queue.node.clients.connections[connection]
+
+
 # --- fetching
 
 
@@ -204,12 +220,19 @@ async def test_the_stored_state_does_not_grow_behind_a_slow_record(queue):
     assert max(len(record.value) for record in queue.records("__consumer_offsets")) < 100
 
 
+@on_a_queue({"share.ordering": "key"})
+async def test_a_fetch_decompresses_a_bounded_amount_at_a_time(queue):
+    for number in range(10):
+        await queue.produce([Record(0, 1, b"%d" % number, bytes(10 << 20))], compression=Compression.ZSTD)
+    assert await (await queue.member()).fetch() == [(0, 1, 1)]
+
+
 # --- dead letters
 
 
 @on_a_queue(LETTERS, topic={"max.message.bytes": "2000"})
 async def test_a_letter_has_its_record_although_that_makes_it_too_large(queue):
-    assert await queue.configure({"max.message.bytes": "1000"}, TOPIC, "dlq.jobs") is None
+    assert await queue.configure({"max.message.bytes": "100", "compression.type": "gzip"}, TOPIC, "dlq.jobs") is None
     await queue.produce([Record(0, 5, b"key", b"v" * 1_500, (("own", b"1"), ("own", None)))])
     member = await queue.member()
     await member.fetch()
@@ -241,6 +264,8 @@ async def test_letters_wait_for_their_topic_and_a_new_leader_writes_them_without
     (partition,) = await deliveries(queue)
     assert (partition["archiving"], partition["lag"]) == (1_200, 1_200)
     assert "it does not exist" in partition["dead_letters_problem"]
+    await member.heartbeat(-1)
+    assert await queue.reset(0) == ErrorCode.non_empty_group
     queue.fail_over()
     await queue.create("dlq.jobs", **{ENABLE: "true"})
     await asyncio.sleep(11)

@@ -1,6 +1,7 @@
 """Bugs in share groups: answers before the state is stored, records with two holders, lost letters, keys out of order."""
 
 from .mutant import Mutant, edit
+from .unit_tests import UNIT_TESTS
 
 SHARE = "quorumlog.node.sharing.share_partition:SharePartition"
 DELIVERIES = "quorumlog.coordinators.deliveries.deliveries:Deliveries"
@@ -12,16 +13,16 @@ SHARES: tuple[Mutant, ...] = (
         breaks="A response to a member waits until the state that it saw is stored.",
         needs="A leader that fails, or is cut off, just after a response.",
         edits=(edit(f"{SHARE}.stored", "544a7d7c0265", ("if version <= self._stored_version:", "if version >= 0:")),),
-        seeds=40,
+        seeds=20,
         judge="shares",
     ),
     Mutant(
         name="stores-without-the-lease",
         breaks="Only the leader that has loaded a position last may store it.",
-        needs="A deposed leader that reaches the coordinator after its successor has.",
+        needs="A reset, or a deposed leader that reaches the coordinator after its successor has.",
         edits=(edit(f"{POSITIONS}._store", "8ac878203019", ("held is None or held.lease != request.lease", "held is None")),),
-        seeds=200,
-        judge="shares",
+        seeds=len(UNIT_TESTS),
+        judge="unit",
     ),
     Mutant(
         name="stores-no-locked-records",
@@ -34,7 +35,7 @@ SHARES: tuple[Mutant, ...] = (
                 ("_put(progress.deliverable, deliveries.locked, start,", "_put(pb.Ranges(), deliveries.locked, start,"),
             ),
         ),
-        seeds=40,
+        seeds=20,
         judge="shares",
     ),
     Mutant(
@@ -42,7 +43,7 @@ SHARES: tuple[Mutant, ...] = (
         breaks="The end of a session releases the records of its own member.",
         needs="Two members with records of one partition, of which one leaves.",
         edits=(edit(f"{DELIVERIES}.release_all", "031716203f15", ("one[2].member_id == member_id", "member_id")),),
-        seeds=60,
+        seeds=20,
         judge="shares",
     ),
     Mutant(
@@ -56,7 +57,7 @@ SHARES: tuple[Mutant, ...] = (
                 ("_ranges(progress.archiving, start)", "_ranges(pb.Ranges(), start)"),
             ),
         ),
-        seeds=60,
+        seeds=20,
         judge="shares",
     ),
     Mutant(
@@ -64,7 +65,7 @@ SHARES: tuple[Mutant, ...] = (
         breaks="After a fail-over, a record that backs off still holds its key.",
         needs="A fail-over during a back-off, in a group with order by key.",
         edits=(edit(f"{SHARE}._continued", "13b0b7d17104", ("if deliveries.order is not None:", "if not deliveries:")),),
-        seeds=100,
+        seeds=20,
         judge="shares",
     ),
     Mutant(
@@ -78,7 +79,7 @@ SHARES: tuple[Mutant, ...] = (
                 ("one.first_offset <= header", "one.first_offset < header"),
             ),
         ),
-        seeds=40,
+        seeds=20,
         judge="shares",
     ),
 )

@@ -57,4 +57,5 @@ UNIT_TESTS = (
     "metadata/test_remote_logs.py::test_a_former_leader_records_nothing",
     "node/tiering/test_uploads.py::test_a_store_that_keeps_less_than_it_acknowledges_is_noticed",
     "node/tiering/test_uploads.py::test_an_unclean_leader_continues_at_the_end_of_the_remote_log[50]",
+    "node/sharing/test_scripts.py::test_script[reset]",
 )
