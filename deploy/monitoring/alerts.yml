@@ -103,6 +103,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "tiered storage on {{ $labels.instance }} fails or is behind, and its disk keeps the records"
+      - alert: DeadLettersWait
+        expr: quorumlog_share_records{state="archiving"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "dead letters of share group {{ $labels.group }} are not written"
       - alert: AuditLogLost
         expr: increase(quorumlog_audit_lost_bytes_total[15m]) > 0
         labels: {severity: warning}

@@ -132,6 +132,12 @@ tests:
       - {series: 'quorumlog_remote_failing{instance="node-1:9292"}', values: "1x10"}
     promql_expr_test:
       - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="ObjectStoreFails"}', value: 1}]}
+  - name: DeadLettersWait
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_share_records{instance="node-1:9292", group="workers", state="archiving"}', values: "3x15"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 15m, exp_samples: [{labels: '{alertname="DeadLettersWait"}', value: 1}]}
   - name: AuditLogLost
     interval: 1m
     input_series:
