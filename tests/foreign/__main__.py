@@ -1,4 +1,4 @@
-"""`make foreign-suites`: each suite runs in its own environment, against a `Cluster` of one node in this process."""
+"""`make foreign-suites`: each suite runs in its own environment, against a cluster of its own."""
 
 import os
 import shutil
@@ -8,10 +8,10 @@ from pathlib import Path
 
 import click
 
-from quorumlog.testing import Cluster
+from quorumlog.testing import Cluster, LocalCluster
 from tests.clients import cache
 from tests.foreign import outcomes
-from tests.foreign.suites import NOT_RUN, SUITES, Suite
+from tests.foreign.suites import NOT_RUN, SUITES, GoSuite, Suite
 
 KEPT = Path(".run/foreign-suites").absolute()
 TEST_TIMEOUT_S, SUITE_TIMEOUT_S = 120, 1800
@@ -28,7 +28,7 @@ def main(names: tuple[str, ...], name_passed: bool) -> None:
         suite = SUITES[name]
         click.echo(f"{name} {suite.version}: {suite.count} tests; their output is in {KEPT / name}.log")
         try:
-            found = outcomes.read(run(suite), suite.explanations)
+            found = outcomes.read(run_go(suite) if isinstance(suite, GoSuite) else run(suite), suite.explanations)
         except (cache.LackingError, subprocess.TimeoutExpired, FileNotFoundError) as error:
             complaints.append(f"{name} has no result: {error}")
             continue
@@ -55,6 +55,17 @@ def run(suite: Suite) -> str:
         subprocess.run(command, cwd=directory, env=environment, stdout=log, stderr=log, timeout=SUITE_TIMEOUT_S, check=False)
         (KEPT / f"{suite.name}-node.log").write_text(cluster.log(1))
         return (Path(directory) / "report.xml").read_text()
+
+
+def run_go(suite: GoSuite) -> str:
+    """A report like pytest's. Raises FileNotFoundError if there is no Go."""
+    go = ["go", "-C", str(suite.folder), "test", "-vet=off", "-count=1", f"-timeout={SUITE_TIMEOUT_S}s", "-json", suite.package]
+    log = KEPT / f"{suite.name}.log"
+    with LocalCluster(nodes=3) as cluster, log.open("w") as output:
+        environment = os.environ | dict(suite.environment) | {"KGO_SEEDS": cluster.bootstrap_servers}
+        subprocess.run([*go, "-run", suite.tests], env=environment, stdout=output, stderr=output, check=False)
+        (KEPT / f"{suite.name}-node.log").write_text("".join(cluster.log(node.node_id) for node in cluster.nodes))
+    return outcomes.report_of_go(log.read_text())
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """What became of the tests of a suite: read from pytest's report, and compared with the known failures."""
 
+import json
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -29,6 +30,24 @@ class Outcome:
 def read(report: str, explanations: Sequence[Explanation]) -> list[Outcome]:
     """The outcomes in a report of `pytest --junitxml`."""
     return [_outcome(case, explanations) for case in ElementTree.fromstring(report).iter("testcase")]
+
+
+def report_of_go(events: str) -> str:
+    """The output of `go test -json` as such a report. A test that never ended has failed."""
+    texts: dict[str, list[str]] = defaultdict(list)
+    ends: dict[str, str] = {}
+    for event in (json.loads(line) for line in events.splitlines() if line.startswith("{")):
+        if test := event.get("Test"):
+            texts[test].append(event.get("Output", ""))
+            if event["Action"] in ("pass", "skip", "fail"):
+                ends[test] = event["Action"]
+    report = ElementTree.Element("testsuite")
+    for test, lines in texts.items():
+        case = ElementTree.SubElement(report, "testcase", name=test)
+        said = "".join(line for line in lines if "_test.go:" in line) or "it has not ended"
+        if ends.get(test) != "pass":  # these tests skip themselves only if the cluster lacks something
+            ElementTree.SubElement(case, "failure", message=said).text = said
+    return ElementTree.tostring(report, encoding="unicode")
 
 
 def _outcome(case: ElementTree.Element, explanations: Sequence[Explanation]) -> Outcome:

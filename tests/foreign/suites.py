@@ -31,6 +31,20 @@ class Suite:
     explanations: tuple[Explanation, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class GoSuite:
+    """`folder` has a go.mod and a go.sum that pin the package. It runs against three node processes."""
+
+    name: str
+    version: str
+    folder: Path
+    package: str
+    tests: str  # a regular expression
+    count: int
+    environment: Mapping[str, str]
+    explanations: tuple[Explanation, ...] = ()
+
+
 KAFKA_PYTHON = Suite(
     name="kafka-python",
     version="3.0.13",
@@ -81,4 +95,14 @@ CONFLUENT = Suite(
     ),
 )
 
-SUITES = {suite.name: suite for suite in (KAFKA_PYTHON, CONFLUENT)}
+FRANZ_GO = GoSuite(
+    name="franz-go",
+    version="1.22.3",
+    folder=HERE / "franz_go",
+    package="github.com/twmb/franz-go/pkg/kgo",
+    tests="^TestShareGroup",
+    count=4,
+    environment={"KGO_TEST_RECORDS": "50000", "KGO_LOG_LEVEL": "none"},
+)
+
+SUITES: dict[str, Suite | GoSuite] = {suite.name: suite for suite in (KAFKA_PYTHON, CONFLUENT, FRANZ_GO)}

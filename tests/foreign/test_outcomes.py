@@ -1,5 +1,7 @@
 """A run of a foreign suite succeeds only if each failure has its explanation, and no test is missing."""
 
+import json
+
 from tests.foreign import outcomes
 from tests.foreign.outcomes import FAILED, PASSED, SKIPPED, UNEXPLAINED, Explanation, Outcome
 
@@ -41,3 +43,9 @@ def test_the_table_names_passed_tests_on_request() -> None:
     short, long = (outcomes.table(found, name_passed=each).split() for each in (False, True))
     assert {"test_old", "test_id"} <= set(short)
     assert set(long) - set(short) == {"test_good"}
+
+
+def test_a_go_test_that_failed_was_skipped_or_never_ended_has_not_passed() -> None:
+    events = [{"Test": name, "Action": name} for name in ("pass", "fail", "skip", "run")] + [{"Action": "fail"}]
+    found = outcomes.read(outcomes.report_of_go("go: downloading\n" + "\n".join(map(json.dumps, events))), [])
+    assert [each.result for each in found] == [PASSED, UNEXPLAINED, UNEXPLAINED, UNEXPLAINED]
