@@ -79,7 +79,7 @@ reactions: $(INSTALLED) ## inject errors into each Kafka API, and check what rea
 streams: $(INSTALLED) ## stream engines and Kafka's copier work while nodes are killed; ARGS="--engine flink,spark --minutes 5 --seed 7"
 	$(BIN)/python -m tests.streams $(ARGS)
 
-foreign-suites: $(INSTALLED) ## run the test suites of kafka-python and confluent-kafka against quorumlog; ARGS=--list names each test
+foreign-suites: $(INSTALLED) ## run the test suites of kafka-python, confluent-kafka and franz-go against quorumlog; ARGS=--list names each test
 	$(BIN)/python -m tests.foreign $(ARGS)
 
 million: $(INSTALLED) ## a million rows through change capture and the outbox while everything is killed; then beside Debezium
@@ -110,6 +110,7 @@ nightly: $(INSTALLED) ## what is too long for CI: fresh seeds, planted bugs, all
 	$(BIN)/python -m tests.tiering.on_kafka
 	CI=true $(BIN)/python -m tests.streams --engine all
 	CI=true $(MAKE) chaos MINUTES=10
+	$(BIN)/python -m tests.chaos.queue_soak
 	CI=true $(MAKE) million
 	CI=true $(MAKE) reactions foreign-suites tutorials pages
 

@@ -31,6 +31,7 @@ from tests.chaos.screen import Screen
 from tests.chaos.stage import Stage
 from tests.chaos.targets import Ability, Target, TargetError
 from tests.chaos.workloads import WORKLOADS, hanging, start
+from tests.chaos.workloads.queues import queue_counts
 
 KEPT = ROOT / ".run" / "chaos"
 
@@ -140,6 +141,7 @@ def run(
         *(len(operations), verdict, differences, target.shortcomings, hanging.abandoned),
         version=version,
         date=date,
+        queues=queue_counts(operations),
     )
     if report is not None:
         bands = [Band(made.name, made.begin, made.end) for made in course.made]

@@ -47,6 +47,10 @@ SETTINGS: Mapping[str, str] = {
     "group_consumer_session_timeout_ms": "6000",
     "group_consumer_min_heartbeat_interval_ms": "1000",
     "group_consumer_heartbeat_interval_ms": "1000",
+    "group_share_min_session_timeout_ms": "6000",
+    "group_share_session_timeout_ms": "6000",
+    "group_share_min_heartbeat_interval_ms": "1000",
+    "group_share_heartbeat_interval_ms": "1000",
 }
 
 

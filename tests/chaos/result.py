@@ -33,6 +33,7 @@ class Result:
     abandoned: Sequence[str]
     version: str
     date: str
+    queues: Mapping[str, Mapping[str, int]]
 
     @property
     def is_clean(self) -> bool:
@@ -69,6 +70,7 @@ class Result:
             **asdict(self.counts),
             "hung_clients": dict(Counter(self.abandoned)),
             "groups": {protocol: asdict(counts) for protocol, counts in self.groups.items()},
+            "queues": self.queues,
             "longest_silence_s": round(self.longest_silence_s, 2),
             "others_silence_s": round(self.others_silence_s, 2),
             "in_sync_after_s": None if course.in_sync_s is None else round(course.in_sync_s, 2),

@@ -13,11 +13,12 @@ from quorumlog.checker.history import HistoryWriter, Operation, Outcome, Poll, S
 from quorumlog.testing import LocalCluster
 from tests.chaos.replicas import compare
 from tests.chaos.workloads import GROUPS, Counts, Running, start
+from tests.chaos.workloads.queues import queue_counts
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 PARTITIONS = 2
-PROCESSES = {"unkeyed": 5, "idempotent": PARTITIONS + 2, "keyed": 4}
+PROCESSES = {"unkeyed": 5, "idempotent": PARTITIONS + 2, "keyed": 4, "queued": 2}
 TRANSACTIONAL = ("transactional", "moved")
 FINISH_S = 60.0
 TRANSACTIONS = 4  # processes: writers, and one mover at least
@@ -165,6 +166,11 @@ def test_groups_of_both_protocols_process_everything(run: Run) -> None:
         assert counts.processed > 0, protocol
 
 
+def test_both_share_groups_accept_records(run: Run) -> None:
+    accepting = [name for name, counts in queue_counts(run.operations).items() if counts["accept"]]
+    assert accepting == ["ordered", "unordered"]
+
+
 def processes_of(run: Run, topic: str) -> set[int]:
     return {
         operation.process
@@ -251,6 +257,15 @@ def hide_the_last_value(operations: list[Operation]) -> None:
             operations[place] = with_step(operations[place], poll, fewer)
 
 
+def forget_the_acceptances(operations: list[Operation]) -> None:
+    operations[:] = [operation for operation in operations if operation.kind != "accept"]
+
+
+def deliver_again(operations: list[Operation]) -> None:
+    accept = next(operation for operation in operations if (operation.kind, operation.outcome) == ("accept", Outcome.OK))
+    operations.append(replace(accept, kind="deliver", invoked=1e6, completed=1e6))
+
+
 @pytest.mark.parametrize(
     ("plant", "kind"),
     [
@@ -260,6 +275,8 @@ def hide_the_last_value(operations: list[Operation]) -> None:
         (misplace_an_acknowledgment, "duplicate"),
         (call_a_success_a_failure, "aborted-read"),
         (hide_the_last_value, "unseen"),
+        (forget_the_acceptances, "queue-loss"),
+        (deliver_again, "queue-return"),
     ],
 )
 def test_the_checker_notices_a_planted_bug(run: Run, plant: Callable[[list[Operation]], None], kind: str) -> None:

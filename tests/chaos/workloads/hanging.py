@@ -11,7 +11,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import TypeVar
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, ShareConsumer
 
 T = TypeVar("T")
 
@@ -40,7 +40,7 @@ def returned_within(timeout_s: float, name: str, call: Callable[[], T]) -> T:
         raise
 
 
-def close(consumer: Consumer) -> None:
+def close(consumer: Consumer | ShareConsumer) -> None:
     """Leave the group, if there is one, and end the client. Raises nothing: it is gone in any case."""
     with contextlib.suppress(TimeoutError, KafkaException, RuntimeError):
         returned_within(CLOSE_S, "close", consumer.close)

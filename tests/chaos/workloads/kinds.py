@@ -4,6 +4,7 @@
 - `idempotent`: acks=all, idempotent, as many attempts as it takes. One client has a process for each key, which nothing but the
   key's own troubles can hold up. So this kind is *timed*: when a key of it falls silent, it is the cluster that is silent.
 - `keyed`: idempotent, the record's key picks the partition; real order lines where there are any.
+- `queued`: like `keyed`. Two share groups read it, one of them with order by key (`queues.py`).
 
 Each topic has a reader that follows its tail and one that wanders.
 """
@@ -80,6 +81,12 @@ KINDS = {
             "keyed",
             (Sending("confluent-kafka", True, _share(0, 2, of=4)), Sending("aiokafka", True, _share(2, 2, of=4))),
             tail_reader="aiokafka",
+            wandering_reader="confluent-kafka",
+        ),
+        Kind(
+            "queued",
+            (Sending("confluent-kafka", True, _share(0, 2, of=2)),),
+            tail_reader="confluent-kafka",
             wandering_reader="confluent-kafka",
         ),
     )

@@ -172,6 +172,10 @@ class Record:
         a topic's name."""
         self._history.write(Operation(process, kind, invoked, self.now(), Outcome.OK, keys=tuple(keys)))
 
+    def write(self, operation: Operation) -> None:
+        """An operation that is not counted."""
+        self._history.write(operation)
+
     def _count(self, **more: int) -> None:
         with self._lock:
             self._counts = replace(self._counts, **{name: getattr(self._counts, name) + count for name, count in more.items()})

@@ -18,6 +18,8 @@ from .groups import GROUPS, Group, GroupKind
 from .kinds import KINDS, Kind
 from .movers import Mover
 from .producing import PRODUCERS
+from .queue_members import QueueMember
+from .queues import QUEUED, Queue
 from .readers import Reader
 from .record import Counts, Marks, Record, Waits
 from .senders import Sender
@@ -32,7 +34,7 @@ SENDING_SHARE = 0.6  # of the time that finish has
 
 WORKLOADS = (*KINDS, TRANSACTIONAL)
 
-Client = Sender | Reader | GroupMember | Asker | Transactor | Mover
+Client = Sender | Reader | GroupMember | Asker | Transactor | Mover | QueueMember
 
 __all__ = ["KINDS", "WORKLOADS", "Running", "WorkloadError", "start"]
 
@@ -76,6 +78,8 @@ def start(
     for group in groups:
         for topic in (topic for topic, kind in topics.items() if kind.name == group.reads):
             running.add_group(group, topic, bootstrap=bootstrap, partitions=partitions, seed=seed)
+    for topic in (topic for topic, kind in topics.items() if kind.name == QUEUED):
+        running.add_queues(topic, bootstrap=bootstrap, partitions=partitions, replicas=replication_factor, seed=seed)
     if transactional:
         running.add_transactions(transactional, bootstrap=bootstrap, partitions=partitions, seed=seed)
     running.begin()
@@ -103,6 +107,7 @@ class Running:
         self._senders: list[Sender] = []
         self._readers: list[Reader] = []
         self._groups: list[Group] = []
+        self._queues: list[Queue] = []
         self._transactions: TransactionalWork | None = None
 
     def add(self, kind: Kind, topic: str, *, bootstrap: str, partitions: int, seed: int, records_per_s: float) -> None:
@@ -141,6 +146,13 @@ class Running:
         """One group's members, which `begin` starts."""
         rng = random.Random(f"{seed} {kind.protocol} group")
         self._groups.append(Group(kind, topic, bootstrap=bootstrap, partitions=partitions, rng=rng, now=self._record.now))
+
+    def add_queues(self, topic: str, *, bootstrap: str, partitions: int, replicas: int, seed: int) -> None:
+        """Two share groups, whose members `begin` starts."""
+        for is_ordered in (False, True):
+            queue = Queue(bootstrap, topic, self._record, partitions=partitions, replicas=replicas, is_ordered=is_ordered)
+            queue.add_members(random.Random(f"{seed} queue {is_ordered}"))
+            self._queues.append(queue)
 
     def add_transactions(self, topics: dict[str, str], *, bootstrap: str, partitions: int, seed: int) -> None:
         """Writers and movers, which `begin` starts, and readers of both topics."""
@@ -192,12 +204,12 @@ class Running:
         complaints += self._join(self._senders, sent_by + CLOSE_S)
         for reader in self._readers:
             reader.finish(read_by)
-        for group in self._groups:
+        for group in self._all_groups:
             complaints += group.read_to_the_end(read_by)
         complaints += self._join(self._readers, read_by + CLOSE_S)
-        for group in self._groups:
+        for group in self._all_groups:
             group.leave()
-        complaints += self._join([thread for group in self._groups for thread in group.threads], read_by + CLOSE_S)
+        complaints += self._join([thread for group in self._all_groups for thread in group.threads], read_by + CLOSE_S)
         complaints += [complaint for group in self._groups for complaint in group.watch.finish()]
         complaints += [f"{one.name}: {one.unanswered} records had no answer" for one in self._senders if one.unanswered]
         complaints += [f"{one.name}: behind the end by {one.missing}" for one in self._readers if one.missing]
@@ -217,9 +229,13 @@ class Running:
         return {group.protocol: group.watch.counts for group in self._groups}
 
     @property
+    def _all_groups(self) -> list[Group | Queue]:
+        return [*self._groups, *self._queues]
+
+    @property
     def _threads(self) -> list[Client]:
         others = self._transactions.threads if self._transactions is not None else []
-        return [*self._readers, *self._senders, *(thread for group in self._groups for thread in group.threads), *others]
+        return [*self._readers, *self._senders, *(thread for group in self._all_groups for thread in group.threads), *others]
 
     @staticmethod
     def _join(threads: Sequence[Client], deadline: float) -> list[str]:

@@ -1,0 +1,162 @@
+"""`python -m tests.chaos.queue_soak`: many records through share groups, while members, leaders and coordinators are killed."""
+
+import itertools
+import multiprocessing
+import random
+import shutil
+import time
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+import click
+from confluent_kafka import Producer
+
+from quorumlog.checker.analysis import check
+from quorumlog.checker.history import HistoryWriter, Operation, Outcome, Send, read_history
+from quorumlog.testing import LocalCluster
+from tests.chaos.local_target import SETTINGS
+from tests.chaos.result import ROOT
+from tests.chaos.workloads.queue_members import QueueMember, Subscription
+from tests.chaos.workloads.queues import Queue, queue_counts
+from tests.chaos.workloads.record import Record
+from tests.chaos.workloads.values import name_in, seal
+from tests.cluster.raw import RawConnection, bugs_in
+from tests.events import create_topic
+
+KEPT = ROOT / ".run" / "queue-soak"
+PARTITIONS, KEYS, MEMBERS_PER_ROUND = 3, 20_000, 2
+PATIENCE_S = 120.0
+
+
+@click.command()
+@click.option("--records", default=500_000, show_default=True, help="Half of them pass a group with order by key.")
+@click.option("--members", default=20, show_default=True, help="Processes, of both groups together.")
+@click.option("--rounds", default=8, show_default=True, help="Each one sends its share, and kills two members and a node.")
+@click.option("--seed", default=1, show_default=True)
+def main(records: int, members: int, rounds: int, seed: int) -> None:
+    """The status is 1 if the checker finds an anomaly, a group does not finish, or a node logs a bug."""
+    shutil.rmtree(KEPT, ignore_errors=True)
+    KEPT.mkdir(parents=True)
+    settings = {name: value for name, value in SETTINGS.items() if name.startswith(("group_", "offsets_", "leader_"))}
+    with LocalCluster(directory=KEPT / "cluster", settings=settings) as cluster, HistoryWriter(KEPT / "main.jsonl") as history:
+        soak = Soak(cluster, Record(history), random.Random(seed))
+        complaints = soak.run(records, members, rounds) + list(bugs_in(cluster))
+    operations = [operation for path in sorted(KEPT.glob("*.jsonl")) for operation in _whole_lines_of(path)]
+    complaints += [f"{one.kind} in {one.key}: {one.message}" for one in check(operations).anomalies]
+    click.echo(f"acknowledged {soak.acknowledged:,} of {records:,}; killed {dict(soak.killed)}; {soak.seconds:.0f} s")
+    for name, counts in queue_counts(operations).items():
+        click.echo(f"{name}: {counts}")
+    if soak.acknowledged != records:
+        complaints.append("not all records were acknowledged")
+    if complaints:
+        raise click.ClickException("\n".join([*complaints[:20], f"{len(complaints)} in all; see {KEPT}"]))
+    shutil.rmtree(KEPT)
+
+
+class Soak:
+    """Owns the members' processes while `run` lasts."""
+
+    def __init__(self, cluster: LocalCluster, record: Record, rng: random.Random) -> None:
+        self.killed: Counter[str] = Counter()
+        self.acknowledged, self.seconds = 0, 0.0
+        self._cluster, self._record, self._rng = cluster, record, rng
+        self._members: dict[multiprocessing.process.BaseProcess, Subscription] = {}
+        self._context = multiprocessing.get_context("forkserver")
+        self._context.set_forkserver_preload(["tests.chaos.workloads", "tests.chaos.local_target", "quorumlog.testing"])
+        self._queues = []
+        bootstrap = cluster.bootstrap_servers
+        for topic in ("jobs", "keyed-jobs"):
+            create_topic(bootstrap, topic, partitions=PARTITIONS)
+            self._queues.append(Queue(bootstrap, topic, record, partitions=PARTITIONS, replicas=3, is_ordered=topic != "jobs"))
+        config = {"enable.idempotence": True, "batch.num.messages": 200, "message.timeout.ms": 0, "log_level": 0}
+        self._producer = Producer({"bootstrap.servers": bootstrap, "queue.buffering.max.messages": 0, **config})
+
+    def run(self, records: int, members: int, rounds: int) -> list[str]:
+        try:
+            for number in range(members):
+                self._start_member(self._queues[number % 2].subscription)
+            for number, (role, queue) in enumerate(itertools.islice(self._victims(), rounds)):
+                with self._sending(range(records * number // rounds, records * (number + 1) // rounds)):
+                    click.echo(
+                        f"{self._record.now():4.0f} s: killing the {role} of {queue.subscription.group}; lags {queue.lags()}"
+                    )
+                    self._kill(role, queue.subscription)
+            deadline = time.monotonic() + PATIENCE_S + records / 1_000
+            complaints = [complaint for queue in self._queues for complaint in queue.read_to_the_end(deadline)]
+            self.seconds = self._record.now()
+            return complaints + [f"{member.name} has ended by itself" for member in self._members if not member.is_alive()]
+        finally:
+            for member in self._members:
+                member.kill()
+                member.join()
+
+    def _victims(self) -> Iterator[tuple[str, Queue]]:
+        return itertools.cycle(itertools.product(("leader", "coordinator"), self._queues))
+
+    @contextmanager
+    def _sending(self, numbers: Sequence[int]) -> Iterator[None]:
+        """The block runs while the last records are under way."""
+        invoked, sends = self._record.now(), list[Send]()
+
+        def on_delivery(error, message) -> None:
+            if error is None:
+                name = name_in(message.key(), message.value())
+                sends.append(Send(f"{message.topic()}-{message.partition()}", name, message.offset()))
+
+        for number in numbers:
+            key, topic = b"key-%d" % self._rng.randrange(KEYS), self._queues[number % 2].subscription.topic
+            self._producer.produce(topic, seal(str(number), key, b"x" * 80), key, on_delivery=on_delivery)
+        yield
+        self._producer.flush(PATIENCE_S)
+        self.acknowledged += len(sends)
+        self._record.write(Operation(self._record.new_process(), "send", invoked, self._record.now(), Outcome.OK, tuple(sends)))
+
+    def _kill(self, role: str, subscription: Subscription) -> None:
+        for member in self._rng.sample(list(self._members), MEMBERS_PER_ROUND):
+            member.kill()
+            member.join()
+            self._start_member(self._members.pop(member))
+        node = self._node_that_is(role, subscription)
+        self._cluster.kill(node)
+        self.killed.update({role: 1, "member": MEMBERS_PER_ROUND})
+        self._cluster.start(node)
+
+    def _node_that_is(self, role: str, subscription: Subscription) -> int:
+        if role == "leader":
+            return self._cluster.leader(subscription.topic, self._rng.randrange(PARTITIONS))
+        deadline = time.monotonic() + PATIENCE_S
+        with RawConnection(subscription.bootstrap.split(",")[0]) as node:
+            while (found := node.ask("find_coordinator", 3, key=subscription.group, key_type=0)).error_code:
+                assert time.monotonic() < deadline, found
+                time.sleep(0.1)
+        return found.node_id
+
+    def _start_member(self, subscription: Subscription) -> None:
+        arguments = (subscription, self._record.new_process(), self._record.started, self._rng.getrandbits(64))
+        member = self._context.Process(target=_work, args=arguments, daemon=True)
+        member.start()
+        self._members[member] = subscription
+
+
+def _work(subscription: Subscription, process: int, started: float, seed: int) -> None:
+    """The life of a member's process."""
+
+    def now() -> float:
+        return time.monotonic() - started
+
+    with HistoryWriter(KEPT / f"member-{process}.jsonl") as history:
+        member = QueueMember(subscription, history.write, now, process=process, rng=random.Random(seed), may_be_killed=True)
+        member.run()
+    raise SystemExit(repr(member.failure))
+
+
+def _whole_lines_of(path: Path) -> list[Operation]:
+    """A kill can interrupt the last line."""
+    path.write_bytes(path.read_bytes().rpartition(b"\n")[0])
+    return read_history(path)
+
+
+if __name__ == "__main__":
+    main(prog_name="python -m tests.chaos.queue_soak")

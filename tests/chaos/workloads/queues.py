@@ -1,0 +1,89 @@
+"""Share groups with dead letters. The checker judges them by the history."""
+
+import contextlib
+import random
+import time
+from collections import Counter
+from collections.abc import Iterable
+
+from quorumlog.checker.history import Operation, Outcome, Queued
+from tests.cluster.group_settings import configure_group
+from tests.cluster.libraries import Confluent, Message
+from tests.cluster.raw import RawConnection
+from tests.events import create_topic
+
+from .queue_members import QueueMember, Subscription
+from .record import Record
+from .values import name_in
+
+QUEUED = "queued"  # the kind whose topic they read
+LIFE_S = 10.0
+LOOK_EVERY_S = 0.2
+
+
+class Queue:
+    """One group and its topic of dead letters, which the constructor creates."""
+
+    def __init__(self, bootstrap: str, topic: str, record: Record, *, partitions: int, replicas: int, is_ordered: bool) -> None:
+        group = f"{'ordered' if is_ordered else 'unordered'}-{topic}"
+        self.subscription = Subscription(bootstrap, topic, group, is_ordered)
+        self.threads: list[QueueMember] = []
+        self._record, self._partitions, self._letters = record, partitions, f"dlq.{group}"
+        config = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
+        create_topic(bootstrap, self._letters, partitions=1, replicas=replicas, config=config)
+        settings = {"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "15000", "share.backoff.ms": "20"}
+        settings |= {"errors.deadletterqueue.topic.name": self._letters, "errors.deadletterqueue.copy.record.enable": "true"}
+        configure_group(bootstrap, group, settings | ({"share.ordering": "key"} if is_ordered else {}))
+
+    def add_members(self, rng: random.Random) -> None:
+        """One that stays, and one that comes and goes."""
+        record = self._record
+        for life_s in (float("inf"), LIFE_S):
+            own = random.Random(rng.getrandbits(64))
+            self.threads.append(
+                QueueMember(self.subscription, record.write, record.now, process=record.new_process(), rng=own, life_s=life_s)
+            )
+
+    def read_to_the_end(self, deadline: float) -> list[str]:
+        """Wait until the group has no lag, up to a moment of `time.monotonic`, and read its dead letters. Returns complaints."""
+        invoked, group, topic = self._record.now(), self.subscription.group, self.subscription.topic
+        while (lags := self.lags()) != [0] * self._partitions:
+            if time.monotonic() > deadline:
+                return [f"share group {group} does not finish: its lags are {lags}"]
+            time.sleep(LOOK_EVERY_S)
+        keys, process = tuple(f"{topic}-{number}" for number in range(self._partitions)), self._record.new_process()
+        self._record.write(Operation(process, "drained", invoked, self._record.now(), Outcome.OK, keys=keys, group=group))
+        invoked, client = self._record.now(), Confluent(self.subscription.bootstrap)
+        letters = tuple(_named_by(one) for _, one in client.consume(self._letters, 0, client.ends(self._letters, 0)[1], 0))
+        self._record.write(Operation(process, "dead", invoked, self._record.now(), Outcome.OK, group=group, records=letters))
+        return []
+
+    def leave(self) -> None:
+        for thread in self.threads:
+            thread.finish()
+
+    def lags(self) -> list[int]:
+        """Of the partitions. Empty if no node responds as the coordinator."""
+        topics = [{"topic_name": self.subscription.topic, "partitions": list(range(self._partitions))}]
+        groups = [{"group_id": self.subscription.group, "topics": topics}]
+        for address in self.subscription.bootstrap.split(","):
+            with contextlib.suppress(OSError), RawConnection(address) as node:
+                (found,) = node.ask("describe_share_group_offsets", 1, groups=groups).groups
+                if not found.error_code:
+                    return [-1 if one.error_code else one.lag for topic in found.topics for one in topic.partitions]
+        return []
+
+
+def _named_by(letter: Message) -> Queued:
+    origin = {name.removeprefix("__dlq.errors."): value.decode() for name, value in letter.headers}
+    key = f"{origin['topic']}-{origin['partition']}"
+    return Queued(key, int(origin["offset"]), name_in(letter.key, letter.value), int(origin["delivery.count"]))
+
+
+def queue_counts(operations: Iterable[Operation]) -> dict[str, dict[str, int]]:
+    """For "ordered" and "unordered": the records in the ok operations of each kind."""
+    counts: dict[str, Counter[str]] = {}
+    for operation in operations:
+        if operation.group is not None and operation.records and operation.outcome is Outcome.OK:
+            counts.setdefault(operation.group.partition("-")[0], Counter())[operation.kind] += len(operation.records)
+    return {name: dict(sorted(counted.items())) for name, counted in sorted(counts.items())}
