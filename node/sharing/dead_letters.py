@@ -88,6 +88,8 @@ class DeadLetters:
         config, partition = share.config, share.partition
         if not config.errors_deadletterqueue_topic_name:  # the operator has removed the setting
             return list(chosen)
+        if config.errors_deadletterqueue_topic_name == partition.tp.topic:  # they are there; each letter would cause another
+            return list(chosen)
         target = self._target(config.errors_deadletterqueue_topic_name, partition.tp.partition)
         origin = Origin(share.group_id, partition.tp, partition.topic_id, config.errors_deadletterqueue_copy_record_enable)
         records = await _records(share, list(chosen)) if origin.copies_records else dict.fromkeys(chosen)

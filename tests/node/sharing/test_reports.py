@@ -1,4 +1,4 @@
-"""What users have reported of other queues, and cases of franz-go's tests. Each docstring names its source."""
+"""What users have reported of other queues, and cases of franz-go's tests. A docstring names the source."""
 
 import asyncio
 
@@ -184,6 +184,20 @@ async def test_a_member_that_does_not_fetch_uses_up_no_deliveries(queue):
     await member.heartbeat(1)
     await asyncio.sleep(200)
     assert await (await queue.member("b")).fetch() == [(0, 0, 2)]
+
+
+@on_a_queue(LETTERS)
+async def test_a_letter_gets_no_letter_in_its_own_topic(queue):
+    """A group that also reads its dead letters would write them for ever. An expired one would loop at full speed."""
+    await queue.produce(1)
+    member = await queue.member()
+    for topic in ("jobs", "dlq.jobs"):
+        queue.topic_id = queue.node.services.image.topics[topic].topic_id
+        assert await member.fetch() == [(0, 0, 1)]
+        assert await member.acknowledge((0, 0, REJECT)) == 0
+        await asyncio.sleep(1)
+        assert len(queue.records("dlq.jobs")) == 1
+    assert await queue.offsets() == [(1, 0), (1, 0)]
 
 
 @on_a_queue()
