@@ -30,6 +30,10 @@ CAUSE_LENGTH_MAX = 400
 
 _CLASSES: Mapping[str, Any] = {"s3": S3Store, "gs": GCSStore, "az": AzureStore}
 _SECRET_VARIABLE = re.compile(r"(AWS|AZURE|GOOGLE)_.*(KEY|KEY_ID|SECRET|TOKEN|BASE64)")
+_ONE_WORD_VARIABLES = {
+    "s3": re.compile(r"AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN|(DEFAULT_)?REGION)"),
+    "az": re.compile(r"AZURE_(STORAGE_)?(ACCOUNT_NAME|(ACCOUNT|ACCESS|SAS)_KEY|(SAS_)?TOKEN|CLIENT_(ID|SECRET)|TENANT_ID)"),
+}
 _QUERY = re.compile(r"(https?://[^\s?]*)\?\S*")  # a shared access signature of Azure is a query
 _XML = re.compile(r"<Code>(.*?)</Code>(?:\s*<Message>([^<\n]*))?")
 
@@ -42,6 +46,7 @@ class BucketObjects:
         self._timeout_s = timeout_s
         secrets = [*credentials.values(), *(value for name, value in os.environ.items() if _SECRET_VARIABLE.fullmatch(name))]
         self._secrets = sorted(filter(None, secrets), key=len, reverse=True)
+        _check_environment(url.scheme)
         config = {**url.options, **credentials}
         endpoint = _endpoint(url.scheme, config)
         if url.scheme == "s3" and endpoint:
@@ -109,7 +114,9 @@ class BucketObjects:
             raise ObjectStoreError(f"cannot {action} {where}: no response within {self._timeout_s:g} s") from None
         except exceptions.AlreadyExistsError:
             raise ObjectExists(f"{where} exists") from None
-        except (exceptions.BaseError, ValueError, OSError) as error:
+        except ObjectStoreError:
+            raise
+        except Exception as error:  # a panic in obstore has a class that cannot be imported
             if action == "read" and isinstance(error, FileNotFoundError) and "NoSuchBucket" not in str(error):
                 raise NoSuchObject(f"{where} does not exist") from None
             raise ObjectStoreError(f"cannot {action} {where}: {self._cause(error)}") from None
@@ -124,6 +131,14 @@ class BucketObjects:
         for secret in self._secrets:
             text = text.replace(secret, "[hidden]")
         return " ".join(_QUERY.sub(r"\1", text).split())[:CAUSE_LENGTH_MAX]
+
+
+def _check_environment(scheme: str) -> None:
+    """A secret that was made with `echo`, or read from a file of Windows, ends with a line break."""
+    pattern = _ONE_WORD_VARIABLES.get(scheme)
+    for name, value in os.environ.items():
+        if pattern and pattern.fullmatch(name) and (value != value.strip() or not value.isprintable()):
+            raise ObjectStoreError(f"{name} has a line break, an invisible character or a space at one end: remove it")
 
 
 def _endpoint(scheme: str, config: Mapping[str, str]) -> str:

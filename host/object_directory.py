@@ -27,16 +27,19 @@ from quorumlog.host.ports import Buffer
 T = TypeVar("T")
 THREADS = 8  # of its own: a file server that hangs must not hold the threads that sync the logs
 _UNFINISHED = "~"
+_OF_FILE_SYSTEM = ("lost+found", ".snapshot")  # at the top of a new mount
 
 
 class DirectoryObjects:
     """Implements `ObjectStore` below `root`, which the first put creates. Reading changes nothing."""
 
     def __init__(self, root: str | os.PathLike[str], *, timeout_s: float = TIMEOUT_S) -> None:
-        self._root = Path(os.path.realpath(root))
+        self._root = Path(os.path.abspath(root))  # resolving links would wait for a file server that hangs
         self.url = str(self._root)
         self._timeout_s = timeout_s
         self._threads = ThreadPoolExecutor(THREADS, "objects")
+        self._free_threads = asyncio.Semaphore(THREADS)
+        self._landmark: Path | None = None  # a folder at the top that had an object. Folders are never deleted.
 
     async def put(self, key: str, data: Buffer, *, create_only: bool = False) -> None:
         await self._run("write", key, lambda: self._write(self._path(key), data, create_only))
@@ -105,7 +108,7 @@ class DirectoryObjects:
     def _entries(self, prefix: str) -> Sequence[os.DirEntry[str]]:
         try:
             with os.scandir(self._root / prefix) as entries:
-                return tuple(entries)
+                return [entry for entry in entries if prefix or entry.name not in _OF_FILE_SYSTEM]
         except (FileNotFoundError, NotADirectoryError):
             return ()
 
@@ -118,10 +121,33 @@ class DirectoryObjects:
                     status = entry.stat()
                     yield ObjectInfo(prefix + entry.name, status.st_size, status.st_mtime_ns // 1_000_000)
 
+    def _while_mounted(self, action: str, key: str, work: Callable[[], T]) -> T:
+        """A mount point without its mount is an ordinary directory. It would take objects that the next mount hides."""
+        self._check_mounted()
+        try:
+            result = work()
+        finally:
+            self._check_mounted()
+        if self._landmark is None and action in ("read", "write") and "/" in key:
+            self._landmark = self._root / key.partition("/")[0]
+        return result
+
+    def _check_mounted(self) -> None:
+        if self._landmark is not None and not self._landmark.is_dir():
+            raise ObjectStoreError(f"{self._landmark} has disappeared: check that {self.url} is mounted")
+
+    def _on_done(self, running: asyncio.Future[T]) -> None:
+        self._free_threads.release()
+        if not running.cancelled():
+            running.exception()  # its caller may have given up
+
     async def _run(self, action: str, key: str, work: Callable[[], T]) -> T:
         try:
             async with asyncio.timeout(self._timeout_s):
-                return await asyncio.get_running_loop().run_in_executor(self._threads, work)
+                await self._free_threads.acquire()  # the executor's queue would keep the data of calls that have timed out
+                running = asyncio.get_running_loop().run_in_executor(self._threads, self._while_mounted, action, key, work)
+                running.add_done_callback(self._on_done)
+                return await asyncio.shield(running)
         except OSError as error:
             if action == "read" and isinstance(error, FileNotFoundError | IsADirectoryError | NotADirectoryError):
                 raise NoSuchObject(f"{self.url}/{key} does not exist") from None

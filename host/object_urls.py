@@ -28,6 +28,8 @@ OPTIONS: Mapping[str, tuple[str, ...]] = {
     "az": ("account_name", "endpoint", "use_emulator", "skip_signature"),
 }
 _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*):/")
+_TEXT = re.compile(r'[^?{"\x00-\x1f]+')  # neither a signed URL nor the content of a key file
+_VALUES = dict.fromkeys(("region", "account_name"), re.compile(r"[A-Za-z0-9._-]+"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +44,17 @@ class ObjectUrl:
 
     def overlaps(self, other: "ObjectUrl") -> bool:
         """Whether one prefix may contain the other. Endpoints are ignored, because a server can have many names."""
-        short, long = sorted((str(self).rstrip("/") + "/", str(other).rstrip("/") + "/"), key=len)
+        places = (str(one) if one.scheme else os.path.realpath(one.path) for one in (self, other))
+        short, long = sorted((place.rstrip("/") + "/" for place in places), key=len)
         return long.startswith(short)
 
 
 def is_url(text: str) -> bool:
-    return _SCHEME.match(text) is not None
+    return _SCHEME.match(text.lstrip()) is not None
+
+
+def is_relative(text: str) -> bool:
+    return not is_url(text) and not os.path.isabs(os.path.expanduser(text))
 
 
 def parse_object_url(text: str) -> ObjectUrl:
@@ -55,7 +62,7 @@ def parse_object_url(text: str) -> ObjectUrl:
     if not text.strip():
         raise ObjectStoreError("the URL of the object store is empty")
     if not is_url(text):
-        return ObjectUrl("", "", os.path.realpath(os.path.expanduser(text)))
+        return ObjectUrl("", "", os.path.abspath(os.path.expanduser(text)))
     try:
         parts = urlsplit(text.strip())
         options = dict(parse_qsl(parts.query, keep_blank_values=True))
@@ -65,9 +72,10 @@ def parse_object_url(text: str) -> ObjectUrl:
     if parts.scheme == "file":
         if parts.netloc not in ("", "localhost") or options:
             raise ObjectStoreError("write a directory as /path or file:///path")
-        return ObjectUrl("", "", os.path.realpath(unquote(parts.path)))
+        return ObjectUrl("", "", os.path.abspath(unquote(parts.path)))
     if parts.scheme not in OPTIONS:
-        raise ObjectStoreError(f"an object store is s3://, gs://, az:// or a directory, not {parts.scheme}://")
+        advice = "; write a server as s3://BUCKET/PREFIX?endpoint=https://HOST" if parts.scheme in ("http", "https") else ""
+        raise ObjectStoreError(f"an object store is s3://, gs://, az:// or a directory, not {parts.scheme}://{advice}")
     if has_user:
         raise ObjectStoreError("the URL of an object store cannot contain credentials: set them in the environment")
     if not re.fullmatch(r"[A-Za-z0-9._-]+", parts.netloc) or parts.fragment:
@@ -76,6 +84,9 @@ def parse_object_url(text: str) -> ObjectUrl:
         raise ObjectStoreError(
             f"the options of {parts.scheme}:// are {', '.join(OPTIONS[parts.scheme])}; set credentials in the environment"
         )
+    for name, value in options.items():
+        if not _VALUES.get(name, _TEXT).fullmatch(value):
+            raise ObjectStoreError(f"the option {name} has no valid value; write options as ?NAME=VALUE&NAME=VALUE")
     try:
         prefix = check_folder(parts.path.strip("/")).removesuffix("/")
     except ObjectStoreError:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import fields
 from typing import Any
 
-from quorumlog.host.object_urls import parse_object_url
+from quorumlog.host.object_urls import is_relative, parse_object_url
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.host.peer_identity import is_loopback
 from quorumlog.host.ports import MESSAGE_BYTES_MAX
@@ -174,6 +174,8 @@ def _check_remote_storage(config: NodeConfig) -> None:
     if config.remote_object_bytes > REMOTE_OBJECT_BYTES_MAX:
         raise ConfigError(f"remote_object_bytes is {config.remote_object_bytes}; the most is {REMOTE_OBJECT_BYTES_MAX}")
     if config.remote_storage_url:
+        if is_relative(config.remote_storage_url):
+            raise ConfigError("remote_storage_url must begin with s3://, gs:// or az://, or be the absolute path of a directory")
         try:
             parse_object_url(config.remote_storage_url)
         except ObjectStoreError as error:

@@ -1,17 +1,23 @@
 """One contract for all object stores; then what is special about each."""
 
 import asyncio
+import gc
 import os
+import socket
 import subprocess
 import sys
+import threading
 import uuid
+import weakref
 from contextlib import closing
 
 import pytest
 
+from quorumlog.host.object_directory import THREADS
 from quorumlog.host.object_urls import open_object_store, parse_object_url
 from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectStoreError
 from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
+from quorumlog.node.config import ConfigError, load_config
 from tests.seaweed import KEYS, READ_ONLY_KEYS, seaweed_server
 
 run = asyncio.run
@@ -107,6 +113,11 @@ def test_a_directory_does_not_load_obstore(tmp_path):
         ("s3://a/b?endpoint=http://id:hunter2@127.0.0.1", "cannot contain credentials"),
         ("s3://a/b?endpoint=127.0.0.1:1", "http://HOST:PORT"),
         ("s3://a/b?endpoint=http://127.0.0.1:1", "AWS_ACCESS_KEY_ID"),
+        ("https://127.0.0.1/a/b", "endpoint=https://HOST"),
+        ("s3://a/b?region=eu west", "option region"),
+        ("s3://a/b?region=x?endpoint=http://127.0.0.1:1", "NAME=VALUE&NAME=VALUE"),
+        ("az://a/b?endpoint=http://127.0.0.1:1/?sig=hunter2", "option endpoint"),
+        ('gs://a/b?service_account={"private_key":"hunter2"}', "option service_account"),
         ("s3://a/b/../c", "a prefix consists"),
         ("file://bucket/a", "file:///path"),
     ],
@@ -194,3 +205,81 @@ def test_a_stale_listing_shows_the_past():
     assert [one.key for one in run(store.list())] == ["old"]
     now[0] = 6
     assert [one.key for one in run(store.list())] == ["new"]
+
+
+def test_a_directory_that_hangs_keeps_only_the_data_of_its_threads(tmp_path, monkeypatch):
+    class Data(bytearray):
+        pass
+
+    async def scenario(store):
+        held = []
+        for number in range(3 * THREADS):
+            data = Data(b"x")
+            held.append(weakref.ref(data))
+            with pytest.raises(ObjectStoreError, match="no response"):
+                await store.put(f"key-{number}", data)
+        del data
+        await asyncio.sleep(0)
+        gc.collect()
+        count = sum(one() is not None for one in held)
+        responds.set()
+        store._timeout_s = 60
+        await store.put("later", b"y")
+        return count, await store.get("later")
+
+    responds = threading.Event()
+    monkeypatch.setattr(os, "fsync", lambda _: responds.wait(60))
+    with closing(open_object_store(str(tmp_path), timeout_s=0.005)) as store:
+        count, later = run(scenario(store))
+    assert (count <= THREADS, later) == (True, b"y")
+
+
+def test_opening_a_directory_does_not_touch_it(tmp_path, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "lstat", None)
+        patch.setattr(os, "stat", None)
+        url = open_object_store(f"{tmp_path}/a/../b/").url
+    assert url == f"{tmp_path}/b"
+
+
+def test_a_mount_point_without_its_mount_takes_no_object(tmp_path):
+    mount = tmp_path / "mount"
+    (mount / "lost+found" / "file").mkdir(parents=True)
+    with closing(open_object_store(str(mount))) as store:
+        assert run(store.folders()) == []
+        run(store.put("owners/id", b"x"))
+        mount.rename(tmp_path / "away")
+        mount.mkdir()
+        for call in (store.put("topics/a", b"x"), store.get("owners/id"), store.list("topics"), store.delete("owners/id")):
+            with pytest.raises(ObjectStoreError, match="is mounted"):
+                run(call)
+        mount.rmdir()  # it is empty
+        (tmp_path / "away").rename(mount)
+        run(store.put("topics/a", b"x"))
+        assert [one.key for one in run(store.list())] == ["owners/id", "topics/a"]
+
+
+@pytest.mark.parametrize("value", ["hunter2\n", "hunter2\r", " hunter2", "\ufeffhunter2"])
+@pytest.mark.parametrize("name", ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_REGION"])
+def test_a_variable_with_a_line_break_is_named(monkeypatch, name, value):
+    monkeypatch.setenv(name, value)
+    with pytest.raises(ObjectStoreError, match=f"^{name} has a line break") as raised:
+        open_object_store("s3://a/b?endpoint=http://127.0.0.1:1", KEYS)
+    assert "hunter2" not in str(raised.value)
+
+
+def test_a_panic_of_the_library_is_an_error_of_the_store():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        url = f"s3://a/b?endpoint=http://127.0.0.1:{server.getsockname()[1]}"
+        store = open_object_store(url, {**KEYS, "access_key_id": "hunter2\r"})
+        with pytest.raises(ObjectStoreError, match=r"cannot read s3://a/b/key: .*panic") as raised:
+            run(store.get("key"))
+    assert "hunter2" not in str(raised.value)
+
+
+@pytest.mark.parametrize("url", ["logs/prod", '"s3://logs/prod"', "s3:logs", "AccountName=a;AccountKey=hunter2"])
+def test_a_node_refuses_what_would_be_a_relative_directory(url):
+    settings = {"node_id": "1", "cluster_id": "a", "voters": "1@127.0.0.1:1", "data_dir": "x", "remote_storage_url": url}
+    with pytest.raises(ConfigError, match="must begin with s3://") as raised:
+        load_config(environment={}, overrides=settings)
+    assert "hunter2" not in str(raised.value)
