@@ -12,6 +12,10 @@ from .units import age, size_text
 
 ENABLE, STATE, STORE = "remote.storage.enable", "quorumlog.remote.state", "quorumlog.remote.store"
 TIMEOUT_S = 2.0
+UNUSED = {  # no failures: a cluster passes through these states while its nodes are restarted one by one
+    "off": "it has no remote_storage_url",
+    "starting": "it waits until the cluster is at level 3, and its controller has remote_storage_url",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,12 +70,23 @@ def lag_text(lag_bytes: int, lag_ms: int) -> str:
     return f"{size_text(lag_bytes)}, {age(lag_ms / 1000)}" if lag_bytes else "none"
 
 
-def store_failures(admin: Admin, nodes: Iterable[int]) -> dict[int, str]:
-    """The nodes that cannot use the object store, with their errors. Empty if the user may not describe their settings."""
+def store_problems(admin: Admin, nodes: Iterable[int]) -> tuple[dict[int, str], dict[int, str]]:
+    """The errors of the nodes that cannot use the object store, and warnings about those that do not use it yet.
+
+    Both are empty if the user may not describe the nodes' settings.
+    """
     try:
         found = admin.transport.try_each(
             nodes, lambda node: admin.configs.state(Resource.broker(node), STORE, node=node, timeout_s=TIMEOUT_S)
         )
     except AdminError:
-        return {}
-    return {node: one["error"] or one["state"] for node, one in found.items() if one and one["state"] in ("failing", "refused")}
+        return {}, {}
+    states = {node: one for node, one in sorted(found.items()) if one}
+    failures = {node: one["error"] for node, one in states.items() if one["error"]}
+    if all(one["state"] == "off" for one in states.values()):
+        return failures, {}
+    return failures, {node: UNUSED[one["state"]] for node, one in states.items() if one["state"] in UNUSED and not one["error"]}
+
+
+def store_failures(admin: Admin, nodes: Iterable[int]) -> dict[int, str]:
+    return store_problems(admin, nodes)[0]

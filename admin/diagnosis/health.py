@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError, partly
-from quorumlog.admin.tiers import store_failures
+from quorumlog.admin.tiers import store_problems
 from quorumlog.admin.wording import about_partitions
 from quorumlog.wire.ids import TopicPartition
 
@@ -36,6 +36,7 @@ class Health:
     under_replicated: Mapping[TopicPartition, Sequence[int]] = field(default_factory=dict)
     moving: Mapping[TopicPartition, Sequence[int]] = field(default_factory=dict)
     slow: Mapping[int, str] = field(default_factory=dict)  # nodes on probation, with the evidence
+    warnings: Sequence[str] = ()  # they do not make the cluster unhealthy
 
 
 def check_health(admin: Admin, nodes_min: int = 0) -> Health:
@@ -50,9 +51,10 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     """The same for a state that is known. Raises AdminError."""
     topics = [] if state.complaint else sorted({one.partition.topic for one in state.summary.not_whole})
     found = assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min)
-    failures = {} if state.complaint else store_failures(admin, sorted(state.up))
+    failures, unused = ({}, {}) if state.complaint else store_problems(admin, sorted(state.up))
     reasons = [*found.reasons, *(f"node {node} cannot use the object store: {error}" for node, error in failures.items())]
-    return replace(found, healthy=not reasons, reasons=reasons)
+    warnings = [f"node {node} saves nothing to the object store: {cause}" for node, cause in unused.items()]
+    return replace(found, healthy=not reasons, reasons=reasons, warnings=warnings)
 
 
 def min_in_sync(admin: Admin, topics: Iterable[str]) -> tuple[dict[str, int], list[AdminError]]:

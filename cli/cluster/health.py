@@ -66,9 +66,9 @@ def _watch(admin: Admin, nodes_min: int, output: str) -> None:
 
 
 def _lines(found: Health) -> list[str]:
-    """The verdict, then a line for each reason and each move."""
+    """The verdict, then a line for each reason, each warning and each move."""
     verdict = (
         f"healthy: {len(found.nodes)} nodes, {found.partitions} partitions, all in sync" if found.healthy else "not healthy:"
     )
     moving = [f"moving: {partition} to {','.join(map(str, nodes))}" for partition, nodes in found.moving.items()]
-    return [verdict, *(f"- {reason}" for reason in found.reasons), *moving]
+    return [verdict, *(f"- {reason}" for reason in found.reasons), *(f"warning: {one}" for one in found.warnings), *moving]

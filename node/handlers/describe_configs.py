@@ -82,7 +82,7 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
             *node_places(image, names or ()),
             *probations(image, names or ()),
             *node_facts(services.config, names or ()),
-            *store_state(services.tiering, names or ()),
+            *store_state(services.tiering, image, names or ()),
             *events(services, client, names or ()),
         ]
     if resource.resource_type == GROUP:

@@ -5,6 +5,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from quorumlog.metadata.configs.setting import ConfigDescription
+from quorumlog.metadata.image import Image
+from quorumlog.metadata.remote_logs import REMOTE_ENABLE
 
 from ...tiering.tiering import Tiering
 from .states import state_named
@@ -12,7 +14,7 @@ from .states import state_named
 NAME = "quorumlog.remote.store"
 
 
-def store_state(tiering: Tiering | None, names: Sequence[str]) -> list[ConfigDescription]:
+def store_state(tiering: Tiering | None, image: Image, names: Sequence[str]) -> list[ConfigDescription]:
     """Its `state` is off, starting, ok, failing or refused."""
     if NAME not in names:
         return []
@@ -26,4 +28,6 @@ def store_state(tiering: Tiering | None, names: Sequence[str]) -> list[ConfigDes
             "lag_ms": round(1000 * tiering.lag_s),
             "cache_bytes": tiering.cache.size,
         }
+    elif image.bucket is not None and any(values.get(REMOTE_ENABLE) == "true" for values in image.topic_configs.values()):
+        state["error"] = "it has no remote_storage_url, so it neither uploads nor deletes the records of tiered topics"
     return [state_named(NAME, json.dumps(state))]
