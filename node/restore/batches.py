@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from itertools import count
 
+from immutables import Map
+
 from quorumlog.coordinators.groups.codec import decode_record, encode_record
 from quorumlog.coordinators.groups.consumer.records import CONSUMER_KEY_TYPES
 from quorumlog.coordinators.groups.records import GROUP_METADATA_KEY_TYPE, OFFSET_COMMIT_KEY_TYPES, OffsetCommit
@@ -11,6 +13,8 @@ from quorumlog.coordinators.groups.share.records import MEMBER_TYPE
 from quorumlog.coordinators.results import LogRecord
 from quorumlog.host.ports import Buffer
 from quorumlog.partitions.producers.aborted import AbortedTransaction
+from quorumlog.registry.state import State
+from quorumlog.registry.subjects import context_of
 from quorumlog.wire.batches import PREFIX, iterate_headers, read_header, stamped_prefix
 from quorumlog.wire.ids import LeaderEpoch, Offset
 from quorumlog.wire.records.markers import Marker, build_marker
@@ -21,6 +25,7 @@ from ..coordination.shard_log import batches_of
 
 BATCH_BYTES = 256 << 10
 INT32_MAX = (1 << 31) - 1
+SCHEMA_ID_MARGIN = 10_000  # ids that were given out after the last back-up of the schemas
 Open = dict[int, list[int]]  # transactions without a marker: producer id -> first offset, producer epoch
 
 
@@ -102,6 +107,14 @@ class GroupRecords:
             groups.add(commit.group_id)
             records.append(encode_record(replace(commit, committed=committed)))
         return records, groups, ahead
+
+
+def skipped_schema_ids(state: State, end: Offset, leader_epoch: LeaderEpoch, wall_ms: int) -> bytes:
+    """A batch for `_schemas`. Restored records may name a schema that was lost: no other one may get its id."""
+    last_ids = {context_of(""): 0, **state.last_ids}
+    raised = {context: last + max(0, min(SCHEMA_ID_MARGIN, (INT32_MAX - last) // 2)) for context, last in last_ids.items()}
+    key, value = replace(state, last_ids=Map(raised)).memory_of(())
+    return placed(build_batch([Record(key=key, value=value, timestamp=wall_ms)]), end, leader_epoch)
 
 
 def as_log(records: list[LogRecord], leader_epoch: LeaderEpoch, wall_ms: int) -> list[bytes]:

@@ -7,7 +7,7 @@ from itertools import count
 from typing import TypeVar
 
 from quorumlog.host.objects import NoSuchObject, ObjectStore
-from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
+from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC
 from quorumlog.partitions.producers.aborted import AbortedTransaction
 from quorumlog.partitions.remote.backup import PIECE_MAGIC
 from quorumlog.partitions.remote.layout import Stamp, manifest_name
@@ -17,8 +17,9 @@ from quorumlog.partitions.remote.segment_object import pack, unpack
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
-from ..coordination.shard_log import replay_batches
-from .batches import GroupRecords, Open, aborts, as_log, gap, note_transactions
+from ..coordination.led_schemas import SchemaShard
+from ..coordination.shard_log import Replayed, replay_batches
+from .batches import GroupRecords, Open, aborts, as_log, gap, note_transactions, skipped_schema_ids
 from .plan import PIECES, PROGRESS, Plan, encode_document, read_document
 from .survey import Source, cause_of
 
@@ -74,6 +75,8 @@ class Copy:
                 await self._complete_backup(copied)
                 if copied.source.topic == OFFSETS_TOPIC:
                     await self._rewrite_groups(copied, ends)
+                elif copied.source.topic == SCHEMAS_TOPIC:
+                    await self._skip_schema_ids(copied)
 
         await _each(partitions, complete)
 
@@ -167,13 +170,22 @@ class Copy:
             markers, _ = aborts(progress.open_ones, backup.end_offset, source.leader_epoch, self._plan.wall_ms)
             await self._add_piece(copied, "markers", markers)
 
-    async def _rewrite_groups(self, copied: Copied, ends: Ends) -> None:
-        """No client reads `__consumer_offsets` by offset, so it begins again at 0."""
-        old = GroupRecords()
+    async def _replay(self, copied: Copied, shard: Replayed) -> None:
         for key in copied.pieces:
             batches = opened(await self._new.get(key), PIECE_MAGIC)
             kept = [batches[at : at + h.size] for at, h in iterate_headers(batches) if h.next_offset > copied.start_offset]
-            replay_batches(kept, old)
+            replay_batches(kept, shard)
+
+    async def _skip_schema_ids(self, copied: Copied) -> None:
+        source, old = copied.source, SchemaShard()
+        await self._replay(copied, old)
+        end = source.end_offset + len(copied.progress.open_ones)  # behind the markers
+        await self._add_piece(copied, "ids", skipped_schema_ids(old.state, end, source.leader_epoch, self._plan.wall_ms))
+
+    async def _rewrite_groups(self, copied: Copied, ends: Ends) -> None:
+        """No client reads `__consumer_offsets` by offset, so it begins again at 0."""
+        old = GroupRecords()
+        await self._replay(copied, old)
         records, groups, ahead = old.restored(ends, self._plan.wall_ms)
         self.groups |= groups
         self.groups_ahead |= ahead

@@ -12,6 +12,8 @@ from .image import setting_changes
 from .plan import Plan
 from .survey import Source, Survey
 
+YEAR_10000_MS = 253_402_300_800_000
+
 
 @dataclass(slots=True)
 class Report:
@@ -37,11 +39,11 @@ class Report:
     def lines(self) -> Iterator[str]:
         yield f"cluster {self.source_cluster_id} in {self.source} -> cluster {self.cluster_id}, nodes {self.nodes}"
         yield f"metadata of {_time(self.metadata_ms)}: {self.users} users, {self.acls} ACLs, {self.quotas} quotas"
-        rows = [("TOPIC", "FROM", "PARTITIONS", "OFFSETS", "MB", "LAST SAVED")]
+        rows = [("TOPIC", "FROM", "PARTITIONS", "OFFSETS", "MB", "NEWEST RECORDS")]
         for topic in self.topics:
             offsets = sum(one["end_offset"] - one["start_offset"] for one in topic["partitions"])
             counts = str(len(topic["partitions"])), str(offsets), f"{topic['bytes'] / 1e6:.1f}"
-            rows.append((topic["topic"], topic["from"], *counts, _time(topic["saved_ms"])))
+            rows.append((topic["topic"], topic["from"], *counts, _reach(topic)))
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         yield from ("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
         yield from (f"note: {line}" for line in self.notes)
@@ -79,14 +81,24 @@ def _topic(name: str, sources: Sequence[Source]) -> dict[str, Any]:
             "start_offset": one.log.start_offset if one.log else 0,
             "end_offset": one.end_offset,
             "saved_ms": one.log.written_ms if one.log else None,
+            "newest_ms": max((stored.newest_ms for stored in one.objects() if stored.newest_ms >= 0), default=None),
         }
         for one in sources
     ]
-    logs = [one.log for one in sources if one.log]
-    saved_ms = max((log.written_ms for log in logs), default=None)
-    size = sum(log.size for log in logs)
-    return {"topic": name, "from": sources[0].kind.value, "bytes": size, "saved_ms": saved_ms, "partitions": partitions}
+    size = sum(one.log.size for one in sources if one.log)
+    return {"topic": name, "from": sources[0].kind.value, "bytes": size, "partitions": partitions}
 
 
-def _time(wall_ms: int | None) -> str:
-    return datetime.fromtimestamp(wall_ms / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ") if wall_ms else "-"
+def _reach(topic: dict[str, Any]) -> str:
+    """The range over all partitions, so that one whose uploads had stopped is not hidden by the others."""
+    times = [one["newest_ms"] for one in topic["partitions"] if one["newest_ms"] is not None]
+    if not times:
+        return "-"
+    empty = len(topic["partitions"]) - len(times)
+    return " to ".join(dict.fromkeys(map(_time, (min(times), max(times))))) + (f"; none in {empty}" if empty else "")
+
+
+def _time(wall_ms: int) -> str:
+    if wall_ms >= YEAR_10000_MS:  # a producer may send any number
+        return f"{wall_ms} ms"
+    return datetime.fromtimestamp(wall_ms / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

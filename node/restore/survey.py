@@ -144,6 +144,8 @@ async def survey(old: ObjectStore, plan: Plan) -> Survey:
         kind = Kind.TIERED if config.remote_storage_enable else Kind.BACKUP if is_backed_up else Kind.NONE
         if kind is Kind.NONE and name != TRANSACTIONS_TOPIC:
             found.left_out.append(f"the records of topic {name}, which was neither tiered nor compacted")
+        if kind is Kind.TIERED and config.remote_log_copy_disable:
+            found.left_out.append(f"the records that topic {name} got while it had remote.log.copy.disable=true")
         for number, state in sorted(topic.partitions.items()):
             source = Source(name, state, kind, state.leader_epoch + EPOCH_MARGIN)
             found.sources.append(source)

@@ -7,9 +7,10 @@ A leader adds what is new to its last back-up. It begins again from the log's st
 made the last one outdated. partitions/remote/backup.py has the keys and formats.
 """
 
+import asyncio
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import count
 
 from quorumlog.host.objects import NoSuchObject, ObjectStoreError
@@ -17,7 +18,7 @@ from quorumlog.host.ports import Buffer, Clock
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
+from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC
 from quorumlog.metadata.machine import dump_image
 from quorumlog.partitions.log.residence import Brought
 from quorumlog.partitions.log.scan import DamagedBatch
@@ -56,6 +57,7 @@ SMALL_PIECE_BYTES = 256 << 10  # a smaller last piece is written again with the 
 SLACK_BYTES = 64 << 10
 REWRITE_MS = 24 * 3600 * 1000  # the bucket keeps a compacted record for at most so long
 CHECK_S, RETRY_S, INTERVAL_MIN_S = 1.0, 5.0, 0.1
+OTHERS = ""  # the lane of all other topics
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +69,16 @@ class Saved:
     begun_ms: int  # when its first piece was read
     compacted_ms: int  # the log's last compaction before that
     request_met: int  # an operator who requests a compaction wants the old records gone from the bucket, too
+
+
+@dataclass(slots=True, eq=False)
+class Lane:
+    """Partitions that are saved one after the other. Schemas and groups have their own lanes, so no large topic delays them."""
+
+    interval_s: float
+    leaders: dict[Partition, None] = field(default_factory=dict)
+    has_new_leaders: bool = False
+    begun_at: float | None = None  # of a round that has not succeeded yet
 
 
 class Backups:
@@ -89,8 +101,17 @@ class Backups:
         self._sequences = count()
         self._saved: dict[Partition, Saved] = {}
         self._saved_image: Image | None = None
+        self._saved_key = MetadataKey(0, 0)
         self._health = health
-        self._has_new_leaders = False
+        self._is_tidy = True
+        self._lanes = {SCHEMAS_TOPIC: Lane(min(CHECK_S, self._interval_s)), OFFSETS_TOPIC: Lane(self._interval_s)}
+        self._lanes[OTHERS] = Lane(self._interval_s)
+
+    @property
+    def lag_s(self) -> float:
+        """For how long the oldest round of back-ups has been running or failing."""
+        now = self._clock.now()
+        return max((now - lane.begun_at for lane in self._lanes.values() if lane.begun_at is not None), default=0.0)
 
     async def save_metadata(self) -> None:
         """Topics, settings and users are saved at once. Leaders and in-sync sets change too often for that."""
@@ -98,57 +119,76 @@ class Backups:
         while True:
             await sleep(min(CHECK_S, self._interval_s))
             image, before = self._cluster.image, self._saved_image
-            if not (self._bucket.is_ours and self._is_controller()) or image is before:
+            if not (self._bucket.is_ours and self._is_controller()) or (image is before and self._is_tidy):
                 self._health.on_end(METADATA)
             elif before is None or self._clock.now() >= due_at or _configured(image) != _configured(before):
                 try:
-                    await self._save_image(image)
+                    if image is not before:
+                        await self._save_image(image)
+                    await self._tidy(image)
                     self._health.on_end(METADATA)
                 except ObjectStoreError as error:
                     self._health.on_failure(METADATA, error)
                 due_at = self._clock.now() + self._interval_s
 
     async def save_partitions(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            for lane in self._lanes.values():
+                group.create_task(self._run(lane))
+
+    def on_change(self, partition: Partition) -> None:
+        """Its role or its settings have changed. A restore counts a compacted partition without any back-up as damaged."""
+        lane = self._lane_of(partition)
+        if partition.role is Role.LEADER and _needs_backup(partition):
+            lane.leaders[partition], lane.has_new_leaders = None, True
+        else:
+            lane.leaders.pop(partition, None)
+            self._saved.pop(partition, None)
+
+    def _lane_of(self, partition: Partition) -> Lane:
+        return self._lanes.get(partition.tp.topic, self._lanes[OTHERS])
+
+    async def _run(self, lane: Lane) -> None:
         """What fails is tried again in the next round, and does not hold up the rest."""
         due_at = 0.0
         while True:
             await sleep(min(CHECK_S, self._interval_s))
-            is_due, failure = self._clock.now() >= due_at, None
-            if not self._bucket.is_ours or not (is_due or self._has_new_leaders):
+            now = self._clock.now()
+            is_due, failure = now >= due_at, None
+            if not self._bucket.is_ours or not (is_due or lane.has_new_leaders):
                 continue
-            self._has_new_leaders = False
-            due_at = self._clock.now() + self._interval_s if is_due else due_at
-            leaders = [one for one in self._replicas.by_id.values() if one.role is Role.LEADER and _needs_backup(one)]
-            self._saved = {one: self._saved[one] for one in leaders if one in self._saved}
-            for partition in leaders:
+            lane.has_new_leaders = False
+            lane.begun_at = now if lane.begun_at is None else lane.begun_at
+            due_at = now + lane.interval_s if is_due else due_at
+            for partition in list(lane.leaders):
                 try:
-                    if self._bucket.is_ours and (is_due or partition not in self._saved):
+                    if self._bucket.is_ours and partition in lane.leaders and (is_due or partition not in self._saved):
                         await self._save_partition(partition)
                 except ObjectStoreError as error:
-                    self._health.on_failure(BACKUPS, failure := error)
+                    self._health.on_failure(lane, failure := error)
                 except ClusterError as error:  # the partition has another leader now, or retention was quicker
                     logger.debug("a back-up was interrupted: %s", error)
+                if partition not in lane.leaders:
+                    self._saved.pop(partition, None)
             if failure is not None:
                 due_at = min(due_at, self._clock.now() + RETRY_S)
-            elif is_due:
-                self._health.on_end(BACKUPS)
-
-    def on_change(self, partition: Partition) -> None:
-        """Its role or its settings have changed. A restore counts a compacted partition without any back-up as damaged."""
-        if partition.role is Role.LEADER and _needs_backup(partition):
-            self._has_new_leaders = True
-        else:
-            self._saved.pop(partition, None)
+            elif is_due or self._health.error_of(lane) is None:
+                lane.begun_at = None
+                self._health.on_end(lane)
 
     # --- metadata
 
     async def _save_image(self, image: Image) -> None:
-        store = self._bucket.store
         key = MetadataKey(image.index, self._clock.wall_ms())
         data = await self._replicas.cold_reads.run(lambda: sealed([dump_image(image)], METADATA_MAGIC))
-        await store.put(str(key), data)
+        await self._bucket.store.put(str(key), data)
+        self._saved_image, self._saved_key, self._is_tidy = image, key, False
+
+    async def _tidy(self, image: Image) -> None:
+        """Deletes what the saved image makes obsolete."""
+        store = self._bucket.store
         for one in await store.list(METADATA):
-            if (older := parse_metadata_key(one.key)) is not None and older < key:
+            if (older := parse_metadata_key(one.key)) is not None and older < self._saved_key:
                 await store.delete(one.key)
         names, defaults = {topic_id.hex: name for topic_id, name in image.topic_names.items()}, self._replicas.broker_defaults
         for folder in await store.folders(BACKUPS):
@@ -156,16 +196,17 @@ class Backups:
                 topic_value(TOPIC_SETTINGS[CLEANUP_POLICY], image, names[folder], defaults)
             ):
                 await self._delete(BACKUPS + folder, lambda old: old.image_index <= image.index)
-        self._saved_image = image
+        self._is_tidy = True
 
     # --- partitions
 
     async def _save_partition(self, partition: Partition) -> None:
-        if partition.role is not Role.LEADER:
+        if partition.role is not Role.LEADER or partition.damage is not None:
+            self._saved.pop(partition, None)
             return
         if not partition.replica.knows_committed:  # its back-up would replace a longer one
             self._saved.pop(partition, None)
-            self._has_new_leaders = True
+            self._lane_of(partition).has_new_leaders = True
             return
         saved = self._saved.get(partition)
         if saved is None or saved.leader_epoch != partition.leader_epoch or self._is_outdated(saved, partition):
@@ -266,7 +307,7 @@ class Backups:
 
 def _needs_backup(partition: Partition) -> bool:
     """A restore aborts all open transactions, so it needs nothing of their coordinators."""
-    return partition.is_compacted and partition.tp.topic != TRANSACTIONS_TOPIC and partition.damage is None
+    return partition.is_compacted and partition.tp.topic != TRANSACTIONS_TOPIC
 
 
 def _configured(image: Image) -> tuple[int, ...]:

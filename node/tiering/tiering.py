@@ -109,7 +109,7 @@ class Tiering(Listener):
     @property
     def lag_s(self) -> float:
         now = self._clock.now()
-        return max((log.lag_s(now) for log in self.led.values()), default=0.0)
+        return max([self._backups.lag_s, *(log.lag_s(now) for log in self.led.values())])
 
     # --- the partitions
 

@@ -21,6 +21,7 @@ from quorumlog.metadata.access.entries import Acl
 from quorumlog.node.__main__ import main
 from quorumlog.node.config import load_config
 from quorumlog.node.restore import copying, restoration
+from quorumlog.node.restore.report import Report
 from quorumlog.testing import Cluster, LocalClusterError, MemoryObjects, ObjectFaults
 from quorumlog.wire.acls import Operation, PatternType, Permission, ResourceType
 from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded, write
@@ -122,6 +123,9 @@ def test_a_restored_cluster_has_everything_at_its_offsets(lost, nodes):
         assert (admin.acls.describe(), list(admin.users.all())) == ([RULE], ["ann"])
         assert [one.value for one in admin.quotas.describe({"user": "ann"})] == [1000]
         assert Registry(cluster.schema_registry_url.split(",")).get("subjects", "orders-value", "versions", 1)["id"] == 2
+        registry = Registry(cluster.schema_registry_url.split(","))
+        ids = [registry.send("POST", "subjects", one, "versions", body={"schema": f'"{one}"'})["id"] for one in ("int", "long")]
+        assert ids == [1, 10_003], "restored records may name the ids after the last one that was saved"
         assert admin.groups.offsets("billing") == {ORDERS: 17, PRICES: 5}
         uploaded = [one for one in read(cluster, "orders", isolation="read_uncommitted") if one[0] == 0][-1]
         assert (uploaded[4][:3], admin.groups.offsets("ahead")) == (b"cut", {ORDERS: uploaded[1] + 1, SCRATCH: 0})
@@ -178,6 +182,15 @@ def files(directory):
     return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
+def test_the_report_shows_how_far_the_records_reach(restore, lost):
+    topics = {one["topic"]: one["partitions"] for one in json.loads(restore("--dry-run", "-o", "json").stdout)["topics"]}
+    assert [one["newest_ms"] for one in topics["aged"]] == [lost.records["aged"][0][2]]
+    partitions = [{"newest_ms": ms, "start_offset": 0, "end_offset": 1} for ms in (1 << 62, None, 86_400_000)]
+    topic = {"topic": "orders", "from": "tiered", "bytes": 0, "partitions": partitions}
+    *_, row = Report("old", "a", "b", [1], 0, 0, 0, 0, [topic], [], [], []).lines()
+    assert row.endswith(f"1970-01-02T00:00:00Z to {1 << 62} ms; none in 1")
+
+
 def test_a_dry_run_reports_and_writes_nothing(restore, tmp_path):
     result = restore("--dry-run", "--output=json")
     report = json.loads(result.stdout)
@@ -208,6 +221,9 @@ def test_a_target_that_is_not_new_is_refused(restore, tmp_path, lost):
         assert result.exit_code == 1
         return result.stderr
 
+    (tmp_path / "link").symlink_to(tmp_path / "old")
+    assert "overlaps" in refusal(remote_storage_url=tmp_path / "link")
+    (tmp_path / "new" / "lost+found").mkdir(parents=True)
     assert "set remote_storage_url" in refusal(remote_storage_url="")
     for url in (tmp_path / "old", tmp_path / "old" / "below", f"file://{tmp_path}"):
         assert "overlaps" in refusal(remote_storage_url=url)

@@ -1,0 +1,156 @@
+"""Mistakes in the set-up, stores that work only in part, and what must survive them."""
+
+import asyncio
+import time
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+from confluent_kafka import AcknowledgeType, ShareConsumer
+
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.diagnosis.health import check_health
+from quorumlog.admin.schemas.registry import Registry
+from quorumlog.admin.tiers import STORE
+from quorumlog.host.objects import ObjectStoreError
+from quorumlog.local.memory import machine
+from quorumlog.node.config import load_config
+from quorumlog.node.restore.restoration import Choice, Restoration
+from quorumlog.testing import Cluster, MemoryObjects
+from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded, write
+
+JOBS = TopicPartition("jobs", 0)
+
+
+def copy_of(store, marker):
+    """When the metadata has this text."""
+    until(lambda: any(marker in data for key, data in dict(store.objects).items() if "metadata/" in key), "the metadata")
+    old = MemoryObjects()
+    old.objects = dict(store.objects)
+    return old
+
+
+def register(cluster, name):
+    Registry(cluster.schema_registry_url.split(",")).send("POST", "subjects", name, "versions", body={"schema": f'"{name}"'})
+
+
+def test_health_names_a_node_without_the_store(monkeypatch):
+    node = machine.Node
+
+    def without_store(config, host, **options):
+        if config.node_id == 4:  # no voter, so never the controller
+            config, host = replace(config, remote_storage_url=""), replace(host, object_store=None)
+        return node(config, host, **options)
+
+    monkeypatch.setattr(machine, "Node", without_store)
+    with Cluster(4, settings=QUICK, object_store=MemoryObjects()) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        warnings = ["node 4 saves nothing to the object store: it has no remote_storage_url"]
+        until(lambda: (found := check_health(admin)).healthy and found.warnings == warnings, "the warning")
+        cluster.create_topic("orders", configs=TIERED)
+        reason = "node 4 cannot use the object store: it has no remote_storage_url"
+        until(lambda: any(one.startswith(reason) for one in check_health(admin).reasons), "the reason")
+
+
+def test_a_back_up_that_does_not_end_delays_neither_groups_nor_schemas():
+    store = MemoryObjects()
+    put = store.put
+
+    async def slow_for_large(key, data, **options):
+        await asyncio.sleep(3600 if len(data) > 200_000 else 0)
+        await put(key, data, **options)
+
+    store.put = slow_for_large
+    with Cluster(1, settings=QUICK, object_store=store) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        cluster.create_topic("jobs", configs={"cleanup.policy": "compact"})
+        write(cluster, "jobs", [(b"key", bytes(300_000))])
+        until(lambda: admin.configs.state(Resource.broker(1), STORE, node=1)["lag_ms"] > 300, "the age of the back-up")
+        register(cluster, "int")
+        admin.groups.commit("billing", {JOBS: 1})
+        for topic in ("_schemas", "__consumer_offsets"):
+            until(lambda topic=topic: is_backed_up(admin, store, topic), topic)
+        assert not is_backed_up(admin, store, "jobs")
+
+
+@pytest.mark.slow
+def test_schemas_are_saved_without_waiting_for_the_interval():
+    store = MemoryObjects()
+    settings = {**QUICK, "remote_upload_interval_ms": 3_600_000}
+    with Cluster(1, settings=settings, object_store=store) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        for name in ("int", "long"):
+            register(cluster, name)
+            assert until(lambda: is_backed_up(admin, store, "_schemas"), name)
+
+
+def test_the_metadata_is_not_written_again_because_deletes_are_denied():
+    store, denied = MemoryObjects(), []
+    delete = store.delete
+
+    async def deny(key):
+        denied.append(key)
+        raise ObjectStoreError("access is denied")
+
+    with Cluster(1, settings=QUICK, object_store=store) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        copy_of(store, b"")
+        store.delete = deny
+        cluster.create_topic("orders")
+        copy_of(store, b"orders")
+        until(lambda: len(denied) > 3, "some attempts")
+        puts, attempts = store.requests["put"], len(denied)
+        until(lambda: len(denied) > attempts + 3, "more attempts")
+        assert (store.requests["put"], check_health(admin).healthy) == (puts, False)
+        store.delete = delete
+        until(lambda: check_health(admin).healthy and sum("metadata/" in key for key in dict(store.objects)) == 1, "the deletion")
+
+
+def test_a_topic_whose_uploads_were_stopped_is_named_as_not_restored():
+    store = MemoryObjects()
+    with Cluster(1, settings=QUICK, object_store=store) as cluster:
+        cluster.create_topic("orders", configs={**TIERED, "local.retention.ms": -2, "remote.log.copy.disable": "true"})
+        old = copy_of(store, b"orders")
+    settings = {"node_id": "1", "cluster_id": "new", "voters": "1@127.0.0.1:1", "data_dir": "x"}
+    restoration = Restoration(load_config(environment={}, overrides=settings), Choice(), old=old, new=MemoryObjects())
+    asyncio.run(restoration.prepare(None, wall_ms=0))
+    assert restoration.report.left_out == ["the records that topic orders got while it had remote.log.copy.disable=true"]
+
+
+def work(cluster, count):
+    """Rejects the bad jobs among the next ones, and accepts the others."""
+    settings = {"group.id": "workers", "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 20}
+    found, deadline = [], time.monotonic() + TIMEOUT_S
+    with closing(ShareConsumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})) as consumer:
+        consumer.subscribe(["jobs"])
+        while len(found) < count:
+            assert time.monotonic() < deadline, found
+            for job in consumer.poll(0.1):
+                found.append(job.value())
+                consumer.acknowledge(job, AcknowledgeType.REJECT if b"bad" in job.value() else AcknowledgeType.ACCEPT)
+        assert not any(consumer.commit_sync(TIMEOUT_S).values())
+    return found
+
+
+@pytest.mark.slow
+def test_a_share_group_reads_tiered_records_and_continues_after_a_restore():
+    store = MemoryObjects()
+    group = {
+        "share.auto.offset.reset": "earliest",
+        "errors.deadletterqueue.topic.name": "dlq.jobs",
+        "errors.deadletterqueue.copy.record.enable": "true",
+    }
+    with Cluster(1, settings=QUICK, object_store=store) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        cluster.create_topic("jobs", configs=TIERED)
+        cluster.create_topic("dlq.jobs", configs={**TIERED, "errors.deadletterqueue.group.enable": "true"})
+        cluster.configure_group("workers", group)
+        write(cluster, "jobs", [(None, b"0"), (None, b"bad 1"), (None, b"2")])
+        wait_uploaded(admin, "jobs", is_deleted_locally=True)
+        assert work(cluster, 3) == [b"0", b"bad 1", b"2"]
+        until(lambda: admin.shares.starts(["workers"])["workers"][JOBS].offset == 3, "the letter")
+        write(cluster, "jobs", [(None, b"bad 3"), (None, b"4")])
+        for topic in ("jobs", "dlq.jobs"):
+            wait_uploaded(admin, topic)
+        until(lambda: is_backed_up(admin, store, "__consumer_offsets"), "the group")
+        old = copy_of(store, b"workers")
+    with Cluster(3, settings=QUICK, object_store=MemoryObjects(), restore_from=old) as cluster:
+        assert work(cluster, 2) == [b"bad 3", b"4"]
+        until(lambda: len(read(cluster, "dlq.jobs")) > 1, "the second letter")
+        assert [one[4] for one in read(cluster, "dlq.jobs")] == [b"bad 1", b"bad 3"]
