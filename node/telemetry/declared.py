@@ -136,7 +136,7 @@ SECTIONS: dict[str, tuple[Metric, ...]] = {
         _counter("remote.downloaded", "Bytes of objects that were downloaded", BYTES, kafka="RemoteFetchBytesPerSec"),
         _gauge("remote.size", "Bytes of records of led partitions in the object store", BYTES, kafka="RemoteLogSizeBytes"),
         _gauge("remote.lag", "Bytes of records of led partitions that wait for their upload", BYTES, kafka="RemoteCopyLagBytes"),
-        _gauge("remote.wait", "Time for which the oldest of these records has waited", SECONDS),
+        _gauge("remote.wait", "Time for which the oldest of these records, or a back-up, has waited", SECONDS),
         _gauge("remote.cache", "Bytes of downloaded objects on the disk", BYTES),
     ),
     "Disk": (
