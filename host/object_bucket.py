@@ -35,6 +35,7 @@ _ONE_WORD_VARIABLES = {
     "az": re.compile(r"AZURE_(STORAGE_)?(ACCOUNT_NAME|(ACCOUNT|ACCESS|SAS)_KEY|(SAS_)?TOKEN|CLIENT_(ID|SECRET)|TENANT_ID)"),
 }
 _QUERY = re.compile(r"(https?://[^\s?]*)\?\S*")  # a shared access signature of Azure is a query
+_SIGNATURE = re.compile(r"(?<=Signature=)\w+")  # with it, the request could be sent again
 _XML = re.compile(r"<Code>(.*?)</Code>(?:\s*<Message>([^<\n]*))?")
 
 
@@ -50,6 +51,7 @@ class BucketObjects:
         config = {**url.options, **credentials}
         endpoint = _endpoint(url.scheme, config)
         if url.scheme == "s3" and endpoint:
+            _check_place_of_bucket(url.bucket, endpoint, config)
             _require_keys(self.url, endpoint, config)
             config["endpoint"] = endpoint
         timeout = timedelta(seconds=timeout_s)
@@ -130,7 +132,7 @@ class BucketObjects:
             text = f"{text}: {reasons[-1]}"
         for secret in self._secrets:
             text = text.replace(secret, "[hidden]")
-        return " ".join(_QUERY.sub(r"\1", text).split())[:CAUSE_LENGTH_MAX]
+        return " ".join(_SIGNATURE.sub("[hidden]", _QUERY.sub(r"\1", text)).split())[:CAUSE_LENGTH_MAX]
 
 
 def _check_environment(scheme: str) -> None:
@@ -149,10 +151,24 @@ def _endpoint(scheme: str, config: Mapping[str, str]) -> str:
     return endpoint
 
 
+def _is_on(config: Mapping[str, str], name: str) -> bool:
+    return config.get(name, os.environ.get(f"AWS_{name.upper()}", "")).lower() in ("true", "1", "on", "yes", "y")
+
+
+def _check_place_of_bucket(bucket: str, endpoint: str, config: Mapping[str, str]) -> None:
+    """With these mistakes the server would take the prefix for the bucket, or the bucket for a part of the prefix."""
+    parts = urlsplit(endpoint)
+    if _is_on(config, "virtual_hosted_style_request"):
+        if not f"{parts.hostname}.".startswith(f"{bucket.lower()}."):
+            raise ObjectStoreError(f"with virtual_hosted_style_request, write the endpoint as {parts.scheme}://{bucket}.HOST")
+    elif parts.path.strip("/") == bucket:
+        raise ObjectStoreError(f"write the endpoint without /{bucket}: the URL names the bucket already")
+
+
 def _require_keys(url: str, endpoint: str, config: Mapping[str, str]) -> None:
     """Without keys obstore asks Amazon's metadata service, whose credentials are of no use for another server."""
     names = ("access_key_id", "web_identity_token_file", "container_credentials_full_uri")
     has_keys = any(config.get(name) or os.environ.get(f"AWS_{name.upper()}") for name in names)
     is_amazon = (urlsplit(endpoint).hostname or "").endswith((".amazonaws.com", ".amazonaws.com.cn"))
-    if not (has_keys or is_amazon or config.get("skip_signature") == "true"):
+    if not (has_keys or is_amazon or _is_on(config, "skip_signature")):
         raise ObjectStoreError(f"{url} needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")

@@ -10,6 +10,7 @@ import threading
 import uuid
 import weakref
 from contextlib import closing
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
@@ -118,6 +119,8 @@ def test_a_directory_does_not_load_obstore(tmp_path):
         ("s3://a/b?region=x?endpoint=http://127.0.0.1:1", "NAME=VALUE&NAME=VALUE"),
         ("az://a/b?endpoint=http://127.0.0.1:1/?sig=hunter2", "option endpoint"),
         ('gs://a/b?service_account={"private_key":"hunter2"}', "option service_account"),
+        ("s3://a/b?endpoint=http://127.0.0.1:1&virtual_hosted_style_request=True", "endpoint as http://a.HOST"),
+        ("s3://a/b?endpoint=http://127.0.0.1:1/a/", "endpoint without /a"),
         ("s3://a/b/../c", "a prefix consists"),
         ("file://bucket/a", "file:///path"),
     ],
@@ -283,3 +286,20 @@ def test_a_node_refuses_what_would_be_a_relative_directory(url):
     with pytest.raises(ConfigError, match="must begin with s3://") as raised:
         load_config(environment={}, overrides=settings)
     assert "hunter2" not in str(raised.value)
+
+
+def test_a_server_that_repeats_the_request_reveals_neither_key_nor_signature():
+    sent = []
+
+    class Echo(BaseHTTPRequestHandler):
+        def do_GET(self):
+            sent.append(self.headers["authorization"])
+            self.send_response(403)
+            self.end_headers()
+            self.wfile.write(f"<Code>Denied</Code><Message>{sent[0]}</Message>".encode())
+
+    with HTTPServer(("127.0.0.1", 0), Echo) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        with pytest.raises(ObjectStoreError, match="Denied: AWS4") as raised:
+            run(open_object_store(f"s3://a/b?endpoint=http://127.0.0.1:{server.server_port}/", KEYS).get("key"))
+    assert KEYS["access_key_id"] not in str(raised.value) and sent[0][-64:] not in str(raised.value)

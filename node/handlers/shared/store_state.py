@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from quorumlog.metadata.configs.setting import ConfigDescription
+from quorumlog.metadata.configs.topic import REMOTE_ENABLE
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.remote_logs import REMOTE_ENABLE
 
 from ...tiering.tiering import Tiering
 from .states import state_named
