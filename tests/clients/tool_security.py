@@ -7,6 +7,7 @@ from functools import partial
 from tests.clients.access import Access
 from tests.clients.stage import eventually
 from tests.clients.tools import Bench, holds
+from tests.cluster.group_settings import configure_group
 from tests.cluster.libraries import Confluent, Message, Refused
 
 CONFIGS = "kafka.admin.ConfigCommand"
@@ -37,6 +38,22 @@ def permissions(at: Bench) -> None:
         "--list", "--principal", "User:alice", "--topic", topic, "--resource-pattern-type", "match"
     )
     assert not _may_write(alice, topic)
+
+
+def share_permissions(at: Bench) -> None:
+    """A member of a share group is told which permission it lacks. READ on its group and its topic are enough."""
+    topic, group = at.topic("tool-share-acls"), "tool-share-acls"
+    configure_group(at.peer.bootstrap_servers, group, {"share.auto.offset.reset": "earliest"})
+    at.reference.produce(topic, [Message(b"the job")])
+    how = ("--topic", topic, "--group", group, "--max-messages", "1", "--timeout-ms", "60000")
+    read = partial(at.ask, "consumer.ConsoleShareConsumer", *how, access=_user(at, "erin"), status=None)
+    allow = partial(at.ask, "AclCommand", "--add", "--allow-principal", "User:erin", "--operation")
+    allow("Describe", "--topic", topic)
+    holds(read(), r"GroupAuthorizationException")
+    allow("Read", "--group", group)
+    holds(read(), r"TopicAuthorizationException")
+    allow("Read", "--topic", topic)
+    holds(read(), r"the job")
 
 
 def _user(at: Bench, name: str) -> Access:
@@ -103,6 +120,7 @@ def tokens(at: Bench) -> None:
 
 WORKS: dict[str, Callable[[Bench], None]] = {
     "kafka-acls": permissions,
+    "kafka-acls: a member of a share group": share_permissions,
     "kafka-configs: credentials of users": credentials,
     "kafka-configs: quotas of users, clients and addresses": quotas,
     "kafka-delegation-tokens": tokens,
