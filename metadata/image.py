@@ -143,6 +143,7 @@ class Bucket:
 
     bucket_id: UUID
     is_claimed: bool  # the store has an object with this id
+    is_behind: bool = False  # the store had newer metadata of this cluster: it has lost some, or is a copy of another
 
 
 @dataclass(frozen=True, slots=True)

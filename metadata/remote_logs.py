@@ -25,8 +25,9 @@ def decide(draft: Draft, request: ClaimBucket | ExtendRemote | TrimRemote) -> Do
     _check_level(draft.image, ErrorCode.unsupported_version)
     if isinstance(request, ClaimBucket):
         held = draft.image.bucket
-        if held is None or (held.bucket_id == request.bucket.bucket_id and request.bucket.is_claimed > held.is_claimed):
-            draft.add(BucketRecord(request.bucket))
+        new_bucket = request.bucket
+        if held is None or (held.bucket_id == new_bucket.bucket_id and new_bucket.is_claimed and new_bucket != held):
+            draft.add(BucketRecord(new_bucket))
         return Done()
     old = _held(draft, request.topic_id, request.partition, request.leader_epoch)
     new = _extended(old, request) if isinstance(request, ExtendRemote) else _starting_at(old, request.start_offset)

@@ -309,12 +309,14 @@ class LevelRecord(_message.Message):
     def __init__(self, level: _Optional[int] = ...) -> None: ...
 
 class Bucket(_message.Message):
-    __slots__ = ("bucket_id", "is_claimed")
+    __slots__ = ("bucket_id", "is_claimed", "is_behind")
     BUCKET_ID_FIELD_NUMBER: _ClassVar[int]
     IS_CLAIMED_FIELD_NUMBER: _ClassVar[int]
+    IS_BEHIND_FIELD_NUMBER: _ClassVar[int]
     bucket_id: bytes
     is_claimed: bool
-    def __init__(self, bucket_id: _Optional[bytes] = ..., is_claimed: _Optional[bool] = ...) -> None: ...
+    is_behind: bool
+    def __init__(self, bucket_id: _Optional[bytes] = ..., is_claimed: _Optional[bool] = ..., is_behind: _Optional[bool] = ...) -> None: ...
 
 class BucketRecord(_message.Message):
     __slots__ = ("bucket",)

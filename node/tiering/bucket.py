@@ -3,11 +3,15 @@
     no bucket in the image -> the controller records a random id -> writes owners/ID, if the prefix is unused -> records that
 
 This refuses a second cluster on the same prefix, and a node whose URL names another store than that of the others.
+
+A cluster that has lost committed metadata, or was started from a copy of all disks, has the same id. It would take newer objects
+for orphans. Each process therefore compares the quorum's index with that of the metadata in the store, before its first write.
 """
 
 import asyncio
 import json
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import replace
 from typing import TypeVar
 from uuid import UUID
 
@@ -16,8 +20,9 @@ from quorumlog.host.sleep import sleep
 from quorumlog.metadata.features import TIERS
 from quorumlog.metadata.image import Bucket as Claim
 from quorumlog.metadata.requests import ClaimBucket
+from quorumlog.partitions.remote.backup import BACKUPS, METADATA, parse_metadata_key
 from quorumlog.partitions.remote.layout import MANIFESTS, OWNERS, TOPICS, owner_key
-from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..controller.client import ControllerClient
 from ..controller.cluster_view import ClusterView
@@ -97,10 +102,32 @@ class Bucket:
             await self.store.size(own)
         except NoSuchObject:
             raise Refused(f"{url} lacks {own}, so it is not this cluster's store: check remote_storage_url") from None
-        self._seen = claim
+        if claim.is_behind or self._seen != claim:
+            await self._check_not_behind(claim)
+        self._seen = replace(claim, is_behind=False)
+
+    async def barrier(self) -> int:
+        """An index that covers all that was committed before this call. Raises ClusterError."""
+        if (claim := self._cluster.image.bucket) is None:
+            raise ClusterError(ErrorCode.unsupported_version, "the cluster has no bucket any more")
+        unchanged = ClaimBucket(replace(claim, is_claimed=False))  # the controller never takes a claim back
+        return (await self._controller.answer(unchanged, timeout_s=CONTROLLER_TIMEOUT_S)).index
+
+    async def _check_not_behind(self, claim: Claim) -> None:
+        """The refusal is recorded, because the index catches up. It lasts until an operator has removed the newer metadata."""
+        saved = [key.image_index for found in await self.store.list(METADATA) if (key := parse_metadata_key(found.key))]
+        is_behind = bool(saved) and (claim.is_behind or max(saved) > await self.barrier())
+        if is_behind != claim.is_behind:
+            await self._record(replace(claim, is_behind=is_behind))
+        if is_behind:
+            raise Refused(
+                f"{self.store.url} has newer metadata than this cluster, which has lost some or is a copy of another cluster. "
+                "Nothing is written or deleted there: see ObjectStoreFails in the runbook"
+            )
 
     async def _claim(self, claim: Claim) -> None:
-        if await self.store.folders(TOPICS) and self._cluster.image.bucket == claim:
+        is_used = await self.store.folders(TOPICS) or await self.store.folders(BACKUPS) or await self.store.list(METADATA)
+        if is_used and self._cluster.image.bucket == claim:
             raise Refused(f"{self.store.url} has the records of another cluster: give each cluster a prefix of its own")
         if self._is_controller():
             await self.store.put(owner_key(claim.bucket_id), json.dumps({"cluster_id": self._cluster.image.cluster_id}).encode())

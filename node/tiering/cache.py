@@ -23,6 +23,7 @@ from quorumlog.partitions.remote.tier import Cached
 from quorumlog.partitions.results import Elsewhere
 
 from ..replication.cold_reads import ColdReads
+from ..retry import pause_after
 from ..tasks import Tasks
 from .health import Health
 
@@ -33,7 +34,8 @@ IN_USE_S = 1.0  # after its last use, an object is not evicted for so long
 KEPT_FROM_PREFETCH_S = 10.0  # the same if the room is only for a guess
 UNREAD_S = 10.0  # the same until the reader that wanted it has returned; also the longest wait of the first one for room
 PAUSE_S = 0.25  # after a failure, or if there is no room
-FAILURE_KEPT_S = 60.0
+PAUSE_MAX_S, DAMAGE_PAUSE_MAX_S = 2.0, 60.0  # after requests that failed; after downloads that were in vain
+FAILURE_KEPT_S = 60.0  # after its pause
 
 
 @dataclass(slots=True, eq=False)
@@ -67,7 +69,7 @@ class Cache:
         self._without_room: dict[Callable[[], None], None] = {}
         self._waker: asyncio.TimerHandle | None = None
         self._first: _Wanted | None = None  # gets the next room; otherwise small objects and guesses would take it all
-        self._failed_at = 0.0
+        self._failed: dict[str, tuple[int, float]] = {}  # by key: failures in a row, and the end of the pause
         self._downloading_bytes = 0
         self.size = self.downloaded_bytes = 0
 
@@ -77,6 +79,9 @@ class Cache:
 
     def find(self, key: str, segment: RemoteSegment, on_change: Callable[[], None]) -> Cached | Elsewhere:
         """If the object is not here, `on_change` is called when it is worth trying again."""
+        if key in self._failed and self._now() < self._failed[key][1]:
+            self._wake_later(on_change)
+            return Elsewhere.arriving(key, partial(sleep, PAUSE_S))
         entry = self._entries.get(key) or (self._begin(key, segment, IN_USE_S) if self._first is None else None)
         if entry is None:
             self._wait_for_room(key, segment, on_change)
@@ -88,9 +93,7 @@ class Cache:
         """False if there is no room. It leaves half of the downloads to readers that are waiting."""
         if key in self._entries:
             return True
-        may_begin = (
-            self._first is None and 2 * self._downloading_bytes < DOWNLOAD_BYTES_MAX and self._health.error_of(self) is None
-        )
+        may_begin = self._first is None and 2 * self._downloading_bytes < DOWNLOAD_BYTES_MAX and key not in self._failed
         return may_begin and self._begin(key, segment, KEPT_FROM_PREFETCH_S) is not None
 
     def release(self, key: str, *, is_damaged: bool) -> None:
@@ -103,8 +106,12 @@ class Cache:
 
     def forget_old_failure(self) -> None:
         """The reader that met it may be gone."""
-        if self._now() - self._failed_at > FAILURE_KEPT_S:
-            self._health.on_end(self)
+        for key in [key for key, (_, until) in self._failed.items() if self._now() - until > FAILURE_KEPT_S]:
+            self._end_failure(key)
+
+    def _end_failure(self, key: str) -> None:
+        self._failed.pop(key, None)
+        self._health.on_end(key)
 
     def close(self) -> None:
         self._first = None
@@ -119,6 +126,9 @@ class Cache:
     def _wait_for_room(self, key: str, segment: RemoteSegment, on_change: Callable[[], None]) -> None:
         if self._first is None:
             self._first = _Wanted(key, segment, self._now(), on_change)
+        self._wake_later(on_change)
+
+    def _wake_later(self, on_change: Callable[[], None]) -> None:
         self._without_room[on_change] = None
         if self._waker is None:
             self._wake_in(PAUSE_S)
@@ -173,11 +183,12 @@ class Cache:
             contents = await self._thread.run(partial(self._write, entry, data))
             entry.cached = Cached(self._opened(entry, contents), contents)
             entry.used_at = self._now() + (0 if entry.on_end is None else UNREAD_S - IN_USE_S)
-            self._health.on_end(self)
+            self._end_failure(key)
         except (ObjectStoreError, CorruptObject, StorageError) as error:
-            self._failed_at = self._now()
-            self._health.on_failure(self, f"{key} is damaged: {error}" if isinstance(error, CorruptObject) else error)
-            await sleep(PAUSE_S)
+            failures = self._failed.get(key, (0, 0.0))[0] + 1
+            longest_s = PAUSE_MAX_S if isinstance(error, ObjectStoreError) else DAMAGE_PAUSE_MAX_S
+            self._failed[key] = failures, self._now() + pause_after(failures, first_pause_s=PAUSE_S, longest_pause_s=longest_s)
+            self._health.on_failure(key, f"{key} is damaged: {error}" if isinstance(error, CorruptObject) else error)
             self._remove(key)
         self._downloading_bytes -= entry.segment.object_size
         entry.ended.set()

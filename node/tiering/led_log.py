@@ -21,7 +21,7 @@ from quorumlog.metadata.requests import ExtendRemote, Request, TrimRemote
 from quorumlog.partitions.log.residence import Brought
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.producers.aborted import AbortedTransaction
-from quorumlog.partitions.remote.layout import Stamp, manifest_name, partition_directory
+from quorumlog.partitions.remote.layout import MANIFESTS, Stamp, manifest_name, newest_manifests, partition_directory
 from quorumlog.partitions.remote.manifest import NO_STAMP, PAGE_ENTRIES, Manifest, RemoteSegment, completed, decode_head
 from quorumlog.partitions.remote.orphans import unlisted
 from quorumlog.partitions.remote.retention import total_start
@@ -129,13 +129,15 @@ class LedLog:
         return held if held is not None and held.stamp == stamp else None
 
     async def _load(self) -> None:
-        shared, store, recorded = self._shared, self._shared.bucket.store, self._recorded
+        shared, recorded = self._shared, self._recorded
         key = self._directory + manifest_name(Stamp(*recorded.manifest))
         try:
             async with shared.loads:
-                head = decode_head(await store.get(key))
-                pages = await each(store.get, [self._directory + page.name for page in head.pages])
-                self._adopt(await shared.thread.run(partial(completed, head, pages)))
+                try:
+                    self._adopt(await self._read_manifest(key))
+                except NoSuchObject:
+                    if not await self._record_successor(recorded):
+                        raise
             shared.health.on_end(self)
         except (ObjectStoreError, CorruptObject) as error:
             shared.health.on_failure(self, f"{key} is damaged: {error}" if isinstance(error, CorruptObject) else error)
@@ -145,6 +147,33 @@ class LedLog:
         self._loading = None
         self._loaded.set()
         self._wake_readers()
+
+    async def _read_manifest(self, key: str) -> Manifest:
+        store = self._shared.bucket.store
+        head = decode_head(await store.get(key))
+        pages = await each(store.get, [self._directory + page.name for page in head.pages])
+        return await self._shared.thread.run(partial(completed, head, pages))
+
+    async def _record_successor(self, recorded: RemoteLog) -> bool:
+        """The metadata may have lost its last entries. Record the manifest that replaced this one, if the log agrees."""
+        bucket, log = self._shared.bucket, self.partition.log
+        keys = [found.key for found in await bucket.store.list(self._directory + MANIFESTS)]
+        stamp = max(newest_manifests(keys).values(), default=NO_STAMP)
+        if not bucket.is_ours or not recorded.manifest < stamp < (self.leader_epoch, 0):
+            return False
+        newer = await self._read_manifest(self._directory + manifest_name(stamp))
+        end = newer.end_offset
+        if end > log.end_offset or (end > log.start_offset and log.epochs.epoch_at(end - 1) != newer.last_epoch):
+            return False
+        request = ExtendRemote(
+            self.partition.topic_id, self.partition.tp.partition, self.leader_epoch, *recorded.manifest, newer.summary()
+        )
+        try:
+            await self._request(request)
+        except ClusterError:
+            return False
+        self._adopt(newer)
+        return True
 
     def _adopt(self, manifest: Manifest) -> None:
         if self._tier.manifest is None or self._tier.manifest.stamp < manifest.stamp:
@@ -166,11 +195,10 @@ class LedLog:
             return False
         if (manifest := self._current()) is None:
             self.manifest()
-            return False
         if now >= self._trim_at and self._retained_from(manifest) <= self._tier.start_offset:
             self._trim_at = now + self._shared.config.retention_check_interval_ms / 1000
-        if now >= self._trim_at:
-            return True
+        if now >= self._trim_at or manifest is None:
+            return now >= self._trim_at
         is_outdated = manifest.stamp != NO_STAMP and (manifest.start_offset < self._tier.start_offset or now >= self._sweep_at)
         return self._shared.bucket.is_ours and (is_outdated or self._should_upload(self._tier.upload_offset, now))
 
@@ -192,10 +220,12 @@ class LedLog:
             return False
         return now - since >= config.remote_upload_interval_ms / 1000 or self._waiting_bytes(offset) >= config.remote_object_bytes
 
-    def _retained_from(self, manifest: Manifest) -> Offset:
-        partition, retained = self.partition, manifest.starting_at(self._tier.start_offset)
-        wall_ms = self._shared.clock.wall_ms()
-        return total_start(retained, partition.log.segments, partition.config, limit=partition.kept_from, wall_ms=wall_ms)
+    def _retained_from(self, manifest: Manifest | None) -> Offset:
+        """Without the manifest the age of the remote records is unknown, but the local ones alone may exceed the size."""
+        partition, wall_ms = self.partition, self._shared.clock.wall_ms()
+        config = partition.config if manifest else replace(partition.config, retention_ms=-1)
+        retained = (manifest or Manifest(partition.tp.topic)).starting_at(self._tier.start_offset)
+        return total_start(retained, partition.log.segments, config, limit=partition.kept_from, wall_ms=wall_ms)
 
     def _pause_s(self, failures: int) -> float:
         interval_s = self._shared.config.remote_check_interval_ms / 1000
@@ -217,13 +247,14 @@ class LedLog:
                 shared.health.on_failure(self, error)
         else:
             self._failures = 0
-            shared.health.on_end(self)
+            if self._current() is not None:  # otherwise the failure is that of its load
+                shared.health.on_end(self)
         self._is_working = False
         shared.replicas.effects.perform(self.partition)
 
     async def _trim(self) -> None:
         now, manifest = self._shared.clock.now(), self._current()
-        if manifest is not None and now >= self._trim_at:
+        if now >= self._trim_at:
             if (offset := self._retained_from(manifest)) > self._tier.start_offset:
                 await self._request(TrimRemote(self.partition.topic_id, self.partition.tp.partition, self.leader_epoch, offset))
             self._trim_at = now + self._shared.config.retention_check_interval_ms / 1000
@@ -270,7 +301,8 @@ class LedLog:
 
     async def _read_objects(self, offset: Offset) -> list[Packed]:
         objects: list[Packed] = []
-        while len(objects) < OBJECTS_AT_ONCE and self._should_upload(offset, self._shared.clock.now()):
+        count = 1 if self._failures else OBJECTS_AT_ONCE  # on a slow link, several at once could all time out
+        while len(objects) < count and self._should_upload(offset, self._shared.clock.now()):
             if (packed := await self._read_object(offset)) is None:
                 break
             objects.append(packed)

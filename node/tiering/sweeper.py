@@ -10,14 +10,12 @@ from quorumlog.host.objects import ObjectStoreError
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.records import Record, RemoteRecord, RemoveTopic
-from quorumlog.metadata.requests import ClaimBucket
 from quorumlog.partitions.remote.layout import TOPICS, partition_directory, topic_directory
 from quorumlog.partitions.remote.orphans import abandoned, has_manifest
 from quorumlog.wire.errors import ClusterError
 
-from ..controller.client import ControllerClient
 from ..controller.cluster_view import ClusterView
-from .bucket import CONTROLLER_TIMEOUT_S, Bucket
+from .bucket import Bucket
 from .health import Health
 
 logger = logging.getLogger(__name__)
@@ -32,11 +30,10 @@ class Sweeper:
         self,
         bucket: Bucket,
         cluster: ClusterView,
-        controller: ControllerClient,
         health: Health,
         is_controller: Callable[[], bool],
     ) -> None:
-        self._bucket, self._cluster, self._controller, self._health = bucket, cluster, controller, health
+        self._bucket, self._cluster, self._health = bucket, cluster, health
         self._is_controller = is_controller
         self._is_due = True
 
@@ -78,12 +75,9 @@ class Sweeper:
 
     async def _is_image_current(self) -> bool:
         """Whether the image has all that was committed before this call. An older one may lack a new topic."""
-        claim = self._cluster.image.bucket
-        if claim is None:
-            return False
-        answer = await self._controller.answer(ClaimBucket(claim), timeout_s=CONTROLLER_TIMEOUT_S)  # it changes nothing
-        self._is_due |= self._cluster.image.index < answer.index
-        return self._cluster.image.index >= answer.index
+        index = await self._bucket.barrier()
+        self._is_due |= self._cluster.image.index < index
+        return self._cluster.image.index >= index and self._bucket.is_ours
 
     async def _folders_to_list(self, topic_id: UUID) -> list[str]:
         """The leader of a partition that has a manifest deletes its orphans itself."""

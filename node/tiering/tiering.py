@@ -56,7 +56,7 @@ class Tiering(Listener):
         self.health = health = Health(clock.now)
         self.bucket = Bucket(store, cluster, controller, health, is_controller=is_controller, new_uuid=new_uuid)
         self.cache = cache = Cache(store, disk, downloads, tasks, health, bytes_max=config.remote_cache_bytes)
-        self._sweeper = Sweeper(self.bucket, cluster, controller, health, is_controller)
+        self._sweeper = Sweeper(self.bucket, cluster, health, is_controller)
         interval_s = config.remote_upload_interval_ms / 1000
         self._backups = Backups(self.bucket, health, cluster, replicas, clock, is_controller=is_controller, interval_s=interval_s)
         loads = asyncio.Semaphore(LOADS_MAX)

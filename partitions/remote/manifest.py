@@ -123,7 +123,7 @@ class Manifest:
             self,
             start_offset=offset,
             end_offset=max(offset, self.end_offset),
-            epochs=self.epochs[first_epoch:],
+            epochs=self.epochs[first_epoch:] if offset < self.end_offset else (),  # an unclean leader may go on with older ones
             pages=self.pages[bisect_right(self.pages, offset, key=_END) :],
             segments=self.segments[self.position_of(offset) :],
         )

@@ -171,3 +171,18 @@ async def test_readers_that_return_only_every_few_seconds_get_their_objects() ->
             offsets[partition] = partition.reader.read(offset, max_bytes=5_000).next_offset
             await asyncio.sleep(0.5)
     assert list(offsets.values()) == [30] * 4
+
+
+@on_virtual_time
+async def test_a_damaged_object_is_downloaded_rarely_and_stays_a_failure_beside_sound_ones() -> None:
+    stage = Stage()
+    partition = await stage.topic()
+    stage.fill(partition, 40)
+    await stage.settle()
+    key = stage.keys("segments/")[0]
+    stage.objects.objects[key] = bytes(100_000)
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(stage.read(partition, 0), 300.0)
+    assert stage.tiering.cache.downloaded_bytes < 15 * 100_000
+    assert (await stage.read(partition, 20)).size
+    assert stage.tiering.health.failing_s > 299

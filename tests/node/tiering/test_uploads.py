@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
-from quorumlog.metadata.records import PartitionChange
+from quorumlog.metadata.records import PartitionChange, RemoteRecord
 from quorumlog.metadata.requests import DeleteTopics, TopicReference, TrimRemote
 from quorumlog.node.tiering import led_log
 from quorumlog.partitions.results import OutOfRange, Position
@@ -146,9 +146,10 @@ async def test_the_objects_of_deleted_and_switched_off_topics_are_deleted_and_no
     assert (again.log_end_offset, again.tier.recorded) == (0, None)
 
 
-@pytest.mark.parametrize("removed", ["nothing", "owners/"])
+@pytest.mark.parametrize("removed", ["nothing", "owners/", "s/"])
 @on_virtual_time
 async def test_a_second_cluster_with_the_same_id_changes_nothing_in_the_prefix(removed: str) -> None:
+    """Without the keys that contain `s/`, only the metadata is left."""
     first = Stage()
     first.fill(await first.topic(), 30)
     await first.settle()
@@ -216,3 +217,53 @@ async def test_a_new_replica_skips_what_is_in_the_store_if_local_retention_is_li
         state_of(leader=1, leader_epoch=0, partition_epoch=9, replicas=(1, 2), topic_id=partition.topic_id), 0.0
     )
     assert partition.leader.on_position(2, Position(0, 0, 0, -1), 0.0) == (OutOfRange(start) if start else None)
+
+
+@on_virtual_time
+async def test_a_cluster_with_older_metadata_than_the_store_deletes_nothing_until_an_operator_agrees() -> None:
+    first = Stage()
+    await first.settle(4)
+    older = first.cluster.image
+    first.fill(await first.topic(), 200)
+    await first.settle()
+    await first.tiering.close()
+    before, copy = dict(first.objects.objects), Stage(first.objects, image=older, seed=1)
+    await copy.settle(3)
+    await copy.tiering.close()
+    later = Stage(first.objects, image=replace(copy.cluster.image, index=10_000), seed=2)
+    await later.settle(20)
+    assert (later.tiering.state, later.objects.objects) == ("refused", before)
+    assert "has newer metadata than this cluster" in later.tiering.health.error
+    for key in later.keys("metadata/"):
+        del later.objects.objects[key]
+    await later.settle(20)
+    assert (later.tiering.state, later.keys()) == ("ok", [])
+
+
+@on_virtual_time
+async def test_a_leader_finds_the_manifest_whose_record_the_metadata_has_lost() -> None:
+    stage = Stage()
+    partition = await stage.topic()
+    stage.fill(partition, 30)
+    await stage.settle()
+    older = partition.tier.recorded
+    stage.fill(partition, 30)
+    await stage.settle()
+    data = await stage.read_all(partition)
+    stage.commit([RemoteRecord(partition.topic_id, 0, older), PartitionChange(partition.topic_id, 0, 1, leader_epoch=1)])
+    await stage.settle()
+    assert (stage.tiering.state, partition.log_start_offset, await stage.read_all(partition)) == ("ok", 0, data)
+
+
+@on_virtual_time
+async def test_the_limit_of_size_frees_the_disk_of_a_new_leader_without_its_store() -> None:
+    stage = Stage()
+    partition = await stage.topic(configs=TIERED | {"retention.bytes": "10000"})
+    stage.fill(partition, 30)
+    await stage.settle()
+    stage.objects.faults = ObjectFaults(failing=1)
+    stage.commit([PartitionChange(partition.topic_id, 0, 1, leader_epoch=1)])
+    stage.fill(partition, 100)
+    await stage.settle()
+    assert 10_000 <= partition.size < 11_100
+    assert stage.tiering.state == "failing"

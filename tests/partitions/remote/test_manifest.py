@@ -81,3 +81,8 @@ def test_orphans_are_older_than_the_manifest_and_not_in_it() -> None:
     newer = [f"segments/{5:020d}-{Stamp(2, 8)}", f"manifests/{Stamp(3, 0)}", "notes.txt"]
     keys = [DIRECTORY + name for name in (*recorded.names(), *newer, *reversed(orphans))]
     assert [parse_key(key).name for key in unlisted(keys, recorded)] == orphans
+
+
+def test_after_all_has_expired_an_unclean_leader_may_continue_with_an_older_epoch() -> None:
+    expired = appended(Manifest("orders"), 100, Stamp(5, 1)).starting_at(100)
+    assert expired.with_segment(RemoteSegment(100, 150, 6, 1, 1, 1, 1, 1, 1), [(3, 100)]).summary().last_epoch == 3

@@ -75,10 +75,10 @@ TIERING: tuple[Mutant, ...] = (
         ),
         edit(
             "quorumlog.node.tiering.led_log:LedLog._retained_from",
-            "c3dc947a079c",
+            "3a83f7605713",
             (
-                "partition.config,",
-                "replace(config := partition.config, retention_bytes=min(config.retention_bytes, "
+                "segments, config,",
+                "segments, replace(config, retention_bytes=min(config.retention_bytes, "
                 "max(0, config.retention_bytes - getattr(self, 'vain', 0)))),",
             ),
         ),
