@@ -311,6 +311,10 @@ def _needs_backup(partition: Partition) -> bool:
 
 
 def _configured(image: Image) -> tuple[int, ...]:
-    """A part that has not changed is the same object."""
+    """A part that has not changed is the same object.
+
+    A first upload counts, because a cluster that has lost its record would delete the objects unless the bucket shows the loss.
+    """
     parts = image.topic_names, image.topic_configs, image.broker_configs, image.group_configs, image.access
-    return (*map(id, parts), sum(len(topic.partitions) for topic in image.topics.values()))
+    uploaded = sum(map(len, image.remotes.values()))
+    return (*map(id, parts), uploaded, sum(len(topic.partitions) for topic in image.topics.values()))

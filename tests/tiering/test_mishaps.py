@@ -15,8 +15,11 @@ from quorumlog.admin.schemas.registry import Registry
 from quorumlog.admin.tiers import STORE
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.local.memory import machine
+from quorumlog.metadata.machine import load_image
 from quorumlog.node.config import load_config
 from quorumlog.node.restore.restoration import Choice, Restoration
+from quorumlog.partitions.remote.backup import METADATA_MAGIC
+from quorumlog.partitions.remote.sealed import opened
 from quorumlog.testing import Cluster, MemoryObjects
 from tests.tiering.shop import QUICK, TIERED, TIMEOUT_S, is_backed_up, read, until, wait_uploaded, write
 
@@ -154,3 +157,18 @@ def test_a_share_group_reads_tiered_records_and_continues_after_a_restore():
         assert work(cluster, 2) == [b"bad 3", b"4"]
         until(lambda: len(read(cluster, "dlq.jobs")) > 1, "the second letter")
         assert [one[4] for one in read(cluster, "dlq.jobs")] == [b"bad 1", b"bad 3"]
+
+
+@pytest.mark.slow
+def test_the_metadata_is_saved_at_once_after_the_first_upload_of_a_partition():
+    def saved_remotes():
+        snapshots = [data for key, data in sorted(dict(store.objects).items()) if "metadata/" in key]
+        return load_image(bytes(opened(snapshots[-1], METADATA_MAGIC))).remotes
+
+    store = MemoryObjects()
+    settings = {**QUICK, "remote_upload_interval_ms": 3_600_000, "remote_object_bytes": 1000}
+    with Cluster(1, settings=settings, object_store=store) as cluster:
+        cluster.create_topic("orders", configs=TIERED)
+        copy_of(store, b"orders")
+        write(cluster, "orders", [(None, bytes(2000))])
+        assert len(until(saved_remotes, "the metadata")) == 1
