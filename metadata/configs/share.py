@@ -142,7 +142,7 @@ SHARE_GROUP_SETTINGS = table_of(
         _number(
             WAITING_MAX,
             10_000,
-            "Number of records of a partition that wait for their key, a back-off or a dead letter at which no new ones are read.",
+            "No new records of a partition are read while so many wait for their key, a back-off or a dead letter.",
             least=100,
             most=50_000,
         ),
@@ -159,7 +159,7 @@ SHARE_GROUP_SETTINGS = table_of(
         _text(
             "share.record.expiry.header",
             "",
-            "Name of a header with the time after which its record is not delivered: Unix milliseconds, or ISO 8601 with a zone.",
+            "Header with the time after which its record is not delivered: Unix milliseconds, or ISO 8601 with a zone.",
             pattern=r"[^\x00-\x1f]{0,255}",
             form="a name of at most 255 characters",
         ),

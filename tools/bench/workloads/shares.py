@@ -86,7 +86,7 @@ def _workers(cluster: Cluster, bench: Bench) -> Iterator["subprocess.Popen[str]"
 def _run(workers: "subprocess.Popen[str]", cluster: Cluster, order: str) -> tuple[int, float, float]:
     """The records, the seconds, and the brokers' processor seconds."""
     assert workers.stdin is not None and workers.stdout is not None
-    limit = Timer(TIMEOUT_S + float(order.split()[-1]), workers.kill)
+    limit = Timer(TIMEOUT_S + float(order.rsplit(maxsplit=1)[-1]), workers.kill)
     limit.start()
     try:
         print(order, file=workers.stdin, flush=True)
