@@ -79,7 +79,9 @@ def contents_of(batch: Buffer, header: BatchHeader, config: ShareConfig, decompr
         payload = memoryview(batch)[HEADER_SIZE : header.size]
         data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
         found, data_size = {delta: key for delta, key, _, _, _ in record_slices(data, header)}, len(data)
-    keys = [key if key is None or len(key) < KEY_BYTES_MAX else shortened(key) for key in map(found.get, range(size))]
+    keys = list(map(found.get, range(size)))
+    if max(map(len, filter(None, keys)), default=0) >= KEY_BYTES_MAX:
+        keys = [key if key is None or len(key) < KEY_BYTES_MAX else shortened(key) for key in keys]
     holes = frozenset(() if len(found) == size else (base + delta for delta in range(size) if delta not in found))
     return Contents(keys, holes, expiries_ms, min(expiries_ms, default=INFINITY), data_size)
 

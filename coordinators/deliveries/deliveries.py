@@ -115,7 +115,7 @@ class Deliveries:
         """There are no records to deliver at these offsets."""
         while dropped := self.available.take(first, end):  # each may unblock the next of its key
             for low, high, _ in dropped:
-                self._finish(low, high)
+                self._finish((low, high))
         self.end_offset = max(self.end_offset, end)
         self.version += 1
 
@@ -156,9 +156,19 @@ class Deliveries:
         for first, end, kind in acknowledgments:
             self._check(member_id, max(first, start_offset), end, kind)
         self._acknowledged_at, self._congested_until = now, None
-        for first, end, kind in acknowledgments:
+        accepted = [(first, end) for first, end, kind in acknowledgments if kind is Kind.ACCEPT]
+        self._accept(accepted)  # together: with order by key, there is a range for every few records
+        for first, end, kind in acknowledgments if len(accepted) < len(acknowledgments) else ():
             for low, high, lock in self.locked.take(first, end):
                 self._end_lock(low, high, lock, kind, now)
+
+    def _accept(self, spans: Sequence[Span]) -> None:
+        held = self.locked.size
+        finished = [one[:2] for span in spans for one in self.locked.take(*span)]
+        if finished:
+            self.version += 1
+            self.outcomes["accepted"] += held - self.locked.size
+            self._finish(*finished)
 
     def _check(self, member_id: str, first: Offset, end: Offset, kind: Kind) -> None:
         """Offsets below the start offset are not checked, as in Kafka: a client may repeat an acknowledgment."""
@@ -166,6 +176,8 @@ class Deliveries:
             raise ClusterError(ErrorCode.invalid_request, f"offset {end - 1} has not been delivered")
         if kind is Kind.RENEW and not self.config.share_renew_acknowledge_enable:
             raise ClusterError(ErrorCode.invalid_record_state, "share.renew.acknowledge.enable is false for this group")
+        if (whole := self.locked.value_of(first, end)) is not None and whole.member_id == member_id:
+            return
         for low, high, lock in self.locked.within(first, end):
             if lock.member_id != member_id or (low > first and kind is not Kind.GAP):
                 raise _not_held(first if low > first else low)
@@ -187,8 +199,8 @@ class Deliveries:
         elif kind is Kind.REJECT:
             self.fail(first, end, Failure(lock.deliveries, Cause.REJECTED))
         else:
-            self.outcomes["accepted" if kind is Kind.ACCEPT else "gap"] += end - first
-            self._finish(first, end)
+            self.outcomes["gap"] += end - first
+            self._finish((first, end))
 
     def _backoff_s(self, deliveries: int) -> float:
         config = self.config
@@ -235,16 +247,16 @@ class Deliveries:
         if config.errors_deadletterqueue_topic_name and (not is_expired or config.errors_deadletterqueue_expired_enable):
             self.archiving.add(first, end, failure)
         else:
-            self._finish(first, end)
+            self._finish((first, end))
 
     def on_archived(self, first: Offset, end: Offset) -> None:
         """The dead letters of these records are committed."""
         self.version += 1
         for low, high, _ in self.archiving.take(first, end):
-            self._finish(low, high)
+            self._finish((low, high))
 
-    def _finish(self, first: Offset, end: Offset) -> None:
-        if self.order is not None and (successors := self.order.finish(first, end)):
+    def _finish(self, *spans: Span) -> None:
+        if self.order is not None and (successors := self.order.finish(spans)):
             successors.sort()
             for span in spans_of(successors):
                 for low, high, count in self.blocked.take(*span):

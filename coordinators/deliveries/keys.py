@@ -1,11 +1,14 @@
 """Order by key: of the unfinished records with one key, only the first may be delivered. The others wait in its queue."""
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from hashlib import blake2b
 from heapq import nlargest
+from itertools import chain, starmap
 
 from quorumlog.wire.ids import Offset
+
+from .ranges import Span
 
 KEY_BYTES_MAX, DIGEST_BYTES = 80, 16
 
@@ -46,10 +49,10 @@ class KeyOrder:
         if key is not None and self._heads.setdefault(key, offset) == offset:
             self._keys_of_heads[offset] = key
 
-    def finish(self, first: Offset, end: Offset) -> list[Offset]:
+    def finish(self, spans: Iterable[Span]) -> list[Offset]:
         """The records that need not wait any more, now that these are finished."""
         successors = []
-        for offset in range(first, end):
+        for offset in chain.from_iterable(starmap(range, spans)):
             if (key := self._keys_of_heads.pop(offset, None)) is None:
                 continue
             if (queue := self._queues.get(key)) is None:

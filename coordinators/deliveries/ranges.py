@@ -77,6 +77,11 @@ class Ranges(Generic[V]):
         firsts[0], ends[-1] = max(first, firsts[0]), min(end, ends[-1])
         return list(zip(firsts, ends, self.values[low:high], strict=True))
 
+    def value_of(self, first: Offset, end: Offset) -> V | None:
+        """None unless one range has all these offsets."""
+        at = bisect_right(self.firsts, first) - 1
+        return self.values[at] if at >= 0 and first < end <= self.ends[at] else None
+
     def range_at(self, offset: Offset) -> tuple[V, Offset]:
         """The value of an offset that is here, and the end of its range."""
         at = bisect_right(self.ends, offset)
