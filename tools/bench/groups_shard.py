@@ -77,6 +77,7 @@ async def measure_load(partition: Partition, offsets: int) -> dict[str, float]:
         config_of=lambda _: config,
         new_uuid=lambda: UUID(int=9),
         load_later=lambda _: None,
+        resume_letters=lambda _: None,
         on_fatal=print,
     )
     load = asyncio.get_running_loop().create_task(led.load())

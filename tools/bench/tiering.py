@@ -5,11 +5,13 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from multiprocessing import get_context
 from pathlib import Path
+from typing import Any
 
 import click
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -83,12 +85,14 @@ def _reads(cluster: LocalCluster, megabytes: int) -> None:
     cluster.create_topic("new", partitions=1, configs=TIERED)
     _fill(cluster, "old", megabytes, is_tiered=True)
     cluster.move("new", to=cluster.leader("old"))
-    delay, rates, p99s = Path(os.environ[delayed_store_node.VARIABLE]), [], []
+    delay, rates, p99s = Path(os.environ[delayed_store_node.VARIABLE]), list[float](), list[float]()
+    read = partial(_read, cluster.bootstrap_servers, megabytes)
+    works: list[Callable[[], Any]] = [partial(time.sleep, 5), read, read]
     with ProcessPoolExecutor(1, mp_context=get_context("spawn")) as pool, to_leader(cluster, "new") as node:
-        for work in ((time.sleep, 5), *[(_read, cluster.bootstrap_servers, megabytes)] * 2):
+        for work in works:
             if rates[1:]:
                 delay.touch()
-            reading, waits = pool.submit(*work), []
+            reading, waits = pool.submit(work), []
             while not reading.done():
                 started = time.monotonic()
                 assert produce(node, "new", batch(RECORD)).error_code == 0
