@@ -1,5 +1,7 @@
 """The routes of the cluster and of its operations."""
 
+from dataclasses import replace
+
 import pytest
 from confluent_kafka import Producer
 
@@ -34,6 +36,13 @@ def test_a_fail_over_is_in_the_health_the_map_the_timeline_and_the_explanation(a
     events = api.get("cluster/events", topic="orders", partition=0)
     assert any(one["kind"] == "leader" and str(victim) in one["reason"] for one in events)
     assert f"ode {victim}" in api.get("partition", topic="orders", partition=0)["causes"][0]
+
+
+def test_a_healthy_cluster_can_have_warnings(api, monkeypatch):
+    health_of = routes.health_of
+    monkeypatch.setattr(routes, "health_of", lambda *given: replace(health_of(*given), warnings=["node 3 saves nothing"]))
+    overview = api.get("cluster")
+    assert overview["is_healthy"] and overview["warnings"] == ["node 3 saves nothing"]
 
 
 def test_a_map_that_is_too_large_has_the_partitions_with_a_problem(api, cluster, monkeypatch):

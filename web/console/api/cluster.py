@@ -50,6 +50,7 @@ class Overview:
     is_quorumlog: bool
     is_healthy: bool
     reasons: Sequence[str]
+    warnings: Sequence[str]
     has_quorum: bool
     controller: int | None
     topics: int
@@ -176,7 +177,7 @@ def _observe(viewer: Viewer) -> tuple[Overview, State]:
     for one in summary.nodes:
         service, slow = services.get(one.id, Service()), state.slow.get(one.id)
         nodes.append(Node(one.id, one.address, one.state, service.word, service.rack, slow, one.leads, one.replicas, one.in_sync))
-    verdict = health.healthy, health.reasons, health.quorum, summary.controller
+    verdict = health.healthy, health.reasons, health.warnings, health.quorum, summary.controller
     counts = summary.topics, summary.partitions, summary.under_replicated, summary.leaderless
     return Overview(summary.cluster_id, viewer.is_quorumlog(), *verdict, *counts, nodes), state
 

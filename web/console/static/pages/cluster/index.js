@@ -19,6 +19,7 @@ export function Cluster({ tab, ...params }) {
       <${Loaded} from=${state}>
         ${(cluster) => html`
           <${Verdict} state=${state} />
+          ${cluster.warnings.map((warning) => html`<${Notice} tone="warn"><${Sentence}>${warning}<//><//>`)}
           <${Tabs} tabs=${TABS} current=${current} />
           <${VIEWS[current]} ...${params} cluster=${cluster} />
         `}
