@@ -497,7 +497,9 @@ def test_groups_have_settings_before_they_exist(first: RawConnection) -> None:
     refused = alter(first, "readers", ("consumer.session.timeout.ms", SET, "5000"), kind=GROUP)
     assert refused.error_code == ErrorCode.invalid_config and "45000 to 60000" in refused.error_message
     entries = {one.name: (one.value, one.config_source) for one in describe_configs(first, "readers", GROUP).configs}
-    assert entries == {"consumer.heartbeat.interval.ms": ("5000", DEFAULT), "consumer.session.timeout.ms": ("50000", OF_GROUP)}
+    assert entries.pop("consumer.session.timeout.ms") == ("50000", OF_GROUP)
+    assert entries["consumer.heartbeat.interval.ms"] == entries["share.heartbeat.interval.ms"] == ("5000", DEFAULT)
+    assert {source for _, source in entries.values()} == {DEFAULT}
     listed = first.ask("list_config_resources", 1, resource_types=[GROUP]).config_resources
     assert [one.resource_name for one in listed] == ["readers"]
 

@@ -4,10 +4,12 @@ import threading
 import time
 import urllib.request
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Any
 from uuid import UUID
 
 import pytest
+from confluent_kafka import ShareConsumer
 from prometheus_client.parser import text_string_to_metric_families
 
 from quorumlog.node.api_table import API_TABLE
@@ -16,6 +18,7 @@ from quorumlog.testing import LocalCluster
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
+from tests.cluster.group_settings import configure_group
 from tests.cluster.leaders import STEADY
 from tests.cluster.raw import (
     KEYS,
@@ -36,6 +39,7 @@ from tests.cluster.raw import (
     to_leader,
     values_of,
 )
+from tests.tiering.shop import QUICK, TIERED, until, write
 
 pytestmark = pytest.mark.process
 
@@ -472,6 +476,7 @@ def test_metrics_are_those_of_the_page(cluster: LocalCluster, topic: str, leader
         "throttled",
         "authentications",
         "certificate.expiry",
+        *(name for name in METRICS if name.startswith(("remote.", "share.", "delays.")) and name != "share.sessions"),
     }
     assert declared.keys() - found.keys() == {METRICS[name].prometheus_name for name in unused}
 
@@ -479,6 +484,31 @@ def test_metrics_are_those_of_the_page(cluster: LocalCluster, topic: str, leader
     assert of_topic["quorumlog_topic_records_total"] == 1
     assert of_topic["quorumlog_topic_received_bytes_total"] == len(batch(b"value"))
     assert of_topic["quorumlog_topic_sent_bytes_total"] >= len(batch(b"value"))
+
+
+def test_metrics_of_tiers_queues_and_delays(tmp_path) -> None:
+    with LocalCluster(nodes=1, settings={**QUICK, "remote_storage_url": str(tmp_path)}) as cluster:
+        servers = cluster.bootstrap_servers
+        cluster.create_topic("jobs", partitions=1, configs=TIERED)
+        cluster.create_topic("later", partitions=1, configs={"quorumlog.delay.enable": "true"})
+        configure_group(servers, "workers", {"share.auto.offset.reset": "earliest"})
+        write(cluster, "jobs", [(None, b"job")] * 3)
+        for delay_ms in ("1", "3600000", "3600000"):
+            write(cluster, "later", [(None, b"reminder")], headers={"deliver-after-ms": delay_ms})
+        with closing(ShareConsumer({"bootstrap.servers": servers, "group.id": "workers"})) as worker:
+            worker.subscribe(["jobs"])
+            until(lambda: worker.poll(0.1), "a delivery")
+            worker.commit_sync(30)
+
+            def total(name: str) -> float | None:
+                samples = samples_of(cluster.nodes[0].http)
+                values = [value for family, _, value in samples if family == METRICS[name].prometheus_name]
+                return sum(values) if values else None
+
+            wanted = {"delays.waiting": 2, "delays.delivered": 1, "remote.failing": 0, "remote.lag": 0, "share.records": 0}
+            until(lambda: {name: total(name) for name in wanted} == wanted, "the values")
+            assert all(total(name) for name in ("remote.uploaded", "remote.size", "delays.size", "share.outcomes"))
+            assert all(total(name) is not None for name in METRICS if name.startswith(("remote.", "share.", "delays.")))
 
 
 def samples_of(http: str) -> Iterator[tuple[str, dict[str, str], float]]:

@@ -71,7 +71,9 @@ def test_a_topic_that_was_not_created_has_no_settings_rather_than_null(answer: A
 
 
 class Partition:
-    role, low_watermark = Role.LEADER, 3
+    role, low_watermark, log_start_offset, high_watermark = Role.LEADER, 3, 3, 5
+    config = SimpleNamespace(remote_storage_enable=False)
+    log = SimpleNamespace(derived=SimpleNamespace(history=SimpleNamespace(entries=SimpleNamespace(kept_from=lambda end: end))))
 
     def __init__(self, leads: bool) -> None:
         self._leads = leads
