@@ -63,7 +63,8 @@ class QueueMember(threading.Thread):
 
     def _live(self) -> None:
         settings = {"bootstrap.servers": self._subscription.bootstrap, "group.id": self._subscription.group, "log_level": 0}
-        settings |= {"share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 200, "socket.timeout.ms": 3_000}
+        wait_ms = 20 if self._subscription.is_ordered else 200  # each record of a hot key waits so long at every idle node
+        settings |= {"share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": wait_ms, "socket.timeout.ms": 3_000}
         consumer = ShareConsumer(settings | {"reconnect.backoff.max.ms": 1_000, "topic.metadata.refresh.interval.ms": 5_000})
         ends = time.monotonic() + self._life_s * self._rng.uniform(0.5, 1.5)
         try:

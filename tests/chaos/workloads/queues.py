@@ -19,6 +19,7 @@ from .values import name_in
 QUEUED = "queued"  # the kind whose topic they read
 LIFE_S = 10.0
 LOOK_EVERY_S = 0.2
+STALL_S = 20.0  # a group that still advances gets more time: a quarter of the real order lines have one key
 
 
 class Queue:
@@ -47,7 +48,10 @@ class Queue:
     def read_to_the_end(self, deadline: float) -> list[str]:
         """Wait until the group has no lag, up to a moment of `time.monotonic`, and read its dead letters. Returns complaints."""
         invoked, group, topic = self._record.now(), self.subscription.group, self.subscription.topic
+        least = float("inf")
         while (lags := self.lags()) != [0] * self._partitions:
+            if lags and min(lags) >= 0 and sum(lags) < least:
+                least, deadline = sum(lags), max(deadline, time.monotonic() + STALL_S)
             if time.monotonic() > deadline:
                 return [f"share group {group} does not finish: its lags are {lags}"]
             time.sleep(LOOK_EVERY_S)

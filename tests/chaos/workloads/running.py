@@ -206,6 +206,7 @@ class Running:
             reader.finish(read_by)
         for group in self._all_groups:
             complaints += group.read_to_the_end(read_by)
+        read_by = max(read_by, time.monotonic())  # a queue that advances may take longer
         complaints += self._join(self._readers, read_by + CLOSE_S)
         for group in self._all_groups:
             group.leave()
