@@ -54,6 +54,8 @@ disk usage ->
 partitions hot orders ->
 transactions list ->
 dlq list ->
+topics create later --config quorumlog.delay.enable=true -> created later
+delays describe later ->
 users create alice --password-file password -> alice
 users list -> alice
 acls create --user alice --operation read --resource topic:orders ->
