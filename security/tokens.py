@@ -29,8 +29,12 @@ class TokenLifetimes:
     renewal: int  # until it must have been renewed
 
 
+def new_token_id(random: bytes) -> str:
+    """It begins with a letter: a command line would take a dash for an option."""
+    return token_id_of(bytes([random[0] & 0x7F]) + random[1:])
+
+
 def token_id_of(identity: bytes) -> str:
-    """The id of a new token, from random bytes."""
     assert len(identity) == ID_BYTES, identity
     return base64.urlsafe_b64encode(identity).decode().rstrip("=")
 

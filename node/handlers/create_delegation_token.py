@@ -4,7 +4,7 @@
 
 from quorumlog.metadata.access.entries import DelegationToken
 from quorumlog.metadata.access.requests import PutToken
-from quorumlog.security.tokens import hmac_of, new_token, token_id_of
+from quorumlog.security.tokens import hmac_of, new_token, new_token_id
 from quorumlog.wire import requests, responses
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey
@@ -32,7 +32,7 @@ async def handle_create_delegation_token(
             limits=lifetimes(services),
             now_ms=services.clock.wall_ms(),
         )
-        token_id = token_id_of(services.new_uuid().bytes)
+        token_id = new_token_id(services.new_uuid().bytes)
         await change(services, PutToken(token_id, token))
     except ClusterError as error:
         return _response(NOTHING, "", b"", error.code)

@@ -5,7 +5,17 @@ from dataclasses import replace
 import pytest
 
 from quorumlog.metadata.access.entries import DelegationToken
-from quorumlog.security.tokens import TokenLifetimes, expired, expiring, find, hmac_of, new_token, renewed, token_id_of
+from quorumlog.security.tokens import (
+    TokenLifetimes,
+    expired,
+    expiring,
+    find,
+    hmac_of,
+    new_token,
+    new_token_id,
+    renewed,
+    token_id_of,
+)
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 SECRET = "s" * 32
@@ -63,3 +73,7 @@ def test_an_early_end() -> None:
 def test_expired_tokens_are_found() -> None:
     """In one order on each node."""
     assert expired({"b": TOKEN, "a": TOKEN, "c": replace(TOKEN, expires_ms=101)}, 100) == ["a", "b"]
+
+
+def test_no_new_id_looks_like_an_option():
+    assert all(new_token_id(bytes([first]) * 16)[0].isalpha() for first in range(256))
