@@ -62,6 +62,7 @@ class TopicWriting:
             # Without `flush`: it would call back with an exception for each purged record.
             with contextlib.suppress(KafkaException):  # after a refused record, the producer raises that error again
                 self._producer.purge()
+            del self._producer  # purged records keep this object alive; the producer would go on asking for its topic
 
     def write(self, block: Block) -> None:
         """Raises AdminError if the cluster refuses a record, or does not store any for a long time."""

@@ -17,6 +17,7 @@ from tests.tiering.shop import TIERED, TIMEOUT_S, is_backed_up, read, until, wai
 pytestmark = [pytest.mark.slow, pytest.mark.process, pytest.mark.timeout(600)]
 
 SETTINGS = {"remote_upload_interval_ms": 1000, "remote_object_bytes": 1 << 20, "retention_check_interval_ms": 500}
+SETTINGS |= {"auto_create_topics": False}  # a client of an earlier test may still know one of the ports
 LINES = int(os.environ.get("QUORUMLOG_RESTORED_LINES", "60000"))  # `make nightly` takes all
 KILLER = """
 import itertools, os, signal
