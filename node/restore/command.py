@@ -87,6 +87,7 @@ def restore_command(
 
 
 async def _restore(config: NodeConfig, source: str, choice: Choice, *, dry_run: bool, is_json: bool) -> Report:
+    # This blocks the loop, on which nothing else runs yet.
     names = set(os.listdir(config.data_dir)) - HARMLESS if os.path.lexists(config.data_dir) else set()  # noqa: ASYNC240
     if names and STORE_DIRECTORY not in names:
         raise Refused(f"{config.data_dir} contains {min(names)}: a restore needs an empty directory")

@@ -30,5 +30,6 @@ class Delayed:
 
 if __name__ == "__main__":
     _open = object_urls.open_object_store
+    # The node of this process gets a slow store: the function is replaced on purpose.
     object_urls.open_object_store = lambda url: Delayed(_open(url))  # type: ignore[assignment,misc]
     runpy.run_module("quorumlog.node", run_name="__main__")

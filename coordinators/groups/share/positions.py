@@ -103,7 +103,7 @@ class Positions:
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
         group = self._context.groups.get(str(key[1]))
-        place: Place = key[2]  # type: ignore[assignment]
+        place: Place = key[2]  # type: ignore[assignment]  # the shard's timers have keys of many shapes
         if isinstance(group, ShareGroup) and place in group.positions and group.positions[place].progress.archiving.firsts:
             self._journal.effect(ResumeLetters(group.group_id, place))
             self._watch_letters(group, place, now)
