@@ -28,8 +28,8 @@ test test-rest test-all: export PYTHONHASHSEED := 0
 test: $(INSTALLED) ## judge the code in about five minutes: all quick tests, and the essential slow ones; ARGS="-k name" chooses
 	$(BIN)/python -m pytest -m "not slow or essential" $(SIDE_BY_SIDE) $(ARGS)
 
-test-rest: $(INSTALLED) ## run the tests that `make test` leaves out
-	$(BIN)/python -m pytest -m "slow and not essential" -n 2 --dist loadgroup $(ARGS)
+test-rest: $(INSTALLED) ## run the tests that `make test` leaves out, but for those of `make nightly`
+	$(BIN)/python -m pytest -m "slow and not essential and not nightly" -n 2 --dist loadgroup $(ARGS)
 
 test-all: $(INSTALLED) ## run all tests; ARGS="-k name" chooses
 	$(BIN)/python -m pytest $(ARGS)
@@ -107,6 +107,7 @@ nightly: $(INSTALLED) ## what is too long for CI: fresh seeds, planted bugs, all
 	PATH="$(MONGODB)/bin:$$PATH" $(BIN)/python -m tests.connect.mongo_oracle --count 200
 	test -x $(SEAWEEDFS)/bin/weed || micromamba create -y -p $(SEAWEEDFS) -c conda-forge seaweedfs
 	CI=true QUORUMLOG_RESTORED_LINES=1000000 PATH="$$PATH:$(SEAWEEDFS)/bin" $(BIN)/python -m pytest -m '' tests/tiering/test_lost_disks.py
+	CI=true PATH="$$PATH:$(SEAWEEDFS)/bin" $(BIN)/python -m pytest -m nightly
 	$(BIN)/python -m tests.tiering.on_kafka
 	CI=true $(BIN)/python -m tests.streams --engine all
 	CI=true $(MAKE) chaos MINUTES=10

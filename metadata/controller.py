@@ -13,7 +13,7 @@ from uuid import UUID
 from quorumlog.host.ports import NEVER
 from quorumlog.wire.ids import NodeId
 
-from . import brokers, elections, remote_logs, topics
+from . import brokers, elections, mirrors, remote_logs, topics
 from .access import acls, credentials, quotas, tokens
 from .access.requests import AlterCredentials, AlterQuotas, CreateAcls, DeleteAcls, DeleteTokens, PutToken
 from .configs import alter
@@ -37,9 +37,11 @@ from .requests import (
     Done,
     ElectLeaders,
     ExtendRemote,
+    MirrorTopic,
     RegisterBroker,
     Reply,
     ReportDamage,
+    ReportMirrored,
     ReportSlowNode,
     Request,
     TrimRemote,
@@ -184,6 +186,10 @@ class Controller:
                 return reassignment.alter_reassignments(draft, request)
             case ClaimBucket() | ExtendRemote() | TrimRemote():
                 return remote_logs.decide(draft, request)
+            case MirrorTopic():
+                return mirrors.mirror_topic(draft, request, self._new_uuid)
+            case ReportMirrored():
+                return mirrors.on_report(draft, request)
             case ReportLoads() | DescribeBalance():
                 return self._balancer.answer(draft, request)
             case _:

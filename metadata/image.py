@@ -167,6 +167,22 @@ class RemoteLog:
 
 
 @dataclass(frozen=True, slots=True)
+class MirrorStop:
+    partition: int
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Mirrored:
+    """A topic that is copied from another cluster. It is an ordinary one again when all its partitions have ended."""
+
+    mirror: str
+    source_id: UUID  # of the topic there; zero if that cluster has no topic ids
+    ended: tuple[int, ...] = ()  # sorted; partitions that take producers again
+    stops: tuple[MirrorStop, ...] = ()  # sorted; partitions that have diverged from the source
+
+
+@dataclass(frozen=True, slots=True)
 class Image:
     cluster_id: str
     index: int = 0  # of the last metadata log entry that is in it
@@ -184,6 +200,13 @@ class Image:
     next_broker_epoch: BrokerEpoch = FIRST_BROKER_EPOCH
     bucket: Bucket | None = None
     remotes: Map[UUID, Map[int, RemoteLog]] = field(default_factory=Map)  # by topic id and partition
+    mirror_configs: Map[str, Map[str, str]] = field(default_factory=Map, repr=False)  # by the mirror's name; with secrets
+    mirrored: Map[str, Mirrored] = field(default_factory=Map)  # by topic
+
+    def mirror_of(self, topic: str, partition: int) -> str | None:
+        """The mirror that alone may append to this partition."""
+        mirrored = self.mirrored.get(topic)
+        return None if mirrored is None or partition in mirrored.ended else mirrored.mirror
 
     def remote(self, topic_id: UUID, partition: int) -> RemoteLog | None:
         remotes = self.remotes.get(topic_id)

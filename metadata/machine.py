@@ -24,6 +24,7 @@ from .records import (
     BucketRecord,
     ConfigRecord,
     CorruptRecord,
+    MirroredRecord,
     PartitionRecord,
     ProducerIds,
     Record,
@@ -119,6 +120,8 @@ def records_that_make(image: Image) -> Iterator[Record]:
             yield PartitionRecord(state)
         for partition, remote in sorted(image.remotes.get(topic.topic_id, {}).items()):
             yield RemoteRecord(topic.topic_id, partition, remote)
+        if name in image.mirrored:
+            yield MirroredRecord(topic.topic_id, image.mirrored[name])
         yield from _configs_that_make(ResourceKind.TOPIC, name, image.topic_configs)
     for name in sorted(image.broker_configs):
         yield from _configs_that_make(ResourceKind.BROKER, name, image.broker_configs)
@@ -126,6 +129,8 @@ def records_that_make(image: Image) -> Iterator[Record]:
         yield from _configs_that_make(ResourceKind.GROUP, name, image.group_configs)
     for name in sorted(image.client_metrics_configs):
         yield from _configs_that_make(ResourceKind.CLIENT_METRICS, name, image.client_metrics_configs)
+    for name in sorted(image.mirror_configs):
+        yield from _configs_that_make(ResourceKind.MIRROR, name, image.mirror_configs)
     yield from records_that_make_access(image.access)
     if image.bucket is not None:
         yield BucketRecord(image.bucket)

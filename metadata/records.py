@@ -10,7 +10,7 @@ from uuid import UUID
 from quorumlog.wire.ids import BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch
 
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord
-from .image import Bucket, Doubt, Endpoint, Evidence, Listener, PartitionState, RemoteLog
+from .image import Bucket, Doubt, Endpoint, Evidence, Listener, Mirrored, PartitionState, RemoteLog
 
 
 class CorruptRecord(Exception):
@@ -24,6 +24,7 @@ class ResourceKind(StrEnum):
     BROKER = "broker"
     GROUP = "group"
     CLIENT_METRICS = "client-metrics"
+    MIRROR = "mirror"
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,6 +151,14 @@ class RemoteRecord:
     remote: RemoteLog | None
 
 
+@dataclass(frozen=True, slots=True)
+class MirroredRecord:
+    """How a topic is mirrored, whole. None: it is an ordinary topic again."""
+
+    topic_id: UUID
+    mirrored: Mirrored | None
+
+
 Record = (
     BrokerRecord
     | BrokerChange
@@ -168,4 +177,5 @@ Record = (
     | ProbationRecord
     | BucketRecord
     | RemoteRecord
+    | MirroredRecord
 )

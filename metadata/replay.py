@@ -25,6 +25,7 @@ from .records import (
     ConfigRecord,
     CorruptRecord,
     LevelRecord,
+    MirroredRecord,
     PartitionChange,
     PartitionRecord,
     ProbationRecord,
@@ -82,6 +83,10 @@ def replay(image: Image, record: Record) -> Image:
             return replace(image, bucket=bucket)
         case RemoteRecord():
             return _change_remote(image, record)
+        case MirroredRecord(topic_id=topic_id, mirrored=mirrored):
+            name = _topic(image, topic_id).name
+            _demand(mirrored is not None or name in image.mirrored, record, "the topic is not mirrored")
+            return replace(image, mirrored=image.mirrored.set(name, mirrored) if mirrored else image.mirrored.delete(name))
         case AclRecord() | CredentialRecord() | QuotaRecord() | TokenRecord():
             return replace(image, access=replay_access(image.access, record))
         case _:
@@ -190,6 +195,7 @@ def _remove_topic(image: Image, record: RemoveTopic) -> Image:
         topic_names=image.topic_names.delete(record.topic_id),
         topic_configs=image.topic_configs.delete(name) if name in image.topic_configs else image.topic_configs,
         remotes=image.remotes.delete(record.topic_id) if record.topic_id in image.remotes else image.remotes,
+        mirrored=image.mirrored.delete(name) if name in image.mirrored else image.mirrored,
     )
 
 
@@ -263,6 +269,8 @@ def _change_config(image: Image, record: ConfigRecord) -> Image:
             return replace(image, group_configs=_with_config(image.group_configs, record))
         case ResourceKind.CLIENT_METRICS:
             return replace(image, client_metrics_configs=_with_config(image.client_metrics_configs, record))
+        case ResourceKind.MIRROR:
+            return replace(image, mirror_configs=_with_config(image.mirror_configs, record))
         case _:
             assert_never(record.kind)
 

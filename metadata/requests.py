@@ -414,6 +414,35 @@ class TrimRemote:
     start_offset: int
 
 
+# --- mirrors
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorTopic:
+    """A topic as the source of a mirror has it."""
+
+    mirror: str
+    name: str
+    source_id: UUID
+    partitions: int
+    configs: tuple[ConfigEntry, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorReport:
+    partition: int
+    leader_epoch: LeaderEpoch
+    stop: str | None  # why it has diverged; None: the batches that end its mirror are committed
+
+
+@dataclass(frozen=True, slots=True)
+class ReportMirrored:
+    """From the leader of these partitions."""
+
+    topic_id: UUID
+    partitions: tuple[MirrorReport, ...]
+
+
 @dataclass(frozen=True, slots=True)
 class Done:
     """An empty reply: to UnregisterBroker, and for decisions without a request."""
@@ -445,6 +474,8 @@ Request = (
     | ClaimBucket
     | ExtendRemote
     | TrimRemote
+    | MirrorTopic
+    | ReportMirrored
 )
 
 Reply = (

@@ -291,6 +291,8 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
         raise ClusterError(
             ErrorCode.invalid_partitions, f"topic {new.name!r} has {held} partitions; {new.count} would not be more"
         )
+    if (mirrored := draft.image.mirrored.get(new.name)) is not None:
+        raise ClusterError(ErrorCode.policy_violation, f"topic {new.name} gets its partitions from mirror {mirrored.mirror}")
     if holds_state(new.name):
         danger = "with more partitions, the nodes would search for its records in the wrong ones"
         check_unprotected(draft.image, new.name, draft.config.broker_defaults, danger)

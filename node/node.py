@@ -13,6 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from uuid import UUID
 
+from quorumlog.host.dialing import Dial, dial_tcp
 from quorumlog.host.objects import ObjectStore
 from quorumlog.host.ports import Clock, Disk, KVStore, Peers, Volume, Worker
 from quorumlog.host.sleep import sleep
@@ -77,6 +78,9 @@ from .kafka.services import Services
 from .kafka.throttling import Throttling
 from .kafka.wide_requests import WideRequests
 from .measures.traffic import Traffic
+from .mirroring.mirrors import Mirrors
+from .mirroring.parts import NodeParts
+from .mirroring.source import Dialer
 from .peers.levelled import LevelledPeers
 from .replication.cold_reads import ColdReads
 from .replication.disk_space import DiskSpace
@@ -126,6 +130,7 @@ class Host:
     volume: Callable[[], Volume] = Volume  # where the data are
     levels: Levels = SUPPORTED  # fewer of a node that the simulator takes for an older one
     object_store: ObjectStore | None = None  # that of `remote_storage_url`
+    dial: Dial = dial_tcp  # to the sources of mirrors
 
     def new_uuid(self) -> UUID:
         return UUID(int=self.rng.getrandbits(128), version=4)
@@ -348,6 +353,7 @@ class Node:
             replicas=self.replicas,
             scrubber=self.scrubber,
             tiering=self.tiering,
+            mirrors=self._make_mirrors(groups),
             isr_updates=self.isr_updates,
             controller=self.controller_client,
             spread=ImageSpread(config.node_id, self.cluster, self.peers),
@@ -377,6 +383,22 @@ class Node:
             authorizer=Authorizer(lambda: self.cluster.image, config.access_policy, self.audit.denied),
             api_versions={key: (api.versions[0], api.versions[-1]) for key, api in API_TABLE.items()},
         )
+
+    def _make_mirrors(self, groups: GroupCoordinator) -> Mirrors:
+        node_id, host = self.config.node_id, self.host
+        parts = NodeParts(
+            node_id=node_id,
+            clock=host.clock,
+            dialer=Dialer(host.dial, f"quorumlog-mirror-{node_id}", self._workers["passwords"], host.new_uuid),
+            cluster=self.cluster,
+            controller=self.controller_client,
+            is_controller=lambda: self.controller is not None and self.controller.is_active,
+            peers=self.peers,
+            replicas=self.replicas,
+            space=self.space,
+            groups=groups,
+        )
+        return Mirrors(parts, self._on_fatal)
 
     def _make_provider_keys(self) -> ProviderKeys:
         return ProviderKeys(self.config.oauth_keys, self.config.token_rules, self.host.make_worker("provider keys"))
@@ -460,6 +482,7 @@ class Node:
         """A clean end: hand over, answer what can be answered, sync, checkpoint."""
         await self._finish_audit()
         await self._hand_over()
+        await self.services.mirrors.close()
         self.services.shares.close()  # first: the end of a connection would count as a failed delivery
         await self.kafka.close()
         await self._finish_audit()  # what clients did in the meantime

@@ -31,9 +31,12 @@ class Tasks:
         task.add_done_callback(self._on_done)
         return task
 
-    async def close(self) -> None:
+    def cancel(self) -> None:
         for task in self._tasks:
             task.cancel()
+
+    async def close(self) -> None:
+        self.cancel()
         if self._tasks:
             await asyncio.wait(self._tasks)
 

@@ -5,6 +5,7 @@ append:  ProducerStates.check -> (delays: _park) -> (dedup: sift) -> Log.append 
 """
 
 import sys
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -21,6 +22,7 @@ from .checks.verification import Guard, Verifications
 from .dedup.dedup import events_of
 from .dedup.filter import originals_of_repeat, sift
 from .log.log import Log
+from .log.scan import Found
 from .producers.states import ProducerBatch
 from .replication.replica import ReplicaCore
 from .results import Appended, Role
@@ -38,6 +40,7 @@ class Appender:
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings) -> None:
         self._status, self._log, self._replica, self._settings = status, log, replica, settings
         self.verifications = Verifications()
+        self.mirror: str | None = None  # the mirror that alone may append
 
     def inspect(self, records: Buffer, *, wall_ms: int) -> Inspected:
         """The first step for a producer's batch. It may run in any thread. Raises ClusterError if there is no header."""
@@ -183,6 +186,9 @@ class Appender:
 
         The marker is written also if no transaction is open: it fences producers of older epochs.
         """
+        if self.mirror is not None:  # the producer's batches were refused, and its id may be one of the source's
+            self._status.check_leads(leader_epoch)
+            return None
         self._check_takes(-1, leader_epoch)
         log = self._log
         if self.verifications.is_ended(producer_id, decision):
@@ -198,6 +204,22 @@ class Appender:
         self._replica.on_appended(log.end_offset, now)
         return Appended(header.base_offset, header.last_offset, wall_ms, log.start_offset, False, buffers, header.size)
 
+    def append_copies(self, batches: Sequence[tuple[BatchHeader, Buffer]], *, now: float, wall_ms: int) -> Appended:
+        """Append valid batches of a mirror, whose headers have the offsets that continue the log. Raises ClusterError."""
+        assert self.mirror is not None, self._status.tp
+        self._check_replicates(-1)
+        log, base_offset, epoch = self._log, self._log.end_offset, self._replica.leader_epoch
+        found, pieces, position, offset = [], [], 0, base_offset
+        for header, batch in batches:
+            assert header.base_offset == offset, (self._status.tp, header.base_offset, offset)
+            found.append(Found(position, header.placed(offset, epoch)))
+            pieces += stored_buffers(batch, found[-1].header)
+            position, offset = position + header.size, header.next_offset
+        data = b"".join(pieces)
+        log.append_run(memoryview(data), found, wall_ms, {})
+        self._replica.on_appended(log.end_offset, now)
+        return Appended(base_offset, offset - 1, -1, log.start_offset, False, [data], position)
+
     def delete_records(self, before_offset: int) -> int:
         """Make `before_offset` (-1: the high watermark) the first record; returns that offset. Raises OFFSET_OUT_OF_RANGE.
 
@@ -206,6 +228,7 @@ class Appender:
         status = self._status
         status.check_leads(-1)
         status.check_sound()
+        self._check_not_mirrored()
         high_watermark = self._replica.high_watermark
         offset = high_watermark if before_offset == HIGH_WATERMARK else before_offset
         if offset < 0 or offset > high_watermark:
@@ -251,6 +274,17 @@ class Appender:
 
     def _check_takes(self, acks: int, leader_epoch: LeaderEpoch = -1) -> None:
         """Raises ClusterError unless this leader may append now, and with acks=all the record can be committed."""
+        if self.mirror is not None:
+            self._status.check_leads(leader_epoch)
+            self._check_not_mirrored()
+        self._check_replicates(acks, leader_epoch)
+
+    def _check_not_mirrored(self) -> None:
+        if self.mirror is not None:
+            reason = f"{self._status.tp} is read-only: mirror {self.mirror} copies it from another cluster, until it is promoted"
+            raise ClusterError(ErrorCode.policy_violation, reason)
+
+    def _check_replicates(self, acks: int, leader_epoch: LeaderEpoch = -1) -> None:
         status = self._status
         status.check_leads(leader_epoch)
         status.check_sound()

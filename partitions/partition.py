@@ -218,6 +218,11 @@ class Partition:
         """Whether only the last value of each key is kept."""
         return self.config.is_compacted
 
+    @property
+    def mirror(self) -> str | None:
+        """The mirror that copies it from another cluster."""
+        return self.appender.mirror
+
     def known_producers(self) -> list[tuple[int, ProducerState]]:
         """The producers that have written here and have not expired, by producer id."""
         return self.log.producers.known()
@@ -266,6 +271,10 @@ class Partition:
         if remote is not None and self.role is Role.LEADER and self.damage is None:
             self.log.raise_start(min(remote.start_offset, self.replica.high_watermark))
 
+    def apply_mirror(self, mirror: str | None) -> None:
+        """Take over which mirror copies it. Call it before `apply_state`."""
+        self.appender.mirror = mirror
+
     def apply_config(self, config: TopicConfig) -> None:
         """Apply new settings. The high watermark may advance."""
         self.log.apply_config(config)
@@ -282,7 +291,7 @@ class Partition:
             self.dedup.ids.expire(wall_ms)
         if self.config.remote_storage_enable:
             return self._apply_local_retention(wall_ms)
-        if not self.config.is_deleting:
+        if not self.config.is_deleting or self.mirror is not None:  # a copy begins where its source does
             return self.log.raise_start(self.log.start_offset)  # segments below the log start are deleted with every policy
         self._roll_if_expired(wall_ms)
         return self.log.raise_start(retained_from(self.log.segments, self.config, high_watermark=self.kept_from, wall_ms=wall_ms))

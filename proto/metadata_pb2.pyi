@@ -350,8 +350,36 @@ class RemoteRecord(_message.Message):
     remote: RemoteLog
     def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., remote: _Optional[_Union[RemoteLog, _Mapping]] = ...) -> None: ...
 
+class MirrorStop(_message.Message):
+    __slots__ = ("partition", "reason")
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    partition: int
+    reason: str
+    def __init__(self, partition: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+
+class Mirrored(_message.Message):
+    __slots__ = ("mirror", "source_id", "ended", "stops")
+    MIRROR_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_ID_FIELD_NUMBER: _ClassVar[int]
+    ENDED_FIELD_NUMBER: _ClassVar[int]
+    STOPS_FIELD_NUMBER: _ClassVar[int]
+    mirror: str
+    source_id: bytes
+    ended: _containers.RepeatedScalarFieldContainer[int]
+    stops: _containers.RepeatedCompositeFieldContainer[MirrorStop]
+    def __init__(self, mirror: _Optional[str] = ..., source_id: _Optional[bytes] = ..., ended: _Optional[_Iterable[int]] = ..., stops: _Optional[_Iterable[_Union[MirrorStop, _Mapping]]] = ...) -> None: ...
+
+class MirroredRecord(_message.Message):
+    __slots__ = ("topic_id", "mirrored")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    MIRRORED_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    mirrored: Mirrored
+    def __init__(self, topic_id: _Optional[bytes] = ..., mirrored: _Optional[_Union[Mirrored, _Mapping]] = ...) -> None: ...
+
 class Record(_message.Message):
-    __slots__ = ("broker_record", "broker_change", "unregister_broker", "topic_record", "remove_topic", "partition_record", "partition_change", "config_record", "producer_ids", "acl_record", "credential_record", "quota_record", "token_record", "level_record", "probation_record", "bucket_record", "remote_record")
+    __slots__ = ("broker_record", "broker_change", "unregister_broker", "topic_record", "remove_topic", "partition_record", "partition_change", "config_record", "producer_ids", "acl_record", "credential_record", "quota_record", "token_record", "level_record", "probation_record", "bucket_record", "remote_record", "mirrored_record")
     BROKER_RECORD_FIELD_NUMBER: _ClassVar[int]
     BROKER_CHANGE_FIELD_NUMBER: _ClassVar[int]
     UNREGISTER_BROKER_FIELD_NUMBER: _ClassVar[int]
@@ -369,6 +397,7 @@ class Record(_message.Message):
     PROBATION_RECORD_FIELD_NUMBER: _ClassVar[int]
     BUCKET_RECORD_FIELD_NUMBER: _ClassVar[int]
     REMOTE_RECORD_FIELD_NUMBER: _ClassVar[int]
+    MIRRORED_RECORD_FIELD_NUMBER: _ClassVar[int]
     broker_record: BrokerRecord
     broker_change: BrokerChange
     unregister_broker: UnregisterBroker
@@ -386,7 +415,8 @@ class Record(_message.Message):
     probation_record: ProbationRecord
     bucket_record: BucketRecord
     remote_record: RemoteRecord
-    def __init__(self, broker_record: _Optional[_Union[BrokerRecord, _Mapping]] = ..., broker_change: _Optional[_Union[BrokerChange, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., topic_record: _Optional[_Union[TopicRecord, _Mapping]] = ..., remove_topic: _Optional[_Union[RemoveTopic, _Mapping]] = ..., partition_record: _Optional[_Union[PartitionRecord, _Mapping]] = ..., partition_change: _Optional[_Union[PartitionChange, _Mapping]] = ..., config_record: _Optional[_Union[ConfigRecord, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIds, _Mapping]] = ..., acl_record: _Optional[_Union[AclRecord, _Mapping]] = ..., credential_record: _Optional[_Union[CredentialRecord, _Mapping]] = ..., quota_record: _Optional[_Union[QuotaRecord, _Mapping]] = ..., token_record: _Optional[_Union[TokenRecord, _Mapping]] = ..., level_record: _Optional[_Union[LevelRecord, _Mapping]] = ..., probation_record: _Optional[_Union[ProbationRecord, _Mapping]] = ..., bucket_record: _Optional[_Union[BucketRecord, _Mapping]] = ..., remote_record: _Optional[_Union[RemoteRecord, _Mapping]] = ...) -> None: ...
+    mirrored_record: MirroredRecord
+    def __init__(self, broker_record: _Optional[_Union[BrokerRecord, _Mapping]] = ..., broker_change: _Optional[_Union[BrokerChange, _Mapping]] = ..., unregister_broker: _Optional[_Union[UnregisterBroker, _Mapping]] = ..., topic_record: _Optional[_Union[TopicRecord, _Mapping]] = ..., remove_topic: _Optional[_Union[RemoveTopic, _Mapping]] = ..., partition_record: _Optional[_Union[PartitionRecord, _Mapping]] = ..., partition_change: _Optional[_Union[PartitionChange, _Mapping]] = ..., config_record: _Optional[_Union[ConfigRecord, _Mapping]] = ..., producer_ids: _Optional[_Union[ProducerIds, _Mapping]] = ..., acl_record: _Optional[_Union[AclRecord, _Mapping]] = ..., credential_record: _Optional[_Union[CredentialRecord, _Mapping]] = ..., quota_record: _Optional[_Union[QuotaRecord, _Mapping]] = ..., token_record: _Optional[_Union[TokenRecord, _Mapping]] = ..., level_record: _Optional[_Union[LevelRecord, _Mapping]] = ..., probation_record: _Optional[_Union[ProbationRecord, _Mapping]] = ..., bucket_record: _Optional[_Union[BucketRecord, _Mapping]] = ..., remote_record: _Optional[_Union[RemoteRecord, _Mapping]] = ..., mirrored_record: _Optional[_Union[MirroredRecord, _Mapping]] = ...) -> None: ...
 
 class Batch(_message.Message):
     __slots__ = ("records", "time_ms")

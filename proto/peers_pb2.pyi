@@ -242,6 +242,21 @@ class WallClock(_message.Message):
     ms: int
     def __init__(self, ms: _Optional[int] = ...) -> None: ...
 
+class MirroredEnds(_message.Message):
+    __slots__ = ("ends",)
+    class End(_message.Message):
+        __slots__ = ("topic_id", "partition", "high_watermark")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        partition: int
+        high_watermark: int
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., high_watermark: _Optional[int] = ...) -> None: ...
+    ENDS_FIELD_NUMBER: _ClassVar[int]
+    ends: _containers.RepeatedCompositeFieldContainer[MirroredEnds.End]
+    def __init__(self, ends: _Optional[_Iterable[_Union[MirroredEnds.End, _Mapping]]] = ...) -> None: ...
+
 class RegistryRequest(_message.Message):
     __slots__ = ("method", "path", "query", "takes_all", "body")
     METHOD_FIELD_NUMBER: _ClassVar[int]

@@ -5,10 +5,10 @@ takes a group without members along (KIP-211).
 """
 
 from collections import deque
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 from struct import Struct
-from typing import Any
+from typing import Any, NamedTuple
 
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -21,12 +21,13 @@ from .classic.timers import begin_session
 from .context import Context, Group
 from .pending_offsets import PendingOffsets, Place
 from .records import CommittedOffset, OffsetCommit
-from .share.group import SHARE
+from .share.group import SHARE, ShareGroup
 
 RETENTION: Key = ("offsets", "retention")
 EXPIRED_MAX = 2_000  # offsets that are taken out of one step, so that others are served in between
 CHECKED_MAX = 50_000
 BETWEEN_STEPS_S = 0.02
+RENEWED_AFTER_MS = 3_600_000  # a copied offset that stays the same is written again, so that it does not expire
 GROUP_ID_NOT_FOUND_VERSION = 9  # of OffsetCommit: ILLEGAL_GENERATION before
 TOPIC_IDS_VERSION = 10  # of OffsetCommit and OffsetFetch: topics by id, no longer by name
 
@@ -50,6 +51,13 @@ class WantedGroup:
     topics: tuple[WantedTopic, ...] | None
     member_id: str | None = None
     member_epoch: int = -1
+
+
+class CopiedOffset(NamedTuple):
+    topic: str
+    partition: int
+    offset: int
+    metadata: str
 
 
 class Offsets:
@@ -150,6 +158,17 @@ class Offsets:
             self._context.journal.log_for(writer, record)
 
         self._commit(request, self._transactional_refusal(request), log, wall_ms=wall_ms, expire_ms=-1)
+
+    def copy(self, group_id: str, offsets: Iterable[CopiedOffset], waiter: Waiter, wall_ms: int) -> None:
+        """Take the offsets that a group has at the source of a mirror, unless it has members here, or has read further here."""
+        group, held = self._context.groups.get(group_id), self._committed.get(group_id, {})
+        if group is None or (group.is_empty and not isinstance(group, ShareGroup)):
+            for topic, partition, offset, metadata in offsets:
+                stored = held.get(topic, {}).get(partition)
+                copied = CommittedOffset(offset, -1, metadata, wall_ms, -1)
+                if stored is None or _replaces(copied, _committed(stored)):
+                    self._context.journal.log(OffsetCommit(group_id, topic, partition, copied))
+        self._context.journal.reply(waiter, {})
 
     def _commit(
         self,
@@ -379,6 +398,13 @@ class Offsets:
         if version < TOPIC_IDS_VERSION:
             return str(topic.name)
         return self._context.image.topic_names.get(topic.topic_id)
+
+
+def _replaces(copied: CommittedOffset, held: CommittedOffset) -> bool:
+    if held.leader_epoch >= 0:  # a consumer has committed it here
+        return copied.offset > held.offset
+    is_old = copied.commit_timestamp_ms - held.commit_timestamp_ms > RENEWED_AFTER_MS
+    return is_old or (copied.offset, copied.metadata) != (held.offset, held.metadata)
 
 
 def _named(topic: Any, name: str, partitions: list[Body]) -> Body:

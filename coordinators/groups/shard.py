@@ -8,7 +8,7 @@ Pure: the shell (node/coordination/groups.py) appends the records, holds the rep
 shard when its partition moves or an append fails. Every operation may raise a ClusterError, before anything has changed.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from uuid import UUID
 
 from quorumlog.metadata.configs.group import GroupConfig
@@ -24,7 +24,7 @@ from .codec import CorruptRecord, Record, decode_record, encode_record
 from .consumer.group import ConsumerGroup
 from .consumer.groups import ConsumerGroups
 from .context import Context
-from .offsets import Offsets, WantedGroup
+from .offsets import CopiedOffset, Offsets, WantedGroup
 from .records import GroupMetadata, OffsetCommit
 from .share.group import SHARE
 from .share.groups import ShareGroups
@@ -156,6 +156,11 @@ class GroupShard:
     def commit_in_transaction(self, request: Request[requests.TxnOffsetCommit], writer: Writer, wall_ms: int) -> None:
         """TxnOffsetCommit."""
         self._offsets.commit_in_transaction(request, writer, wall_ms)
+
+    @decides
+    def copy_offsets(self, group_id: str, offsets: Iterable[CopiedOffset], waiter: Waiter, wall_ms: int) -> None:
+        """For a mirror."""
+        self._offsets.copy(group_id, offsets, waiter, wall_ms)
 
     @decides
     def fetch_offsets(self, request: Request[WantedGroup], now: float, *, requires_stable: bool = False) -> None:

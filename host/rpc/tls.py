@@ -26,13 +26,13 @@ def _prepared(context: ssl.SSLContext, credentials: PeerCredentials) -> ssl.SSLC
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in grpcio: the authority of a cluster need not be a root
     context.set_alpn_protocols(["h2"])
     context.load_verify_locations(cadata=credentials.ca_pem.decode("ascii", "ignore"))
-    with _as_file(credentials.certificate_pem) as certificate, _as_file(credentials.key_pem) as key:
+    with as_file(credentials.certificate_pem) as certificate, as_file(credentials.key_pem) as key:
         context.load_cert_chain(certificate, key)
     return context
 
 
 @contextmanager
-def _as_file(content: bytes) -> Iterator[str]:
+def as_file(content: bytes) -> Iterator[str]:
     """The path of a pipe. Python loads keys only from files, and the real ones may have changed since they were checked."""
     reading, writing = os.pipe()
     with open(reading, "rb"), open(writing, "wb", buffering=0) as writer:

@@ -12,7 +12,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ..draft import Draft
 from ..elections import change_between, elect_missing
 from ..image import CLUSTER_DEFAULT, Image
-from ..records import ConfigRecord, ResourceKind
+from ..records import ConfigRecord, MirroredRecord, ResourceKind
 from ..remote_logs import on_topic_settings
 from ..replicas.balancing import ROUND_KEYS, on_changed_round
 from ..replicas.evacuation import on_changed_lists
@@ -22,6 +22,7 @@ from .client_metrics import CLIENT_METRICS_SETTINGS, check_client_metrics
 from .dead_letters import check_dead_letter_topics
 from .group import GROUP_SETTINGS, check_group_config, check_has_share_groups
 from .maintenance import NODE_LISTS
+from .mirror import MIRROR_SETTINGS, PAUSED, RUNNING, SECRETS, check_mirror_config, state_of, topics_of
 from .protection import check_settings_are_safe
 from .setting import Setting, SettingType, layers, setting_named, split_list
 from .share import SHARE_GROUP_SETTINGS
@@ -48,7 +49,7 @@ def checked(setting: Setting, value: str | None) -> str:
     """A value as it is kept. Raises INVALID_CONFIG."""
     if value is None:
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} needs a value")
-    parsed = setting.parse(value)
+    parsed = value if setting.name in SECRETS else setting.parse(value)  # a secret keeps its blanks, and no refusal quotes it
     if (size := len(value.encode(errors="replace"))) > TEXT_BYTES_MAX:  # a list that has grown: no response could contain it
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} would have {size} bytes; allowed are {TEXT_BYTES_MAX}")
     return parsed if isinstance(parsed, str) else value.strip()
@@ -79,10 +80,12 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
         _check_cluster_only(setting, resource, change)
         if value != held.get(change.key):
             draft.add(ConfigRecord(resource.kind, resource.name, change.key, value))
-    _check_together(draft, resource)
+    _check_together(draft, before, resource)
     if resource.kind is ResourceKind.TOPIC:
         on_topic_settings(draft, before, resource.name)
         check_settings_are_safe(before, draft.image, resource.name, draft.config.broker_defaults)
+    if resource.kind is ResourceKind.MIRROR:
+        _clear_stops(draft, before, resource.name)
     _check_share_groups(draft, before, resource)
     _follow_up(draft, before, set(keys), resource.name if resource.kind is ResourceKind.TOPIC else None)
 
@@ -95,7 +98,7 @@ def _taken_back(resource: ResourceChanges, held: Mapping[str, str]) -> Iterator[
             yield ConfigChange(key, ConfigOperation.DELETE, None)
 
 
-def _check_together(draft: Draft, resource: ResourceChanges) -> None:
+def _check_together(draft: Draft, before: Image, resource: ResourceChanges) -> None:
     """What holds between the settings of one resource. Raises INVALID_CONFIG."""
     match resource.kind:
         case ResourceKind.GROUP:
@@ -106,8 +109,19 @@ def _check_together(draft: Draft, resource: ResourceChanges) -> None:
             check_broker_config(draft.image, draft.config.broker_defaults)
         case ResourceKind.CLIENT_METRICS:
             check_client_metrics(draft.image.client_metrics_configs.get(resource.name, {}))
+        case ResourceKind.MIRROR:
+            given = [change.key for change in resource.changes if change.operation is ConfigOperation.SET]
+            check_mirror_config(before, draft.image, resource.name, given)
         case _:
             assert_never(resource.kind)
+
+
+def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
+    """When a mirror is resumed, its leaders compare their stopped partitions with the source again."""
+    if (state_of(before, mirror), state_of(draft.image, mirror)) == (PAUSED, RUNNING):
+        for topic in topics_of(before, mirror):
+            if (mirrored := before.mirrored[topic]).stops:
+                draft.add(MirroredRecord(before.topics[topic].topic_id, replace(mirrored, stops=())))
 
 
 def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) -> None:
@@ -139,6 +153,8 @@ def _table_and_values(image: Image, resource: ResourceChanges) -> tuple[Mapping[
             if not name:
                 raise ClusterError(ErrorCode.invalid_request, "the settings of a subscription of client metrics without a name")
             return CLIENT_METRICS_SETTINGS, image.client_metrics_configs.get(name, {})
+        case ResourceKind.MIRROR:
+            return MIRROR_SETTINGS, image.mirror_configs.get(name, {})
         case _:
             assert_never(resource.kind)
 

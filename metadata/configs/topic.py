@@ -504,6 +504,9 @@ def topic_value(
 def check_topic_config(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> None:
     """What holds between settings. Raises INVALID_CONFIG."""
     _check_delays(image, topic, broker_defaults)
+    for name in (DELAY_ENABLE, REMOTE_ENABLE) if topic in image.mirrored else ():
+        if topic_value(TOPIC_SETTINGS[name], image, topic, broker_defaults):
+            raise ClusterError(ErrorCode.invalid_config, f"a mirrored topic cannot have {name}=true")
     least, most = (
         int(topic_value(TOPIC_SETTINGS[name], image, topic, broker_defaults)) for name in (MIN_COMPACTION_LAG, MAX_COMPACTION_LAG)
     )

@@ -9,6 +9,7 @@ from typing import Any
 from quorumlog.metadata.configs.broker import BROKER_SETTINGS, CLUSTER_ONLY
 from quorumlog.metadata.configs.client_metrics import CLIENT_METRICS_SETTINGS
 from quorumlog.metadata.configs.group import GROUP_SETTINGS
+from quorumlog.metadata.configs.mirror import MIRROR_SETTINGS
 from quorumlog.metadata.configs.setting import Setting
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS
 
@@ -72,6 +73,15 @@ Clients push metrics to the nodes, which pass them to `otlp_endpoint` (KIP-714).
 |---|---|---|---|
 """
 
+MIRRORS = """
+## Mirrors
+
+`quorumlog mirror` sets these ([Mirrors](mirror.md)). In Kafka's protocol, a mirror is a resource of type 100.
+
+| Setting | Default | Allowed | Meaning |
+|---|---|---|---|
+"""
+
 BROKERS = """
 ## Dynamic broker settings
 
@@ -119,6 +129,8 @@ def render() -> str:
             _rows(map(_inherited_row, GROUP_SETTINGS.values())),
             CLIENT_METRICS,
             _rows(map(_row, CLIENT_METRICS_SETTINGS.values())),
+            MIRRORS,
+            _rows(map(_row, MIRROR_SETTINGS.values())),
             BROKERS.format(cluster_only="` and `".join(CLUSTER_ONLY)),
             _rows(_row(setting) for setting in _effective(brokers) if not setting.read_only),
             FIXED,

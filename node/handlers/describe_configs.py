@@ -5,6 +5,7 @@
 from quorumlog.metadata.configs.broker import describe_broker_config
 from quorumlog.metadata.configs.client_metrics import describe_client_metrics
 from quorumlog.metadata.configs.group import describe_group_config
+from quorumlog.metadata.configs.mirror import describe_mirror_config
 from quorumlog.metadata.configs.setting import ConfigDescription
 from quorumlog.metadata.configs.topic import describe_topic_config
 from quorumlog.metadata.topics import check_name
@@ -18,8 +19,9 @@ from ..kafka.permissions import DESCRIBE_CONFIGS, OF_CONFIGS, needs
 from ..kafka.request_parts import parts
 from ..kafka.services import Services
 from .shared.balance_state import balance_state, requests_balance
-from .shared.config_resources import BROKER, CLIENT_METRICS, GROUP, TOPIC, no_settings
+from .shared.config_resources import BROKER, CLIENT_METRICS, GROUP, MIRROR, TOPIC, no_settings
 from .shared.events import events
+from .shared.mirror_state import mirror_state
 from .shared.node_facts import node_facts
 from .shared.node_places import node_places
 from .shared.probations import probations
@@ -91,6 +93,8 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
         return describe_group_config(image, name, defaults, names=names)
     if resource.resource_type == CLIENT_METRICS:
         return describe_client_metrics(image, name, names=names)
+    if resource.resource_type == MIRROR:
+        return [*describe_mirror_config(image, name, names=names), *mirror_state(services.mirrors, name, names or ())]
     raise no_settings(resource.resource_type)
 
 

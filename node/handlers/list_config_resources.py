@@ -12,21 +12,22 @@ from quorumlog.wire.errors import ErrorCode
 from ..kafka.api import Api, Call
 from ..kafka.permissions import DESCRIBE_CONFIGS, Permission
 from ..kafka.services import ControllerServices
-from .shared.config_resources import BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC
+from .shared.config_resources import BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, MIRROR, TOPIC
 
 ALL = (TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP)
+KNOWN = (*ALL, MIRROR)  # Kafka's clients do not know mirrors, and get none unless they request them
 
 
 def handle_list_config_resources(
     services: ControllerServices, call: Call[requests.ListConfigResources]
 ) -> responses.ListConfigResources:
     wanted = (call.message.resource_types or ALL) if call.version >= 1 else (CLIENT_METRICS,)
-    if not set(wanted) <= set(ALL):
+    if not set(wanted) <= set(KNOWN):
         return {"error_code": ErrorCode.unsupported_version}
     return {
         "config_resources": [
             {"resource_name": name, "resource_type": kind}
-            for kind in ALL
+            for kind in KNOWN
             if kind in wanted
             for name in _names(services.image, kind)
         ]
@@ -41,6 +42,8 @@ def _names(image: Image, kind: int) -> Iterable[str]:
         return [str(node) for node, broker in sorted(image.brokers.items()) if not broker.fenced]
     if kind == CLIENT_METRICS:
         return sorted(image.client_metrics_configs)
+    if kind == MIRROR:
+        return sorted(image.mirror_configs)
     return sorted(image.group_configs) if kind == GROUP else ()
 
 

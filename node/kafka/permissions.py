@@ -65,7 +65,8 @@ DESCRIBE, ALTER, ACT = Operation.DESCRIBE, Operation.ALTER, Operation.CLUSTER_AC
 DESCRIBE_CONFIGS, ALTER_CONFIGS = Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS
 
 OF_CONFIGS = Choice(
-    "resource_type", {2: TOPIC, 4: ResourceType.CLUSTER, 8: ResourceType.CLUSTER, 16: ResourceType.CLUSTER, 32: GROUP}
+    "resource_type",
+    {2: TOPIC, 4: ResourceType.CLUSTER, 8: ResourceType.CLUSTER, 16: ResourceType.CLUSTER, 32: GROUP, 100: ResourceType.CLUSTER},
 )
 READ_GROUP = needs(READ, GROUP, "group_id")
 WRITE_TRANSACTION = needs(WRITE, TRANSACTION, "transactional_id")

@@ -25,6 +25,7 @@ from ..coordination.schema_checks import SchemaChecks
 from ..coordination.transactions import TransactionCoordinator
 from ..coordination.verifier import Verifier
 from ..measures.traffic import Traffic
+from ..mirroring.mirrors import Mirrors
 from ..replication.cold_reads import ColdReads
 from ..replication.disk_space import DiskSpace
 from ..replication.isr_updates import IsrUpdates
@@ -120,3 +121,5 @@ class ConnectionServices(Basics):
 @dataclass(kw_only=True)
 class Services(ShareServices, CoordinatorServices, ControllerServices, ConnectionServices):
     """All groups, as the node assembles them."""
+
+    mirrors: Mirrors

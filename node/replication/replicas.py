@@ -9,7 +9,15 @@ from quorumlog.host.ports import Clock, Disk, KVStore, Worker, WriteBatch
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.image import Image, PartitionState
-from quorumlog.metadata.records import ConfigRecord, PartitionChange, PartitionRecord, Record, RemoteRecord, RemoveTopic
+from quorumlog.metadata.records import (
+    ConfigRecord,
+    MirroredRecord,
+    PartitionChange,
+    PartitionRecord,
+    Record,
+    RemoteRecord,
+    RemoveTopic,
+)
 from quorumlog.partitions.keys import Keys, stored_partitions
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY, parse_directory_name
 from quorumlog.partitions.log.unsaved import Unsaved
@@ -136,7 +144,7 @@ class Replicas:
 
     def _touched(self, records: tuple[Record, ...]) -> set[PartitionKey]:
         keys: set[PartitionKey] = set()
-        removed: set[UUID] = set()
+        whole: set[UUID] = set()
         for record in records:
             match record:
                 case PartitionRecord(state=state):
@@ -145,11 +153,11 @@ class Replicas:
                     PartitionChange(topic_id=topic_id, partition=partition) | RemoteRecord(topic_id=topic_id, partition=partition)
                 ):
                     keys.add((topic_id, partition))
-                case RemoveTopic(topic_id=topic_id):
-                    removed.add(topic_id)
+                case RemoveTopic(topic_id=topic_id) | MirroredRecord(topic_id=topic_id):
+                    whole.add(topic_id)
                 case _:
                     pass
-        return keys | {key for key in self.by_id if key[0] in removed} if removed else keys
+        return keys | {key for key in self.by_id if key[0] in whole} if whole else keys
 
     @staticmethod
     def _all_keys(image: Image) -> set[PartitionKey]:
@@ -176,6 +184,7 @@ class Replicas:
         assert self.image is not None
         if self.image.remotes or partition.tier.recorded is not None:
             partition.apply_remote(self.image.remote(state.topic_id, state.partition))
+        partition.apply_mirror(self.image.mirror_of(*partition.tp))
         partition.apply_state(state, self._clock.now())
         progress = self.effects.perform(partition)
         if progress.role_before is not None:

@@ -19,7 +19,7 @@ from quorumlog.wire.batches import PREFIX, iterate_headers, read_header, stamped
 from quorumlog.wire.ids import LeaderEpoch, Offset
 from quorumlog.wire.records.markers import Marker, build_marker
 from quorumlog.wire.records.record import Record, build_batch
-from quorumlog.wire.records.rewriting import emptied
+from quorumlog.wire.records.rewriting import filler
 
 from ..coordination.shard_log import batches_of
 
@@ -54,10 +54,8 @@ def aborts(open_ones: Open, end: Offset, leader_epoch: LeaderEpoch, wall_ms: int
 
 
 def gap(start: Offset, end: Offset, leader_epoch: LeaderEpoch) -> bytes:
-    """A batch without records in place of lost ones, such as compaction leaves. Consumers skip it."""
-    start = max(start, end - INT32_MAX)  # a compacted log may lack the offsets before
-    header = read_header(build_batch([Record(timestamp=-1)])).placed(start, leader_epoch)
-    return emptied(header._replace(last_offset_delta=end - start - 1))
+    """A batch without records in place of lost ones."""
+    return filler(max(start, end - INT32_MAX), end, leader_epoch)  # a compacted log may lack the offsets before
 
 
 def placed(batch: bytes, offset: Offset, leader_epoch: LeaderEpoch) -> bytes:

@@ -139,6 +139,14 @@ SECTIONS: dict[str, tuple[Metric, ...]] = {
         _gauge("remote.wait", "Time for which the oldest of these records, or a back-up, has waited", SECONDS),
         _gauge("remote.cache", "Bytes of downloaded objects on the disk", BYTES),
     ),
+    "Mirrors": (
+        _gauge("mirror.lag.records", "Offsets of the source that the led partitions lack", labels=("mirror",)),
+        _gauge("mirror.lag", "Longest time since a led partition had all records of the source", SECONDS, labels=("mirror",)),
+        _gauge("mirror.stopped.partitions", "Led partitions that the source does not continue", labels=("mirror",)),
+        _gauge(
+            "mirror.problems", "Topics, groups and ACLs that this node could not copy in its last attempt", labels=("mirror",)
+        ),
+    ),
     "Disk": (
         _gauge("disk.size", "Size of the file system of the data directory", BYTES),
         _gauge("disk.free", "Free bytes of this file system", BYTES),

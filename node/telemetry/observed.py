@@ -25,6 +25,8 @@ from ..measures.decisions import Decisions
 from ..measures.durations import Durations
 from ..measures.requests import PHASES
 from ..measures.starvation import Starvation
+from ..mirroring.led import LedCopy
+from ..mirroring.mirrors import Mirrors
 from ..tiering.tiering import Tiering
 
 
@@ -69,6 +71,7 @@ def observers(sources: Sources) -> dict[str, Observe]:
         **_of_disk(services, sources.compactor),
         **_of_dedup(services),
         **_of_tiering(services.tiering),
+        **_of_mirrors(services.mirrors),
         **_of_delays(services),
         **_of_shares(services),
         **_of_registry(sources.schemas, sources.schema_answers),
@@ -228,6 +231,18 @@ def _of_disk(services: Services, compactor: Compactor) -> dict[str, Observe]:
         "compaction.unreadable": _one(lambda: compactor.unreadable),
         "compaction.read": _one(lambda: compactor.bytes_read),
         "compaction.kept": _one(lambda: compactor.bytes_kept),
+    }
+
+
+def _of_mirrors(mirrors: Mirrors) -> dict[str, Observe]:
+    def of(value: Callable[[list[LedCopy]], float]) -> Observe:
+        return _by("mirror", lambda: {name: value(mirrors.led_of(name)) for name in mirrors.names})
+
+    return {
+        "mirror.lag.records": of(lambda led: sum(max(0, one.lag_records) for one in led)),
+        "mirror.lag": of(lambda led: max((one.lag_ms for one in led), default=0) / 1000),
+        "mirror.stopped.partitions": of(lambda led: sum(one.is_stopped for one in led)),
+        "mirror.problems": _by("mirror", lambda: {name: len(mirrors.problems_of(name)) for name in mirrors.names}),
     }
 
 

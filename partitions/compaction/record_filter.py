@@ -24,6 +24,7 @@ from quorumlog.wire.records.compression import decompress
 from quorumlog.wire.records.record import Slice, record_slices, timestamp_delta, with_timestamp_delta
 from quorumlog.wire.records.rewriting import emptied, newest_timestamp, rebuilt
 
+from ..producers.reset import is_reset
 from ..schedules.entries import floor_in, is_entry
 from .job import CleaningJob
 from .offset_map import OffsetMap
@@ -47,6 +48,8 @@ class RecordFilter:
 
     def left_of(self, header: BatchHeader, batch: Buffer, *, is_last: bool) -> Buffer | None:
         """The batch as it is to be from now on, None if it goes. `is_last`: before the end of its new segment."""
+        if is_reset(header):
+            return batch
         if is_entry(header):
             if floor_in(batch) is not None:
                 return batch

@@ -15,6 +15,7 @@ from ..keys import Keys
 from ..log.part import Cut, StoredBatch
 from ..schedules.index import EntryIndex
 from .aborted import AbortedIndex
+from .reset import is_reset
 from .states import ProducerStates
 
 SNAPSHOTS_KEPT = 4
@@ -41,7 +42,9 @@ class ProducerHistory:
     def learn(self, stored: StoredBatch, batch: WriteBatch) -> None:
         header = stored.header
         if header.producer_id < 0:
-            if header.attributes & CONTROL:
+            if is_reset(header):
+                self._states.forget_idle()
+            elif header.attributes & CONTROL:
                 self.entries.learn(stored, batch)
             return
         if not header.is_control:

@@ -194,6 +194,10 @@ class ProducerStates:
             del self._producers[producer_id]
             self._has_forgotten = True
 
+    def forget_idle(self) -> None:
+        """Forget all producers that have no transaction open."""
+        self._producers = {one: state for one, state in self._producers.items() if one in self.transactions}
+
     def clear(self) -> None:
         self._producers.clear()
         self.transactions.clear()

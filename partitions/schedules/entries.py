@@ -26,6 +26,8 @@ from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.compression import Compression, compress, decompress
 from quorumlog.wire.records.record import Record, build_batch, keys_and_values
 
+from ..producers.reset import is_reset
+
 VERSION = 0
 CANCELLATION = -1  # in the place of a due time
 NO_TRANSACTION = -1
@@ -67,7 +69,7 @@ class Entry(NamedTuple):
 
 
 def is_entry(header: BatchHeader) -> bool:
-    return header.producer_id < 0 and bool(header.attributes & CONTROL) and header.record_count > 0
+    return header.producer_id < 0 and bool(header.attributes & CONTROL) and header.record_count > 0 and not is_reset(header)
 
 
 def build_entry(entry: Entry, wall_ms: int, compression: Compression = Compression.NONE) -> bytes:

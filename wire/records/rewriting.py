@@ -11,6 +11,7 @@ from quorumlog.wire.batches import (
     HEADER,
     HEADER_SIZE,
     LENGTH_OVERHEAD,
+    MAGIC,
     BatchHeader,
     Buffer,
 )
@@ -65,6 +66,11 @@ def renumbered(data: bytes, record_count: int) -> bytes:
         fields = data[start:number] + signed_varint(delta) + data[behind:position]
         pieces += (signed_varint(len(fields)), fields)
     return b"".join(pieces)
+
+
+def filler(start: int, end: int, leader_epoch: int) -> bytes:
+    """A batch without records or producer for the offsets from `start` up to `end`. Consumers skip it."""
+    return emptied(BatchHeader(start, 0, leader_epoch, MAGIC, 0, 0, end - start - 1, -1, -1, -1, -1, -1, 0))
 
 
 def emptied(header: BatchHeader) -> bytes:

@@ -14,11 +14,13 @@ from .decisions import decided, text_weight
 from .timeouts import UNSTATED_S
 
 TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32
+MIRROR = 100  # ours, far from Kafka's numbers
 KINDS = {
     TOPIC: ResourceKind.TOPIC,
     BROKER: ResourceKind.BROKER,
     CLIENT_METRICS: ResourceKind.CLIENT_METRICS,
     GROUP: ResourceKind.GROUP,
+    MIRROR: ResourceKind.MIRROR,
 }
 TYPES = {kind: number for number, kind in KINDS.items()}
 

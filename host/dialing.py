@@ -1,0 +1,75 @@
+"""Connections from a node to another cluster. Each frame begins with its size, int32, and is answered by one frame."""
+
+import asyncio
+import ssl
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Protocol
+
+from .rpc.tls import as_file
+
+READ_BYTES = 1 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class Tls:
+    """Texts in PEM. Without `ca` the machine's authorities count."""
+
+    ca: str
+    certificate: str
+    key: str = field(repr=False)
+    verifies_host: bool
+
+
+class Line(Protocol):
+    """One connection. Its owner sets the timeouts, and closes it after any error."""
+
+    async def exchange(self, frame: bytes, bytes_max: int) -> bytes:
+        """The frames are without their sizes. Raises OSError."""
+        ...
+
+    def close(self) -> None: ...
+
+
+Dial = Callable[[str, int, Tls | None], Awaitable[Line]]
+
+
+async def dial_tcp(host: str, port: int, tls: Tls | None) -> Line:
+    """Raises OSError."""
+    try:
+        return _TcpLine(*await asyncio.open_connection(host, port, ssl=tls and _context(tls), limit=READ_BYTES))
+    except (ValueError, OverflowError) as error:  # of a name, a port or a certificate
+        raise OSError(str(error)) from error
+
+
+class _TcpLine:
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._reader, self._writer = reader, writer
+
+    async def exchange(self, frame: bytes, bytes_max: int) -> bytes:
+        if self._writer.is_closing():
+            raise ConnectionResetError("it has closed the connection")
+        self._writer.write(len(frame).to_bytes(4) + frame)
+        try:
+            size = int.from_bytes(await self._reader.readexactly(4))
+            if size > bytes_max:
+                raise OSError(f"a response of {size} bytes; allowed are {bytes_max}. Does it expect another security.protocol?")
+            return await self._reader.readexactly(size)
+        except asyncio.IncompleteReadError:
+            raise ConnectionResetError("it has closed the connection") from None
+
+    def close(self) -> None:
+        self._writer.transport.abort()
+
+
+@lru_cache(maxsize=16)
+def _context(tls: Tls) -> ssl.SSLContext:
+    """It accepts what Java's clients accept: an authority need not be a root, or have keyUsage."""
+    context = ssl.create_default_context(cadata=tls.ca.encode("ascii", "ignore").decode() or None)
+    context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.check_hostname = tls.verifies_host
+    if tls.certificate:
+        with as_file(tls.certificate.encode()) as certificate, as_file(tls.key.encode()) as key:
+            context.load_cert_chain(certificate, key, password="")  # None would let OpenSSL prompt for one
+    return context

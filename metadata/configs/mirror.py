@@ -1,0 +1,192 @@
+"""The settings of a mirror: its source, what it copies, and its state. A mirror exists as long as it has settings."""
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any
+
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.regex import compiled
+
+from ..features import FEATURE, MIRRORS
+from ..image import Image
+from ..internal_topics import SCHEMAS_TOPIC, is_internal
+from .setting import ConfigDescription, Setting, SettingSource, SettingType, selected, split_list, table_of
+
+RUNNING, PAUSED, ENDED = "running", "paused", "ended"
+STATE, SERVERS, PASSWORD, KEY = "state", "bootstrap.servers", "sasl.password", "ssl.key.pem"
+SECRETS = (PASSWORD, KEY)
+MIRRORS_MAX = 100
+NAME = re.compile(r"[a-zA-Z0-9._-]{1,100}")
+
+
+@dataclass(frozen=True, slots=True)
+class SourceConfig:
+    """How the nodes reach the source. Fields are named as in the table."""
+
+    bootstrap_servers: str
+    security_protocol: str
+    sasl_mechanism: str
+    sasl_username: str
+    sasl_password: str = field(repr=False)
+    ssl_ca_pem: str
+    ssl_certificate_pem: str
+    ssl_key_pem: str = field(repr=False)
+    ssl_endpoint_identification_algorithm: str
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorConfig(SourceConfig):
+    state: str
+    topics: str
+    topics_pattern: str
+    topics_existing: str
+    groups_pattern: str
+    acls: bool
+    schemas: bool
+    throttle_bytes_per_second: int
+    sync_interval_ms: int
+
+    @property
+    def named_topics(self) -> tuple[str, ...]:
+        return (*split_list(self.topics), *([SCHEMAS_TOPIC] if self.schemas else []))
+
+    def chosen(self, topics: Iterable[str]) -> list[str]:
+        """Those of the source's topics that are to be copied."""
+        named, pattern = set(self.named_topics), compiled(self.topics_pattern, "topics.pattern")
+        return sorted(name for name in topics if name in named or (not name.startswith("_") and pattern.fullmatch(name)))
+
+
+def _text(name: str, documentation: str, form: str, pattern: str = r"(?s).*") -> Setting:
+    return Setting(name, SettingType.STRING, "", documentation, "", pattern=pattern, form=form)
+
+
+def _choice(name: str, documentation: str, *choices: str) -> Setting:
+    return Setting(name, SettingType.STRING, choices[0], documentation, "", choices=choices)
+
+
+def _topics(name: str, documentation: str) -> Setting:
+    return Setting(name, SettingType.LIST, "", documentation, "", pattern=r"[a-zA-Z0-9._-]{1,249}", form="names of topics")
+
+
+MIRROR_SETTINGS = table_of(
+    [
+        Setting(
+            SERVERS,
+            SettingType.LIST,
+            "",
+            "Addresses of the source, as the nodes reach it.",
+            "",
+            pattern=r"(\[[0-9a-fA-F:.]+\]|[^\s:\[\]]+):[0-9]{1,5}",
+            form="HOST:PORT, with commas between several",
+        ),
+        _choice("security.protocol", "As for a client of the source.", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"),
+        _choice("sasl.mechanism", "How the nodes log in at the source.", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"),
+        _text("sasl.username", "The user at the source.", "a name"),
+        _text(PASSWORD, "Its password. It is never shown.", "a text"),
+        _text("ssl.ca.pem", "The authorities of the source's certificates. Empty: those of the machine.", "PEM"),
+        _text("ssl.certificate.pem", "The client certificate, if the source needs one.", "PEM"),
+        _text(KEY, "Its key, without encryption. It is never shown.", "PEM"),
+        _choice("ssl.endpoint.identification.algorithm", "none: a certificate need not name its host.", "https", "none"),
+        _topics("topics", "The topics that are copied."),
+        _text("topics.pattern", "Also topics whose whole name matches, unless it begins with `_`.", "a regular expression"),
+        _topics("topics.existing", "Topics that exist here already, and that the mirror may take over."),
+        _text("groups.pattern", "The groups whose offsets are copied. Empty: none.", "a regular expression"),
+        Setting("acls", SettingType.BOOLEAN, "false", "Whether the ACLs of mirrored topics and of groups are copied.", ""),
+        Setting("schemas", SettingType.BOOLEAN, "false", "Whether `_schemas` is copied, and served by the registry.", ""),
+        Setting("throttle.bytes.per.second", SettingType.LONG, "0", "The rate that each node copies at most. 0: no limit.", ""),
+        Setting(
+            "sync.interval.ms",
+            SettingType.INT,
+            "5000",
+            "Time between two copies of the topics' settings, the groups' offsets and the ACLs.",
+            "",
+            least=100,
+            most=3_600_000,
+        ),
+        _choice(STATE, "ended is final: the topics then take producers.", RUNNING, PAUSED, ENDED),
+    ]
+)
+
+
+def mirror_config(given: Mapping[str, str]) -> MirrorConfig:
+    settings = {one.name: MIRROR_SETTINGS[one.name.replace("_", ".")] for one in fields(MirrorConfig)}
+    values: dict[str, Any] = {name: one.value_of(given.get(one.name, one.default)) for name, one in settings.items()}
+    return MirrorConfig(**values)
+
+
+def state_of(image: Image, mirror: str) -> str | None:
+    """None if there is no such mirror."""
+    given = image.mirror_configs.get(mirror)
+    return None if given is None else given.get(STATE, RUNNING)
+
+
+def topics_of(image: Image, mirror: str) -> list[str]:
+    return sorted(topic for topic, mirrored in image.mirrored.items() if mirrored.mirror == mirror)
+
+
+def check_mirror_config(before: Image, image: Image, name: str, keys: Iterable[str]) -> None:
+    """`keys` are those that the request names. Raises INVALID_CONFIG."""
+    if name not in image.mirror_configs:
+        if topics := topics_of(image, name):
+            raise _invalid(name, f"it still has topics, such as {topics[0]}: promote it, fail over, or delete them")
+        return
+    if image.level < MIRRORS:
+        raise _invalid(name, f"mirrors need level {MIRRORS} of {FEATURE}: run `quorumlog features upgrade`")
+    if not NAME.fullmatch(name):
+        raise _invalid(name, "a name has 1 to 100 of a-z A-Z 0-9 . _ -")
+    if len(image.mirror_configs) > MIRRORS_MAX:
+        raise _invalid(name, f"a cluster can have {MIRRORS_MAX} mirrors")
+    config = mirror_config(image.mirror_configs[name])
+    _check_source(name, config)
+    compiled(config.topics_pattern, "topics.pattern", ErrorCode.invalid_config)
+    compiled(config.groups_pattern, "groups.pattern", ErrorCode.invalid_config)
+    if own := [topic for topic in config.named_topics if is_internal(topic)]:
+        raise _invalid(name, f"{own[0]} belongs to its cluster; groups.pattern copies the offsets of groups")
+    if name in before.mirror_configs:
+        _check_change(name, mirror_config(before.mirror_configs[name]), config, set(keys))
+
+
+def _check_source(name: str, config: MirrorConfig) -> None:
+    if not config.bootstrap_servers:
+        raise _invalid(name, f"it needs {SERVERS}")
+    if not all(0 < int(address.rpartition(":")[2]) < 65_536 for address in split_list(config.bootstrap_servers)):
+        raise _invalid(name, f"a port of {SERVERS} is not between 1 and 65535")
+    if config.security_protocol.startswith("SASL") and not (config.sasl_username and config.sasl_password):
+        raise _invalid(name, f"{config.security_protocol} needs sasl.username and {PASSWORD}")
+    if bool(config.ssl_certificate_pem) != bool(config.ssl_key_pem):
+        raise _invalid(name, f"ssl.certificate.pem and {KEY} need each other")
+
+
+def _check_change(name: str, old: MirrorConfig, new: MirrorConfig, keys: set[str]) -> None:
+    if old.state == ENDED != new.state:
+        raise _invalid(name, "it has ended, which is final: delete it, and create another")
+    # Otherwise an operator could have the password sent to another server, and read it there.
+    is_redirected = any(getattr(old, one.name) != getattr(new, one.name) for one in fields(SourceConfig))
+    if is_redirected and new.sasl_password and PASSWORD not in keys:
+        raise _invalid(name, f"a change of its connection must give {PASSWORD} again")
+
+
+def _invalid(name: str, reason: str) -> ClusterError:
+    return ClusterError(ErrorCode.invalid_config, f"mirror {name[:100]!r}: {reason}")
+
+
+def describe_mirror_config(image: Image, name: str, *, names: Iterable[str] | None = None) -> list[ConfigDescription]:
+    """The entries of DescribeConfigs: none for a mirror that does not exist."""
+    given = image.mirror_configs.get(name)
+    return [] if given is None else [_described(setting, given) for setting in selected(MIRROR_SETTINGS, names)]
+
+
+def _described(setting: Setting, given: Mapping[str, str]) -> ConfigDescription:
+    is_secret, is_given = setting.name in SECRETS, setting.name in given
+    return ConfigDescription(
+        name=setting.name,
+        value=None if is_secret else given.get(setting.name, setting.default),
+        source=SettingSource.ALL_BROKERS if is_given else SettingSource.DEFAULT,
+        is_default=not is_given,
+        read_only=False,
+        sensitive=is_secret,
+        synonyms=(),
+        type=setting.type,
+        documentation=setting.documentation,
+    )

@@ -1,0 +1,99 @@
+"""The controller's decisions about mirrored topics (docs/architecture/mirror.md)."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from uuid import UUID
+
+from quorumlog.wire.errors import ClusterError, ErrorCode
+
+from .configs.alter import checked
+from .configs.mirror import ENDED, RUNNING, mirror_config, state_of
+from .configs.setting import setting_named, split_list
+from .configs.topic import TOPIC_SETTINGS, check_topic_config
+from .draft import Draft
+from .image import Image, Mirrored, MirrorStop
+from .records import ConfigRecord, MirroredRecord, ResourceKind
+from .requests import CreateTopics, Done, MirrorTopic, NewTopic, ReportMirrored
+from .topics import USE_DEFAULT, Partitions, create_topics
+
+REASON_LENGTH_MAX = 500
+
+
+def is_followed(image: Image, request: MirrorTopic) -> bool:
+    """Whether the request would change nothing."""
+    mirrored = image.mirrored.get(request.name)
+    if mirrored is None or (mirrored.mirror, mirrored.source_id) != (request.mirror, request.source_id):
+        return False
+    has_settings = all(_held(image, request.name, entry.key) == entry.value for entry in request.configs)
+    return has_settings and len(image.topics[request.name].partitions) == request.partitions
+
+
+def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID]) -> Done:
+    """Create the topic or take it over, and let it follow the source's partitions and settings. Raises ClusterError."""
+    name = request.name
+    if state_of(draft.image, request.mirror) != RUNNING:
+        raise _refused(f"mirror {request.mirror} is not running")
+    if name in draft.image.topics:
+        _check_owned(draft.image, request)
+    else:
+        (created,) = create_topics(draft, CreateTopics((NewTopic(name, request.partitions, USE_DEFAULT),)), new_uuid).topics
+        if created.error_code is not ErrorCode.none:
+            raise ClusterError(created.error_code, created.error_message or created.error_code.name)
+    if name not in draft.image.mirrored:
+        draft.add(MirroredRecord(draft.image.topics[name].topic_id, Mirrored(request.mirror, request.source_id)))
+    for entry in request.configs:
+        value = checked(setting_named(TOPIC_SETTINGS, entry.key, kind=ResourceKind.TOPIC), entry.value)
+        if value != _held(draft.image, name, entry.key):
+            draft.add(ConfigRecord(ResourceKind.TOPIC, name, entry.key, value))
+    check_topic_config(draft.image, name, draft.config.broker_defaults)
+    _follow_partitions(draft, request)
+    return Done()
+
+
+def _check_owned(image: Image, request: MirrorTopic) -> None:
+    mirrored = image.mirrored.get(request.name)
+    if mirrored is None:
+        if request.name not in split_list(mirror_config(image.mirror_configs[request.mirror]).topics_existing):
+            raise _refused("a topic of this name exists here, and is not mirrored")
+    elif mirrored.mirror != request.mirror:
+        raise _refused(f"it belongs to mirror {mirrored.mirror}")
+    elif mirrored.source_id != request.source_id:
+        raise _refused("the source has created it again; delete it here to copy the new one")
+
+
+def _follow_partitions(draft: Draft, request: MirrorTopic) -> None:
+    topic = draft.image.topics[request.name]
+    held = len(topic.partitions)
+    if held > request.partitions:
+        raise _refused(f"it has {held} partitions here, and {request.partitions} at the source")
+    if held < request.partitions:
+        partitions, existing = Partitions(draft), [state.target for _, state in sorted(topic.partitions.items())]
+        partitions.add(topic.topic_id, held, partitions.placed(existing, request.partitions - held, len(existing[0])))
+
+
+def on_report(draft: Draft, request: ReportMirrored) -> Done:
+    """Only the present leader of a partition can stop or end it. The others' reports are ignored."""
+    name = draft.image.topic_names.get(request.topic_id, "")
+    if (old := draft.image.mirrored.get(name)) is None:
+        return Done()
+    states, ended = draft.image.topics[name].partitions, set(old.ended)
+    stops = {stop.partition: stop for stop in old.stops}
+    for report in request.partitions:
+        if report.partition not in states or states[report.partition].leader_epoch != report.leader_epoch:
+            continue
+        if report.stop is not None:
+            stops.setdefault(report.partition, MirrorStop(report.partition, report.stop[:REASON_LENGTH_MAX]))
+        elif state_of(draft.image, old.mirror) == ENDED:
+            ended.add(report.partition)
+    new = replace(old, ended=tuple(sorted(ended)), stops=tuple(stop for _, stop in sorted(stops.items())))
+    if new != old:
+        draft.add(MirroredRecord(request.topic_id, None if len(ended) == len(states) else new))
+    return Done()
+
+
+def _held(image: Image, topic: str, key: str) -> str | None:
+    return image.topic_configs[topic].get(key) if topic in image.topic_configs else None
+
+
+def _refused(reason: str) -> ClusterError:
+    return ClusterError(ErrorCode.policy_violation, reason)

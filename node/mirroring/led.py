@@ -1,0 +1,130 @@
+"""One mirrored partition that this node leads: its copy, why that does not advance, and its lag."""
+
+import logging
+from typing import Any, NamedTuple
+
+from quorumlog.host.ports import Clock
+from quorumlog.metadata.image import Endpoint, Mirrored
+from quorumlog.partitions.log.scan import DamagedBatch
+from quorumlog.partitions.mirroring import Copy, Diverged, Stopped
+from quorumlog.partitions.partition import Partition, Role
+from quorumlog.wire.batches import BatchError
+from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.ids import LeaderEpoch, Offset
+
+from .source import SourceError
+
+logger = logging.getLogger(__name__)
+
+FAILURES = (SourceError, Stopped, ClusterError, BatchError, DamagedBatch)
+RETRY_S, STOPPED_RETRY_S = 0.25, 2.0
+FRESH_S = 3.0  # a copy that had everything so recently has no lag
+
+
+class Route(NamedTuple):
+    """The leader at the source."""
+
+    endpoint: Endpoint
+    leader_epoch: LeaderEpoch
+
+
+class LedCopy:
+    """Owned by the node's mirrors, for one leader epoch."""
+
+    def __init__(self, partition: Partition, mirrored: Mirrored, clock: Clock) -> None:
+        self.partition, self.leader_epoch, self._clock = partition, partition.leader_epoch, clock
+        self.mirror, self.source_id = mirrored.mirror, mirrored.source_id
+        self.copy = Copy(partition, clock.wall_ms())
+        self.route: Route | None = None
+        self.stop: str | None = None  # as the controller has recorded it
+        self.divergence: str | None = None  # found here, and not recorded yet
+        self.awaited_offset: Offset = 0  # the next fetch waits for its commit
+        self.ended_at: Offset | None = None  # the offset behind the batches that end the mirror
+        self._failure: tuple[str, str] | None = None  # a state and its reason
+        self._retry_at = 0.0
+        self._checked_at: float | None = None
+        self._led_since_ms = clock.wall_ms()
+
+    @property
+    def is_led(self) -> bool:
+        partition = self.partition
+        return partition.role is Role.LEADER and partition.leader_epoch == self.leader_epoch and partition.mirror == self.mirror
+
+    @property
+    def is_due(self) -> bool:
+        """Whether it is to be fetched, once its last batches are committed."""
+        is_stopped = self.stop is not None or self.divergence is not None
+        return not is_stopped and self.is_led and self.partition.damage is None and self._clock.now() >= self._retry_at
+
+    @property
+    def is_stopped(self) -> bool:
+        return self._state()[0] == "stopped"
+
+    @property
+    def is_copying(self) -> bool:
+        return self._state()[0] == "copying"
+
+    def follow(self, route: Route | None) -> None:
+        if route != self.route:
+            self.copy.doubt()
+        self.route = route
+
+    def on_recorded(self, stop: str | None) -> None:
+        if self.stop is not None and stop is None:  # an operator has resumed the mirror, and accepts what may be missing
+            self._failure = None
+            self.copy.caught_up_ms = self._clock.wall_ms()
+        if stop is not None:
+            self.divergence = None
+        self.stop = stop
+
+    def on_fetched(self, requested_at: float) -> None:
+        if self._failure is not None:
+            logger.info("mirror %s: %s is copied again", self.mirror, self.partition.tp)
+        self._failure, self._checked_at = None, requested_at
+
+    def fail(self, error: Exception) -> None:
+        """Note one of FAILURES. The partition is tried again with fresh metadata, unless it has diverged."""
+        if isinstance(error, DamagedBatch):
+            self.partition.status.note_damage(error)
+        is_stop = isinstance(error, Stopped)
+        failure = "stopped" if is_stop else "failing", str(error)
+        if failure != self._failure:
+            level = logging.ERROR if is_stop else logging.DEBUG
+            logger.log(level, "mirror %s: %s is %s: %s", self.mirror, self.partition.tp, *failure)
+        if isinstance(error, Diverged):
+            self.divergence = str(error)
+        self._failure, self._retry_at = failure, self._clock.now() + (STOPPED_RETRY_S if is_stop else RETRY_S)
+        self.follow(None)
+
+    # --- for operators
+
+    @property
+    def lag_records(self) -> int:
+        return -1 if self.copy.source_end < 0 else max(0, self.copy.source_end - self.partition.high_watermark)
+
+    @property
+    def lag_ms(self) -> int:
+        """For so long the source may have had records that are not here."""
+        if self.lag_records == 0 and self._checked_at is not None and self._clock.now() - self._checked_at < FRESH_S:
+            return 0
+        return max(0, self._clock.wall_ms() - max(self._led_since_ms, self.copy.caught_up_ms))
+
+    def described(self, unless_stopped: str | None) -> dict[str, Any]:
+        state, reason = self._state()
+        return {
+            "topic": self.partition.tp.topic,
+            "partition": self.partition.tp.partition,
+            "state": state if unless_stopped is None or state == "stopped" else unless_stopped,
+            "reason": reason,
+            "high_watermark": self.partition.high_watermark,
+            "source_end": self.copy.source_end,
+            "lag_records": self.lag_records,
+            "lag_ms": self.lag_ms,
+            "checked_ms_ago": None if self._checked_at is None else round(1000 * (self._clock.now() - self._checked_at)),
+            "open_transactions": len(self.partition.log.producers.transactions),
+        }
+
+    def _state(self) -> tuple[str, str | None]:
+        if (stop := self.stop or self.divergence) is not None:
+            return "stopped", stop
+        return self._failure or ("starting" if self._checked_at is None else "copying", None)
