@@ -34,6 +34,7 @@ COMMANDS = {
         "Even out replicas, leaders, disk space and traffic between the nodes.",
     ),
     "capacity": ("quorumlog.cli.machine.capacity", "capacity", "Compute the cores, memory and disks that a load needs."),
+    "capture": ("quorumlog.cli.capture", "capture", "Write topics to Parquet files or Iceberg tables."),
     "cdc": ("quorumlog.cli.connect.cdc", "cdc", "Publish the rows of a database's tables, and all their changes."),
     "certs": ("quorumlog.cli.access.certs", "certs", "Create certificates of nodes, listeners and clients."),
     "check": ("quorumlog.cli.check", "check", "Check a history of client operations for lost, repeated or reordered records."),

@@ -93,17 +93,23 @@ class Payloads:
         return self._codecs[schema_id]
 
     def _read(self, subject: str, schema: Schema) -> Codec:
-        used: dict[str, str] = {}
-        self._add_used(subject, schema, used)
-        return CODECS[schema.type](schema.text, used)
+        return CODECS[schema.type](schema.text, used_schemas(self._registry, subject, schema))
 
-    def _add_used(self, subject: str, schema: Schema, used: dict[str, str]) -> None:
+
+def used_schemas(registry: Registry, subject: str, schema: Schema) -> Named:
+    """The schemas that one refers to, also through others. Raises AdminError."""
+    used: dict[str, str] = {}
+
+    def add(subject: str, schema: Schema) -> None:
         for reference in schema.references:
             if reference.name not in used:
                 place = beside(subject, reference.subject)
-                other = read_version(self._registry, place, reference.version).schema
-                self._add_used(place, other, used)
+                other = read_version(registry, place, reference.version).schema
+                add(place, other)
                 used[reference.name] = other.text
+
+    add(subject, schema)
+    return used
 
 
 class Encoder:

@@ -11,9 +11,9 @@ import click
 from quorumlog.admin.records.clients import settings_for
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.cli.connect.cdc_verify import verify_tables
-from quorumlog.cli.connect.running import Report, Stop, cluster_at, metrics_address
 from quorumlog.cli.options import connection_option
 from quorumlog.cli.output import output_option, print_data, print_rows, printable, say
+from quorumlog.cli.running import Report, Stop, cluster_at, metrics_address
 from quorumlog.connect.cdc.config import Config, read_config
 from quorumlog.connect.cdc.errors import CaptureError
 from quorumlog.connect.cdc.position import Position

@@ -6,8 +6,8 @@ from contextlib import closing
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
-from quorumlog.cli.connect.running import Report
 from quorumlog.cli.output import print_data, printable, say
+from quorumlog.cli.running import Report
 from quorumlog.connect.cdc.config import Config
 
 if TYPE_CHECKING:

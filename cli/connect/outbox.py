@@ -8,9 +8,9 @@ import click
 
 from quorumlog.admin.records.clients import settings_for
 from quorumlog.admin.settings.servers import Servers
-from quorumlog.cli.connect.running import Report, Stop, cluster_at, metrics_address
 from quorumlog.cli.options import connection_option
 from quorumlog.cli.output import output_option, print_data, print_rows
+from quorumlog.cli.running import Report, Stop, cluster_at, metrics_address
 from quorumlog.connect.outbox.table import DEFAULT_TABLE, KINDS, OutboxError, create_statements
 
 if TYPE_CHECKING:

@@ -65,6 +65,8 @@ quotas list -> producer_byte_rate
 tokens list ->
 backup create copies -> orders
 backup restore copies --topic orders --prefix restored- --rules -> restored-orders
+capture run lake --topic orders --raw --until-current -> 1 rows captured
+capture run tables --topic orders --format iceberg --until-current -> 1 records rejected
 support-bundle bundle.tar.gz ->
 profile list ->
 local status --dir cluster ->

@@ -12,6 +12,7 @@ import click
 
 from tests.clients.cache import LackingError
 from tools.bench import (
+    capture,
     compaction,
     console,
     dedup,
@@ -163,6 +164,7 @@ main.add_command(versions_command)
 main.add_command(nodes_command)
 main.add_command(commands_command)
 main.add_command(partitions_command)
+main.add_command(capture.command)
 main.add_command(compaction.command)
 main.add_command(console.command)
 main.add_command(dedup.command)

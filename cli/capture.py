@@ -1,0 +1,193 @@
+"""`quorumlog capture`: writes topics to Parquet files or Iceberg tables."""
+
+import contextlib
+import functools
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import asdict
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from quorumlog.admin import Servers
+from quorumlog.admin.units import age, duration_ms, size_bytes
+from quorumlog.cli.options import admin_of, assignment, bootstrap_option, client_connection_option, parsed
+from quorumlog.cli.output import output_option, print_data, print_rows
+from quorumlog.cli.progress import notify
+from quorumlog.cli.registry import registry_of, url_option
+from quorumlog.cli.running import Report, Stop
+
+if TYPE_CHECKING:
+    from quorumlog.connect.lake.capture import Progress
+    from quorumlog.connect.lake.state import Lake
+
+COLUMNS = ("topic", "rows", "rejected", "lag", "commits", "last_commit")
+COMMIT_BYTES_MAX = 1 << 30  # an array of Arrow holds 2 GiB
+
+
+def lake_options(command: Callable[..., None]) -> Callable[..., None]:
+    """DESTINATION and the options that say what it has. The command receives `open_lake`."""
+
+    @click.argument("destination")
+    @click.option(
+        "--format",
+        "form",
+        type=click.Choice(["parquet", "iceberg"]),
+        help="[default: iceberg with --catalog or if DESTINATION has a catalogue, and otherwise parquet]",
+    )
+    @click.option(
+        "--catalog",
+        metavar="URI",
+        envvar="QUORUMLOG_CAPTURE_CATALOG",
+        show_envvar=True,
+        help="Iceberg's catalogue: https://... for REST, or a URL of SQLAlchemy. [default: catalog.db in DESTINATION]",
+    )
+    @click.option("--namespace", default="quorumlog", show_default=True, metavar="NAME", help="Of the Iceberg tables.")
+    @functools.wraps(command)
+    def called(*, destination: str, form: str | None, catalog: str | None, namespace: str, **others: Any) -> None:
+        if catalog and form == "parquet":
+            raise click.UsageError("--catalog is for --format iceberg")
+        if not (find_spec("pyarrow") and find_spec("pyiceberg")):
+            raise click.ClickException(
+                "capture needs pyarrow and pyiceberg: in quorumlog's source directory, run pip install '.[lake]'"
+            )
+        command(open_lake=functools.partial(_opened, destination, form, catalog, namespace), **others)
+
+    return called
+
+
+@contextlib.contextmanager
+def _opened(destination: str, form: str | None, catalog: str | None, namespace: str, *, may_create: bool) -> Iterator["Lake"]:
+    from quorumlog.connect.lake.parquet import ParquetLake
+    from quorumlog.connect.lake.store import Store
+
+    with contextlib.closing(Store(destination)) as store:
+        if form == "parquet" or not (form or catalog or store.size("catalog.db") is not None):
+            yield ParquetLake(store)
+        else:
+            from quorumlog.connect.lake.iceberg import IcebergLake
+
+            yield IcebergLake(destination, store, catalog, namespace, may_create=may_create)
+
+
+@click.group()
+def capture() -> None:
+    """Write topics to Parquet files or Iceberg tables, each record exactly once.
+
+    DESTINATION is a directory, or the URL of an object store: s3://, gs:// or az://. Credentials come from the environment.
+
+    \b
+    quorumlog capture run lake --topic orders
+    quorumlog capture status lake
+    """
+
+
+@capture.command()
+@lake_options
+@click.option("--topic", "topics", multiple=True, required=True, metavar="NAME", help="Capture this topic. Repeatable.")
+@click.option("--until-current", is_flag=True, help="End when everything is captured that is committed now.")
+@click.option(
+    "--commit-size",
+    type=parsed(size_bytes),
+    default="64MiB",
+    show_default=True,
+    metavar="SIZE",
+    help="Commit so many bytes of rows.",
+)
+@click.option(
+    "--commit-interval", type=parsed(duration_ms), default="60s", show_default=True, metavar="TIME", help="Or after this time."
+)
+@click.option(
+    "--column",
+    "columns",
+    multiple=True,
+    type=assignment,
+    metavar="FIELD=TYPE",
+    help="The type of a field that has no column yet, such as price=decimal(2) or sent=timestamptz. Repeatable.",
+)
+@click.option("--raw", is_flag=True, help="Do not decode values: store their bytes in the column `value`.")
+@click.option("--skip-deleted", is_flag=True, help="Continue if the cluster has deleted records before they were captured.")
+@url_option
+@client_connection_option
+@output_option
+def run(
+    open_lake: Callable[..., "contextlib.AbstractContextManager[Lake]"],
+    topics: tuple[str, ...],
+    until_current: bool,
+    commit_size: int,
+    commit_interval: int,
+    columns: tuple[tuple[str, str], ...],
+    raw: bool,
+    skip_deleted: bool,
+    url: str | None,
+    bootstrap_servers: Servers,
+    output: str,
+) -> None:
+    """Capture the committed records of topics into DESTINATION, until SIGTERM or Ctrl-C.
+
+    Each run continues where the last one has stopped. Records that do not fit the table go to TOPIC__rejected, with the reason.
+
+    \b
+    quorumlog capture run lake --topic orders --until-current
+    quorumlog capture run lake --topic orders --format iceberg
+    quorumlog capture run s3://lake/shop --topic orders --catalog https://catalog.example.com
+    """
+    from quorumlog.connect.lake.capture import Capture, Options
+    from quorumlog.connect.lake.decoding import Decoder
+    from quorumlog.connect.lake.kinds import declared
+
+    if commit_size > COMMIT_BYTES_MAX:
+        raise click.UsageError("--commit-size is at most 1GiB")
+    options = Options(commit_size, commit_interval / 1000, declared(columns), until_current, skip_deleted)
+    decoder, report = Decoder(lambda: registry_of(url, bootstrap_servers), is_raw=raw), Report()
+
+    def show(progress: "Progress") -> None:
+        doing, remark = f"{progress.read} records read", f"{progress.left} left, {progress.rows} rows committed"
+        report.show(state="capturing", problem=progress.problem, done=progress.read, doing=doing, remark=remark)
+
+    with Stop() as stop, open_lake(may_create=True) as lake:
+        last = Capture(admin_of(bootstrap_servers), lake, decoder, options, stop, show, notify).run(list(dict.fromkeys(topics)))
+    if output == "table":
+        click.echo(f"{last.rows} rows captured, {last.rejected} records rejected")
+    else:
+        print_data(output, {"rows": last.rows, "rejected": last.rejected, "commits": last.commits, "left": last.left})
+    if until_current and last.left:
+        raise click.ClickException(f"stopped with {last.left} records left; the next run continues there")
+
+
+@capture.command()
+@lake_options
+@click.option("--topic", "topics", multiple=True, metavar="NAME", help="Only this topic. Repeatable.")
+@bootstrap_option
+@output_option
+def status(
+    open_lake: Callable[..., "contextlib.AbstractContextManager[Lake]"],
+    topics: tuple[str, ...],
+    bootstrap_servers: Servers,
+    output: str,
+) -> None:
+    """Show what DESTINATION has of each topic, and how far it is behind. Changes nothing.
+
+    The exit status is 1 if the capture of a topic cannot continue.
+
+    \b
+    quorumlog capture status lake --output json
+    """
+    from quorumlog.connect.lake.status import status_of
+
+    with open_lake(may_create=False) as lake:
+        states = {topic: lake.table(topic).read() for topic in topics or lake.topics()}
+    if missing := [topic for topic in topics if states[topic] is None]:
+        raise click.ClickException(f"topic {missing[0]!r} is not captured there")
+    admin = admin_of(bootstrap_servers)
+    found = [status_of(admin, state) for state in states.values() if state]
+    if not found:
+        raise click.ClickException("no topic is captured there")
+    if output == "table":
+        rows = [asdict(one) | {"last_commit": f"{age(max(0, time.time() - one.committed_ms / 1000))} ago"} for one in found]
+        print_rows(rows, output, COLUMNS)
+    else:
+        print_data(output, list(map(asdict, found)))
+    if problems := [one.problem for one in found if one.problem]:
+        raise click.ClickException("\n".join(dict.fromkeys(problems)))

@@ -1,0 +1,9 @@
+"""Captures topics into Parquet files or Iceberg tables, exactly once: `quorumlog capture`.
+
+Capture.run -> Reader.poll -> Batch.add (Decoder.decode -> kinds.grown -> arrays.array_of) -> Table.commit (parquet, iceberg)
+
+The offsets are stored in the same atomic commit as the rows. A capture that loses a commit to another one drops its rows, and
+continues at the stored offsets.
+
+Change here: the columns of a table, or how it is committed.
+"""

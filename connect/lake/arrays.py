@@ -1,0 +1,184 @@
+"""Values of Python as arrays of Arrow, exactly or not at all.
+
+Arrow's own conversions are not exact: they truncate 1.5 to an integer, and its JSON reader lets decimals overflow.
+"""
+
+import decimal
+import json
+import math
+import re
+from collections.abc import Callable, Iterable, Sequence
+from datetime import date, datetime, time
+from decimal import Decimal
+from itertools import accumulate, chain, repeat
+from types import NoneType
+from typing import Any
+
+import pyarrow as pa
+
+from .errors import Misfit
+from .kinds import DIGITS, Kind, column_names, fields_of
+
+SHOWN_MAX = 60
+EXACT = decimal.Context(prec=DIGITS, traps=[decimal.Inexact, decimal.InvalidOperation, decimal.Overflow])
+BELOW_MICROSECONDS = re.compile(r"[.,]\d{6}0*[1-9]")
+EMPTY: dict[str, Any] = {}
+TYPES = {
+    "boolean": pa.bool_(),
+    "long": pa.int64(),
+    "double": pa.float64(),
+    "string": pa.string(),
+    "json": pa.string(),
+    "binary": pa.binary(),
+    "date": pa.date32(),
+    "time": pa.time64("us"),
+    "timestamp": pa.timestamp("us"),
+    "timestamptz": pa.timestamp("us", "UTC"),
+}
+AS_THEY_ARE: dict[str, type] = {"boolean": bool, "long": int, "double": float, "string": str, "binary": bytes, "date": date}
+
+
+def type_of(kind: Kind, reserved: Iterable[str] = ()) -> pa.DataType:
+    if isinstance(kind, str):
+        return TYPES.get(kind) or pa.decimal128(DIGITS, int(kind.removeprefix("decimal(")[:-1]))
+    if kind and "list" in kind:
+        return pa.list_(type_of(kind["list"]))
+    if kind and "map" in kind:
+        return pa.map_(pa.string(), type_of(kind["map"]))
+    fields = fields_of(kind)
+    return pa.struct(zip(column_names(fields, reserved), map(type_of, fields.values()), strict=True))
+
+
+def columns_of(kind: Kind, records: Sequence[dict[str, Any]], path: str = "") -> list[pa.Array]:
+    """An array for each field. Raises Misfit, also for a field that has a value and no column."""
+    fields = fields_of(kind)
+    for name in set().union(*records) - fields.keys():
+        if not all(_is_empty(one.get(name)) for one in records):
+            raise Misfit(f"the field {path + name!r} has no column")
+    return [_array(one, list(map(dict.get, records, repeat(name))), path + name) for name, one in fields.items()]
+
+
+def _is_empty(value: Any) -> bool:
+    if type(value) is dict:
+        return all(map(_is_empty, value.values()))
+    return value is None or (type(value) is list and all(map(_is_empty, value)))
+
+
+def _array(kind: Any, values: list[Any], path: str) -> pa.Array:
+    types = set(map(type, values))
+    has_nulls = NoneType in types
+    types.discard(NoneType)
+    if isinstance(kind, str):
+        return _scalars(kind, values, types, path)
+    expected = list if "list" in kind else dict
+    if types - {expected}:
+        wrong = next(one for one in values if type(one) not in (expected, NoneType))
+        raise _misfit(path, wrong, "list" if expected is list else "object")
+    mask = pa.array([one is None for one in values], pa.bool_()) if has_nulls else None
+    if has_nulls:
+        values = [one or EMPTY for one in values]
+    if "fields" in kind:
+        return pa.StructArray.from_arrays(columns_of(kind, values, f"{path}."), fields=list(type_of(kind)), mask=mask)
+    offsets = pa.array(accumulate(map(len, values), initial=0), pa.int32())
+    items = list(chain.from_iterable(values))
+    if "list" in kind:
+        return pa.ListArray.from_arrays(offsets, _array(kind["list"], items, f"{path}[]"), mask=mask)
+    inner = _array(kind["map"], list(chain.from_iterable(map(dict.values, values))), f"{path}[]")
+    return pa.MapArray.from_arrays(offsets, _array("string", items, path), inner, mask=mask)
+
+
+def _scalars(kind: str, values: list[Any], types: set[type], path: str) -> pa.Array:
+    wanted, exact = type_of(kind), values
+    try:
+        if types - {AS_THEY_ARE.get(kind)}:
+            convert = CONVERSIONS.get(kind, _refused) if kind in TYPES else _decimal_with(wanted.scale)
+            exact = [None if one is None else convert(one) for one in values]
+        return pa.array(exact, wanted)
+    except (ValueError, TypeError, ArithmeticError):
+        raise _misfit(path, values[0] if len(values) == 1 else values, kind) from None
+
+
+def _misfit(path: str, value: Any, kind: str) -> Misfit:
+    shown = json_text(value[:SHOWN_MAX] if type(value) in (list, str, bytes) else value)
+    shown = shown if len(shown) <= SHOWN_MAX else f"{shown[:SHOWN_MAX]}..."
+    return Misfit(f"the field {path!r} has {shown}, which does not fit the type {kind}")
+
+
+def _refused(_value: Any) -> Any:
+    raise TypeError
+
+
+def _number(value: Any) -> Decimal:
+    if type(value) not in (int, float, Decimal):
+        raise TypeError
+    return Decimal(repr(value) if type(value) is float else value)
+
+
+def _decimal_with(scale: int) -> Callable[[Any], Decimal]:
+    unit, quantize = Decimal(1).scaleb(-scale), EXACT.quantize
+    return lambda value: quantize(value if type(value) is Decimal else _finite(value), unit)
+
+
+def _finite(value: Any) -> Decimal:
+    if not (number := _number(value)).is_finite():
+        raise ValueError
+    return number
+
+
+def _long(value: Any) -> int:
+    return int(EXACT.quantize(_finite(value), Decimal(1)))
+
+
+def _double(value: Any) -> float:
+    """Programs print a double with its shortest digits, or with 17. A number with other digits would be rounded."""
+    if type(value) is float:
+        return value
+    found = float(number := _number(value))
+    if not math.isfinite(found) or number not in (Decimal(repr(found)), Decimal(f"{found:.17g}")):
+        raise ValueError
+    return found
+
+
+def _moment(wanted: Any, *, has_zone: bool = False) -> Callable[[Any], Any]:
+    """Text is read as ISO 8601. No time zone is assumed or dropped."""
+
+    def convert(value: Any) -> Any:
+        if type(value) is str and not BELOW_MICROSECONDS.search(value):
+            value = wanted.fromisoformat(value.upper())
+        if type(value) is not wanted or (getattr(value, "tzinfo", None) is not None) != has_zone:
+            raise TypeError
+        return value
+
+    return convert
+
+
+def json_text(value: Any) -> str:
+    """Numbers keep their digits. Bytes are text in Latin-1, as in Avro's JSON."""
+    match value:
+        case dict():
+            return "{" + ",".join(f"{json_text(str(name))}:{json_text(one)}" for name, one in value.items()) + "}"
+        case list():
+            return "[" + ",".join(map(json_text, value)) + "]"
+        case (name, one):  # the branch of a union of Avro
+            return json_text({name: one})
+        case Decimal():
+            return str(value)
+        case bytes():
+            return json_text(value.decode("latin-1"))
+        case date() | time():
+            return json_text(value.isoformat())
+        case float() if not math.isfinite(value):
+            return json_text(json.dumps(value))
+        case _:
+            return json.dumps(value, ensure_ascii=False)
+
+
+CONVERSIONS: dict[str, Callable[[Any], Any]] = {
+    "long": _long,
+    "double": _double,
+    "json": json_text,
+    "date": _moment(date),
+    "time": _moment(time),
+    "timestamp": _moment(datetime),
+    "timestamptz": _moment(datetime, has_zone=True),
+}

@@ -1,0 +1,87 @@
+"""Records with a schema of Avro."""
+
+import io
+import json
+from collections.abc import Mapping
+from typing import Any
+
+import fastavro
+
+from .kinds import DEPTH_MAX, DIGITS, Kind, of_fields, of_items
+
+PLAIN: dict[str, Kind] = {
+    "null": None,
+    "boolean": "boolean",
+    **dict.fromkeys(("int", "long"), "long"),
+    **dict.fromkeys(("float", "double"), "double"),
+    **dict.fromkeys(("string", "enum"), "string"),
+    **dict.fromkeys(("bytes", "fixed"), "binary"),
+}
+LOGICAL = {
+    ("int", "date"): "date",
+    ("int", "time-millis"): "time",
+    ("long", "time-micros"): "time",
+    ("long", "timestamp-millis"): "timestamptz",
+    ("long", "timestamp-micros"): "timestamptz",
+    ("long", "local-timestamp-millis"): "timestamp",
+    ("long", "local-timestamp-micros"): "timestamp",
+}
+UNROUNDED = 1_000  # fastavro rounds a decimal to the precision of its schema
+
+
+class AvroReader:
+    def __init__(self, text: str, used: Mapping[str, str]) -> None:
+        self._names: dict[str, Any] = {}
+        for other in used.values():
+            fastavro.parse_schema(json.loads(other), named_schemas=self._names)
+        # A record with one field is encoded like this field, and only a record remembers the types of others.
+        around = {"type": "record", "name": "quorumlog_payload", "fields": [{"name": "value", "type": json.loads(text)}]}
+        parsed: Any = fastavro.parse_schema(around, named_schemas=self._names)
+        self._schema, own = parsed, parsed["fields"][0]["type"]
+        self._is_bytes = (own.get("type") if isinstance(own, dict) else own) == "bytes"
+        kind = self._kind(own, ())
+        self._is_record = isinstance(kind, dict) and "fields" in kind
+        self._columns = kind if self._is_record else of_fields({"value": kind})
+        _keep_values([parsed["fields"], *self._names.values()])
+
+    def read(self, data: bytes) -> tuple[dict[str, Any], Kind]:
+        if self._is_bytes:  # Confluent's serializers write them without their length
+            fastavro.schemaless_writer(made := io.BytesIO(), "bytes", data)
+            data = made.getvalue()
+        source = io.BytesIO(data)
+        found: Any = fastavro.schemaless_reader(source, self._schema, None, True, True)
+        if source.tell() != len(data):
+            raise ValueError(f"{len(data) - source.tell()} bytes follow the data")
+        return found["value"] or {} if self._is_record else found, self._columns
+
+    def _kind(self, schema: Any, within: tuple[str, ...]) -> Kind:
+        if isinstance(schema, list):
+            branches = [one for one in schema if one != "null"]
+            return self._kind(branches[0], within) if len(branches) == 1 else "json"
+        if isinstance(schema, str):
+            return PLAIN[schema] if schema in PLAIN else self._kind(self._names[schema], within)
+        form, logical = schema["type"], schema.get("logicalType")
+        if logical == "decimal" and form in ("bytes", "fixed"):
+            return f"decimal({schema.get('scale', 0)})" if schema["precision"] <= DIGITS else "json"
+        if form in ("record", "error"):
+            if schema["name"] in within or len(within) >= DEPTH_MAX // 2 or not schema["fields"]:
+                return "json"
+            return of_fields({one["name"]: self._kind(one["type"], (*within, schema["name"])) for one in schema["fields"]})
+        if form == "array":
+            return of_items("list", self._kind(schema["items"], within))
+        if form == "map":
+            return of_items("map", self._kind(schema["values"], within))
+        return LOGICAL.get((form, logical)) or self._kind(form, within)
+
+
+def _keep_values(schema: Any) -> None:
+    """Change a parsed schema so that fastavro neither rounds decimals nor rewrites UUIDs."""
+    if isinstance(schema, list):
+        for one in schema:
+            _keep_values(one)
+    elif isinstance(schema, dict):
+        if schema.get("logicalType") == "decimal":
+            schema["precision"] = UNROUNDED
+        elif schema.get("logicalType") == "uuid":
+            del schema["logicalType"]
+        _keep_values([schema.get(name) for name in ("type", "fields", "items", "values")])

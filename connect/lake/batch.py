@@ -1,0 +1,156 @@
+"""The rows and the rejected records of one topic that wait for the next commit."""
+
+from collections.abc import Sequence
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+import pyarrow as pa
+from confluent_kafka import Message
+
+from quorumlog.admin.records.headers import UNREADABLE, headers_or_mark
+from quorumlog.registry.validation.framing import HEADERS
+
+from .arrays import columns_of, type_of
+from .decoding import Decoded, Decoder
+from .errors import Misfit
+from .kinds import Kind, check_width, grown, merged
+
+TIME_MAX_MS = 253_402_300_799_999  # the end of the year 9999
+PART_BYTES = 4_096  # what the arrays of a part cost beside their values
+PLACE = [("_partition", pa.int32()), ("_offset", pa.int64())]
+KEY_AND_HEADERS = [("_key", pa.binary()), ("_headers", pa.list_(pa.struct([("name", pa.string()), ("value", pa.binary())])))]
+OF_RECORD = pa.schema(
+    [*PLACE, ("_timestamp", pa.timestamp("us", "UTC")), *KEY_AND_HEADERS, ("_schema", pa.string()), ("_tombstone", pa.bool_())]
+)
+OF_REJECTED = pa.schema(
+    [*PLACE, ("_timestamp_ms", pa.int64()), *KEY_AND_HEADERS, ("_value", pa.binary()), ("_reason", pa.string())]
+)
+
+
+class _Record(NamedTuple):
+    message: Message
+    headers: Any
+    value: Decoded
+
+
+class Batch:
+    """`kind` is that of the table with these rows, and `size` their bytes in memory."""
+
+    def __init__(self, kind: Kind, decoder: Decoder) -> None:
+        self.kind, self._fixed, self._decoder = kind, kind, decoder
+        self.size = 0
+        self._parts: list[tuple[pa.RecordBatch, pa.StructArray | None]] = []
+        self._rejected: list[pa.RecordBatch] = []
+        self._misfits: list[tuple[Message, Any, str]] = []
+
+    def add(self, messages: Sequence[Message]) -> None:
+        """Each record becomes a row of one of the two tables. Raises AdminError."""
+        headers = list(map(headers_or_mark, messages))
+        if self._add_plain(messages, headers):
+            return
+        records = [record for pair in zip(messages, headers, strict=True) if (record := self._decoded(*pair))]
+        try:
+            columns = self._fit(records)
+        except Misfit:
+            records = self._sift(records)
+            columns = self._fit(records)
+        if records:
+            kept, their_headers, values = zip(*records, strict=True)
+            self._keep(kept, their_headers, _times(kept), [one.schema for one in values], columns)
+        self._keep_misfits()
+
+    def tables(self) -> tuple[pa.Table, pa.Table]:
+        """The rows, and the rejected records."""
+        fields = type_of(self.kind, OF_RECORD.names)
+        schema = pa.schema([*fields, *OF_RECORD])
+        parts = []
+        for own, values in self._parts:
+            values_now = pa.nulls(len(own), fields) if values is None else values.cast(fields)
+            parts.append(pa.record_batch([*values_now.flatten(), *own.columns], schema=schema))
+        return pa.Table.from_batches(parts, schema), pa.Table.from_batches(self._rejected, OF_REJECTED)
+
+    def _add_plain(self, messages: Sequence[Message], headers: list[Any]) -> bool:
+        """The common case without a step in Python for each record: plain JSON that fits. If false, nothing was added."""
+        if any(one is UNREADABLE or HEADERS["value"] in dict(one) for one in filter(None, headers)):
+            return False
+        times = _times(messages)
+        if max(times) > TIME_MAX_MS or (values := self._decoder.plain(list(map(Message.value, messages)))) is None:
+            return False
+        try:
+            columns = self._columns(self.kind, values)
+        except Misfit:
+            return False
+        self._keep(messages, headers, times, [None] * len(messages), columns)
+        return True
+
+    def _decoded(self, message: Message, headers: Any) -> _Record | None:
+        try:
+            if headers is UNREADABLE:
+                raise Misfit("the name of a header is not UTF-8, so the headers cannot be read")
+            if message.timestamp()[1] > TIME_MAX_MS:
+                raise Misfit("the timestamp of the record is after the year 9999")
+            return _Record(message, headers, self._decoder.decode(message.value(), headers))
+        except Misfit as error:
+            self._misfits.append((message, None if headers is UNREADABLE else headers, str(error)))
+            return None
+
+    def _fit(self, records: Sequence[_Record]) -> list[pa.Array]:
+        """Raises Misfit."""
+        kind = self.kind
+        for one in {id(record.value.kind): record.value.kind for record in records}.values():
+            kind = merged(kind, one)
+        return self._columns(kind, [record.value.fields for record in records])
+
+    def _columns(self, kind: Kind, values: Sequence[dict[str, Any]]) -> list[pa.Array]:
+        """The table gains columns only if all values fit. Raises Misfit."""
+        try:
+            try:
+                check_width(kind)
+                columns = columns_of(kind, values)
+            except Misfit:
+                check_width(kind := grown(kind, values, self._fixed))
+                columns = columns_of(kind, values)
+        except RecursionError:
+            raise Misfit("the value is nested too deeply") from None
+        self.kind = kind
+        return columns
+
+    def _sift(self, records: Sequence[_Record]) -> list[_Record]:
+        """Those that fit. It halves the records until each misfit is alone."""
+        try:
+            self._fit(records)
+        except Misfit as error:
+            if len(records) > 1:
+                return self._sift(records[: len(records) // 2]) + self._sift(records[len(records) // 2 :])
+            self._misfits.append((records[0].message, records[0].headers, str(error)))
+            return []
+        return list(records)
+
+    def _keep(
+        self, messages: Sequence[Message], headers: Sequence[Any], times: list[int], schemas: list[Any], columns: list[pa.Array]
+    ) -> None:
+        moments = pa.array(times if min(times) >= 0 else [one if one >= 0 else None for one in times], pa.timestamp("ms", "UTC"))
+        tombstones = [one is None for one in map(Message.value, messages)]
+        own = [*_places(messages), moments.cast(OF_RECORD.field("_timestamp").type), list(map(Message.key, messages))]
+        part = pa.record_batch([*own, [one or () for one in headers], schemas, tombstones], schema=OF_RECORD)
+        values = pa.StructArray.from_arrays(columns, fields=list(type_of(self.kind, OF_RECORD.names))) if columns else None
+        self._parts.append((part, values))
+        self.size += PART_BYTES + part.nbytes + sum(one.nbytes for one in columns)
+
+    def _keep_misfits(self) -> None:
+        if not self._misfits:
+            return
+        messages, headers, reasons = zip(*self._misfits, strict=True)
+        contents = list(map(Message.key, messages)), [one or () for one in headers], list(map(Message.value, messages))
+        texts = [one.encode(errors="backslashreplace").decode() for one in reasons]
+        self._rejected.append(pa.record_batch([*_places(messages), _times(messages), *contents, texts], schema=OF_REJECTED))
+        self.size += PART_BYTES + self._rejected[-1].nbytes
+        self._misfits.clear()
+
+
+def _places(messages: Sequence[Message]) -> tuple[list[Any], list[Any]]:
+    return list(map(Message.partition, messages)), list(map(Message.offset, messages))
+
+
+def _times(messages: Sequence[Message]) -> list[int]:
+    return list(map(itemgetter(1), map(Message.timestamp, messages)))

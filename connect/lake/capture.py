@@ -1,0 +1,267 @@
+"""The loop of a capture: read, commit by size or time, and begin again at the stored offsets after each problem."""
+
+import time
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
+
+from quorumlog.admin import Admin, AdminError, NotFound, PartialFailure, TopicPartition, Unavailable
+from quorumlog.admin.metadata import Topic
+from quorumlog.admin.patience import pause_after
+from quorumlog.admin.records import clients
+from quorumlog.connect.stopping import Stop
+
+from .batch import Batch
+from .decoding import Decoder
+from .errors import Conflict, LakeError
+from .kinds import Kind, fields_of, merged
+from .reading import UNKNOWN, Position, Reader
+from .state import REJECTED, Lake, State, Table
+
+CHECK_S = 5.0  # between two looks at the topics
+PATIENCE_S = 60.0  # of a capture that is to end; longer than a fail-over
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    commit_bytes: int = 64 << 20
+    commit_s: float = 60.0
+    columns: Kind = None
+    until_current: bool = False
+    skip_deleted: bool = False
+
+
+@dataclass(slots=True)
+class Progress:
+    """`rows` and `rejected` are what this process has committed. `read` and `left` count offsets."""
+
+    rows: int = 0
+    rejected: int = 0
+    commits: int = 0
+    read: int = 0
+    left: int = 0
+    problem: str = ""
+
+
+@dataclass(slots=True)
+class _Work:
+    """One topic, from its last commit on."""
+
+    table: Table
+    state: State
+    position: Position
+    batch: Batch
+
+
+class Capture:
+    """For one run. `show` is called often, and `notify` with remarks for the operator."""
+
+    def __init__(
+        self,
+        admin: Admin,
+        lake: Lake,
+        decoder: Decoder,
+        options: Options,
+        stop: Stop,
+        show: Callable[[Progress], None] = lambda _progress: None,
+        notify: Callable[[str], None] = lambda _text: None,
+    ) -> None:
+        self._admin, self._lake, self._decoder, self._options = admin, lake, decoder, options
+        self._stop, self._show, self._notify = stop, show, notify
+        self._progress = Progress()
+        self._ends: dict[str, list[int]] = {}  # with until_current, those of the start
+        self._failures = 0
+        self._has_begun = False
+
+    def run(self, topics: Sequence[str]) -> Progress:
+        """Until it is stopped, or is current if the options say so. Raises AdminError."""
+        for topic in topics:
+            if topic.endswith(REJECTED):
+                raise LakeError(
+                    f"topic {topic!r} cannot be captured: names that end with {REJECTED} are those of rejected records"
+                )
+            self._admin.topics.describe(topic)
+        failing_since = 0.0
+        while True:
+            try:
+                with clients.translated(self._admin.servers):
+                    if self._follow({topic: self._resume(topic) for topic in topics}):
+                        return self._progress
+            except Conflict:
+                self._notify("another writer has committed first; the capture continues at the stored offsets")
+            except AdminError as error:
+                failing_since = failing_since if self._failures else time.monotonic()
+                is_late = self._options.until_current and time.monotonic() - failing_since > PATIENCE_S
+                if not (self._has_begun and _may_pass(error)) or is_late or self._stop.is_set():
+                    raise
+                self._failures += 1
+                self._progress.problem = str(error)
+                self._show(self._progress)
+                self._stop.wait(pause_after(self._failures, first_s=0.5, max_s=15))
+
+    def _resume(self, name: str) -> _Work:
+        table = self._lake.table(name)
+        stored = table.recover()
+        topic = self._admin.topics.describe(name) if stored is None else same_topic(self._admin, name, stored)
+        logs = [log for _, log in sorted(self._admin.topics.watermarks(topic.places(), committed=True).items())]
+        state = stored or State(name, str(topic.id), offsets=[log.start for log in logs], epochs=[-1] * len(logs))
+        added = len(logs) - len(state.offsets)
+        position = Position(state.offsets + [0] * added, state.epochs + [-1] * added)
+        for number, (start, _) in enumerate(logs):
+            if (offset := position.offsets[number]) < start:
+                if (newer := table.read()) is not None and newer.number > state.number:
+                    raise Conflict
+                if not self._options.skip_deleted:
+                    raise LakeError(f"{deleted_text(name, number, offset, start)}; --skip-deleted continues without them")
+                self._notify(deleted_text(name, number, offset, start))
+                state = replace(state, skipped=state.skipped + start - offset)
+                position.offsets[number], position.epochs[number] = start, -1
+        if name not in self._ends or not self._options.until_current:
+            self._ends[name] = [log.end for log in logs]
+        kind = merged(state.kind, self._options.columns)
+        if field := _changed(kind, self._options.columns):
+            raise LakeError(f"the field {field!r} of {name} has a column of another type, and --column cannot change it")
+        work = _Work(table, state, position, Batch(kind, self._decoder))
+        if stored is None:
+            self._commit(work)  # from now on, a record that is deleted before it is captured is noticed
+        return work
+
+    def _follow(self, works: dict[str, _Work]) -> bool:
+        """True at the end of the run, and false if the topics have changed."""
+        self._has_begun = True
+        with closing(Reader(self._admin.servers, {name: work.position for name, work in works.items()})) as reader:
+            committed_at = checked_at = advanced_at = time.monotonic()
+            self._progress.left = self._left(works)
+            while not (self._stop.is_set() or (self._options.until_current and not self._progress.left)):
+                before = _total(works)
+                for name, messages in reader.poll().items():
+                    works[name].batch.add(messages)
+                now, read = time.monotonic(), _total(works) - before
+                self._progress.read += read
+                self._progress.left = self._left(works)
+                self._show(self._progress)
+                advanced_at = now if read or not self._progress.left else advanced_at
+                is_stalled = now - advanced_at > PATIENCE_S
+                is_full = sum(work.batch.size for work in works.values()) >= self._options.commit_bytes
+                has_changed = False
+                if now - checked_at >= CHECK_S:
+                    checked_at, has_changed = now, self._look_at(works)
+                if is_full or has_changed or is_stalled or reader.break_at or now - committed_at >= self._options.commit_s:
+                    self._commit_all(works)
+                    committed_at = time.monotonic()
+                    advanced_at += committed_at - now
+                if reader.break_at:
+                    self._explain(works, reader)
+                if is_stalled:
+                    reason = clients.complaint(self._admin.servers) or "a partition may have no leader"
+                    raise Unavailable(f"no records arrive for {PATIENCE_S:g} s: {reason}")
+                if has_changed or reader.break_at:
+                    return False
+            self._commit_all(works)
+            return True
+
+    def _left(self, works: dict[str, _Work]) -> int:
+        pairs = (pair for name, work in works.items() for pair in zip(self._ends[name], work.position.offsets, strict=False))
+        return sum(max(0, end - offset) for end, offset in pairs)
+
+    def _look_at(self, works: dict[str, _Work]) -> bool:
+        """Whether a topic has new partitions. Raises LakeError if one was created again."""
+        for name, work in works.items():
+            topic = same_topic(self._admin, name, work.state)
+            if len(topic.partitions) > len(work.position.offsets):
+                return True
+            if not self._options.until_current and len(places := list(topic.leaders())) == len(topic.partitions):
+                logs = self._admin.topics.watermarks(places, committed=True)
+                self._ends[name] = [logs[place].end for place in places]
+        if not self._progress.left:
+            self._failures, self._progress.problem = 0, ""
+        return False
+
+    def _explain(self, works: dict[str, _Work], reader: Reader) -> None:
+        """Why a partition does not continue. If its records were deleted, it returns: `_resume` decides about that."""
+        assert reader.break_at is not None
+        name, number, error = reader.break_at
+        if error.code() in UNKNOWN:
+            raise Unavailable(f"a node does not know {name}:{number}")
+        offset = works[name].position.offsets[number]
+        ((start, end),) = self._admin.topics.watermarks([TopicPartition(name, number)]).values()
+        if start <= offset:
+            raise LakeError(
+                f"{name}:{number} does not continue at offset {offset}; it has {start} to {end}. The cluster has lost or "
+                "replaced records that were captured: capture the topic into another place"
+            )
+
+    def _commit_all(self, works: dict[str, _Work]) -> None:
+        """A conflict in one table does not keep the others from their commits."""
+        conflict = None
+        for work in works.values():
+            try:
+                if work.position.offsets != work.state.offsets:
+                    self._commit(work)
+            except Conflict as error:
+                conflict = error
+        self._decoder.forget_unknown()
+        if conflict:
+            raise conflict
+
+    def _commit(self, work: _Work) -> None:
+        old, (rows, rejected) = work.state, work.batch.tables()
+        same_topic(self._admin, old.topic, old)  # after the records were read: the consumer knows a topic only by its name
+        state = replace(
+            old,
+            number=old.number + 1,
+            offsets=list(work.position.offsets),
+            epochs=list(work.position.epochs),
+            kind=work.batch.kind,
+            rows=old.rows + len(rows),
+            rejected=old.rejected + len(rejected),
+            committed_ms=int(time.time() * 1000),
+            staged={},
+        )
+        work.table.commit(state, rows, rejected)
+        work.state, work.batch = state, Batch(state.kind, self._decoder)
+        self._progress.rows += len(rows)
+        self._progress.rejected += len(rejected)
+        self._progress.commits += 1
+        self._failures, self._progress.problem = 0, ""
+        if len(rejected):
+            self._notify(f"{old.topic}: {len(rejected)} records were rejected, the first because {rejected['_reason'][0]}")
+
+
+def same_topic(admin: Admin, name: str, state: State) -> Topic:
+    """The topic that the state belongs to. Raises LakeError if that does not exist."""
+    if state.topic != name:
+        raise LakeError(f"the table for topic {name!r} has the records of topic {state.topic!r}: use another place or namespace")
+    try:
+        topic = admin.topics.describe(name)
+    except NotFound:
+        raise LakeError(f"topic {name!r} was deleted, or this is another cluster") from None
+    if str(topic.id) != state.topic_id:
+        raise LakeError(
+            f"topic {name!r} was created again, or this is another cluster, so the stored offsets do not apply: "
+            "capture it into another place"
+        )
+    return topic
+
+
+def deleted_text(topic: str, number: int, offset: int, start: int) -> str:
+    return f"{topic}:{number}: the cluster has deleted offsets {offset} to {start - 1} before they were captured"
+
+
+def _changed(kind: Kind, wanted: Kind) -> str | None:
+    """A field that has another type than the wanted one."""
+    for name, one in fields_of(wanted).items():
+        found = fields_of(kind).get(name)
+        if inner := _changed(found, one):
+            return f"{name}.{inner}"
+        if isinstance(one, str) and found != one:
+            return name
+    return None
+
+
+def _total(works: dict[str, _Work]) -> int:
+    return sum(sum(work.position.offsets) for work in works.values())
+
+
+def _may_pass(error: AdminError) -> bool:
+    return all(one.is_retriable for one in error.errors.values()) if isinstance(error, PartialFailure) else error.is_retriable

@@ -1,0 +1,74 @@
+"""The files of pyiceberg in a `Store`. Its own classes do not sync a file before the catalogue refers to it."""
+
+import io
+from functools import cache
+
+from pyiceberg.io import FileIO, InputFile, InputStream, OutputFile, OutputStream
+
+from .errors import LakeError
+from .store import Store
+
+URL = "quorumlog.store"  # the property of the catalogue that names the store
+_opened = cache(Store)  # pyiceberg makes a FileIO for each table that it loads, and closes none
+
+
+def location_of(store: Store) -> str:
+    return store.url if "://" in store.url else f"file://{store.url}"
+
+
+class StoreFiles(FileIO):
+    def new_input(self, location: str) -> "_File":
+        return _File(_opened(self.properties[URL]), location)
+
+    def new_output(self, location: str) -> "_File":
+        return self.new_input(location)
+
+    def delete(self, location: str | InputFile | OutputFile) -> None:
+        file = self.new_input(location if isinstance(location, str) else location.location)
+        file.store.delete(file.key)
+
+
+class _File(InputFile, OutputFile):
+    def __init__(self, store: Store, location: str) -> None:
+        super().__init__(location)
+        self.store, self.key = store, location.removeprefix(f"{location_of(store)}/")
+        if self.key == location:
+            raise LakeError(f"the catalogue has the table's file {location}, which is not in {store.url}")
+
+    def __len__(self) -> int:
+        if (size := self.store.size(self.key)) is None:
+            raise self._missing()
+        return size
+
+    def exists(self) -> bool:
+        return self.store.size(self.key) is not None
+
+    def open(self, seekable: bool = True) -> InputStream:
+        if (data := self.store.get(self.key)) is None:
+            raise self._missing()
+        return io.BytesIO(data)
+
+    def create(self, overwrite: bool = False) -> OutputStream:
+        """Each name of Iceberg has a random part, so nothing is overwritten."""
+        return _Upload(self)
+
+    def to_input_file(self) -> InputFile:
+        return self
+
+    def _missing(self) -> FileNotFoundError:
+        return FileNotFoundError(f"{self.location} does not exist")
+
+
+class _Upload(io.BytesIO):
+    def __init__(self, file: _File) -> None:
+        super().__init__()
+        self._file = file
+
+    def close(self) -> None:
+        if not self.closed:
+            data = self.getvalue()
+            super().close()
+            self._file.store.put(self._file.key, data)
+
+    def __del__(self) -> None:
+        """A file that was not closed is incomplete, and is not stored."""

@@ -1,0 +1,95 @@
+"""Records in JSON, with or without a JSON Schema."""
+
+import json
+from collections.abc import Mapping
+from decimal import Decimal
+from typing import Any, NoReturn
+from urllib.parse import unquote
+
+from .kinds import DEPTH_MAX, FRACTION, Kind, merged, of_fields, of_items
+
+SCALARS = {"boolean": "boolean", "integer": "long", "number": FRACTION, "string": "string"}
+FORMATS = {("string", "date-time"): "timestamptz", ("string", "date"): "date", ("integer", "uint64"): "decimal(0)"}
+FORMATS |= {("number", "double"): "double", ("number", "float"): "double"}
+STEPS_MAX = 100_000  # references can make a small schema very large
+
+
+def _no_constant(name: str) -> NoReturn:
+    raise ValueError(f"{name} is not permitted")
+
+
+DECODER = json.JSONDecoder(parse_float=Decimal, parse_constant=_no_constant)
+
+
+def loads(data: bytes) -> Any:
+    """Raises ValueError, ArithmeticError or RecursionError."""
+    return DECODER.decode(data.decode(json.detect_encoding(data)))
+
+
+class JsonReader:
+    """The schema gives the types of columns. Fields that it does not name get theirs as in plain JSON."""
+
+    def __init__(self, text: str, used: Mapping[str, str]) -> None:
+        self._documents = {name: json.loads(other) for name, other in used.items()}
+        self._steps = 0
+        schema = json.loads(text)
+        kind = self._kind(schema, schema, ())
+        self._is_record = kind is None or (isinstance(kind, dict) and "fields" in kind)
+        self._columns = kind if self._is_record else of_fields({"value": kind})
+
+    def read(self, data: bytes) -> tuple[dict[str, Any], Kind]:
+        value = loads(data)
+        return value if self._is_record and type(value) is dict else {"value": value}, self._columns
+
+    def _kind(self, schema: Any, document: Any, within: tuple[int, ...]) -> Kind:
+        self._steps += 1
+        if not isinstance(schema, dict):
+            return None
+        if id(schema) in within or len(within) >= DEPTH_MAX or self._steps > STEPS_MAX:
+            return "json"
+        within = (*within, id(schema))
+        kind = self._own(schema, document, within)
+        if isinstance(reference := schema.get("$ref"), str):
+            kind = merged(kind, self._kind(*self._target(reference, document), within))
+        for one in schema.get("allOf", ()):
+            kind = merged(kind, self._kind(one, document, within))
+        choices = [self._kind(one, document, within) for one in (*schema.get("oneOf", ()), *schema.get("anyOf", ()))]
+        return merged(kind, _either(choices))
+
+    def _own(self, schema: dict[str, Any], document: Any, within: tuple[int, ...]) -> Kind:
+        named = schema.get("type", "object" if "properties" in schema else [])
+        kinds: list[Kind] = []
+        for name in named if isinstance(named, list) else [named]:
+            if name == "array":
+                is_tuple = "prefixItems" in schema or isinstance(schema.get("items"), list)
+                kinds.append("json" if is_tuple else of_items("list", self._kind(schema.get("items"), document, within)))
+            elif name == "object" and schema.get("properties"):
+                kinds.append(of_fields({key: self._kind(one, document, within) for key, one in schema["properties"].items()}))
+            elif name == "object":
+                kinds.append(of_items("map", self._kind(schema.get("additionalProperties"), document, within)))
+            else:
+                kinds.append(FORMATS.get((name, schema.get("format", ""))) or SCALARS.get(name))
+        return _either(kinds)
+
+    def _target(self, reference: str, document: Any) -> tuple[Any, Any]:
+        """A schema and its document. A reference that is no JSON pointer leaves the type to the values."""
+        name, _, pointer = reference.partition("#")
+        found = document = self._documents.get(name) if name else document
+        if pointer and not pointer.startswith("/"):
+            return None, document
+        for step in unquote(pointer).split("/")[1:]:
+            found = found.get(step.replace("~1", "/").replace("~0", "~")) if isinstance(found, dict) else None
+        return found, document
+
+
+def _either(choices: list[Kind]) -> Kind:
+    """One kind for values of any of these."""
+    known = [one for one in choices if one is not None]
+    if all(one == known[0] for one in known):
+        return known[0] if known else None
+    if all(one in ("long", FRACTION) for one in known):
+        return FRACTION
+    objects = [one["fields"] for one in known if isinstance(one, dict) and "fields" in one]
+    if len(objects) < len(known):
+        return "json"
+    return of_fields({name: _either([one.get(name) for one in objects]) for fields in objects for name in fields})

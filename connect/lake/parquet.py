@@ -1,0 +1,92 @@
+"""A topic as plain Parquet files.
+
+TOPIC/_capture/commits/N.json      the state after commit N. To create this file is to commit, and only one writer can.
+TOPIC/_capture/staged/N-ID.TABLE   the rows of an attempt at commit N, written before it
+TOPIC/N.parquet                    a copy of the staged file, made after the commit by its writer or by the next one
+TOPIC__rejected/N.parquet          the same for rejected records
+
+A name that ends with .parquet therefore has committed rows only, and every writer gives it the same content.
+"""
+
+import uuid
+from dataclasses import replace
+
+import pyarrow as pa
+
+from .errors import Conflict, LakeError
+from .state import REJECTED, State, read_state
+from .store import Store, parquet_bytes
+
+OWN = "_capture"
+
+
+class ParquetLake:
+    def __init__(self, store: Store) -> None:
+        self._store = store
+
+    def table(self, topic: str) -> "ParquetTable":
+        return ParquetTable(self._store, topic)
+
+    def topics(self) -> list[str]:
+        return [name for name in self._store.folders() if self._store.size(f"{name}/{OWN}/probe") is not None]
+
+
+class ParquetTable:
+    """Implements `Table`."""
+
+    def __init__(self, store: Store, topic: str) -> None:
+        self._store, self._topic = store, topic
+        self._commits, self._staged = f"{topic}/{OWN}/commits", f"{topic}/{OWN}/staged"
+        self._folders = {"rows": topic, "rejected": topic + REJECTED}
+
+    def read(self) -> State | None:
+        names = (name.removesuffix(".json") for name in self._store.names(self._commits))
+        number = max((int(name) for name in names if name.isdecimal()), default=0)
+        while self._store.size(self._commit_key(number + 1)) is not None:  # a listing may be out of date
+            number += 1
+        key = self._commit_key(number)
+        return read_state(self._store.get(key) or b"", f"{self._store.url}/{key}") if number else None
+
+    def recover(self) -> State | None:
+        self._check_store()
+        if (state := self.read()) is None:
+            used = [one for one in self._folders.values() if any(name.endswith(".parquet") for name in self._store.names(one))]
+            if (state := self.read()) is None:  # another capture may have begun meanwhile
+                if used:
+                    raise LakeError(
+                        f"{self._store.url}/{used[0]} has Parquet files, but no offsets: remove it, or use another place"
+                    )
+                return None
+        for table, name in state.staged.items():
+            if (data := self._store.get(f"{self._staged}/{name}")) is not None:
+                self._store.put(self._file_key(table, state.number), data)
+        for name in self._store.names(self._staged):
+            if name[:12].isdecimal() and int(name[:12]) <= state.number:
+                self._store.delete(f"{self._staged}/{name}")
+        return state
+
+    def commit(self, state: State, rows: pa.Table, rejected: pa.Table) -> None:
+        files = {table: parquet_bytes(one) for table, one in (("rows", rows), ("rejected", rejected)) if len(one)}
+        staged = {table: f"{state.number:012}-{uuid.uuid4().hex}.{table}" for table in files}
+        for table, data in files.items():
+            self._store.put(f"{self._staged}/{staged[table]}", data)
+        has_won = self._store.create(self._commit_key(state.number), replace(state, staged=staged).text().encode())
+        for table, data in files.items():
+            if has_won:
+                self._store.put(self._file_key(table, state.number), data)
+            self._store.delete(f"{self._staged}/{staged[table]}")
+        if not has_won:
+            raise Conflict
+
+    def _check_store(self) -> None:
+        """Some servers ignore the condition of a put."""
+        if all(self._store.create(f"{self._topic}/{OWN}/probe", uuid.uuid4().bytes) for _ in range(2)):
+            raise LakeError(
+                f"{self._store.url} ignores conditional writes, so two captures could write a record twice: use --format iceberg"
+            )
+
+    def _commit_key(self, number: int) -> str:
+        return f"{self._commits}/{number:012}.json"
+
+    def _file_key(self, table: str, number: int) -> str:
+        return f"{self._folders[table]}/{number:012}.parquet"

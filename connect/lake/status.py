@@ -1,0 +1,40 @@
+"""How far the tables of a capture are behind their topics."""
+
+from dataclasses import dataclass
+
+from quorumlog.admin import Admin, AdminError
+
+from .capture import deleted_text, same_topic
+from .state import State
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """`lag` counts offsets up to the last stable one. `skipped` counts those that were deleted before they were captured."""
+
+    topic: str
+    rows: int
+    rejected: int
+    skipped: int
+    commits: int
+    committed_ms: int
+    offsets: list[int]
+    lag: int | None
+    problem: str | None
+
+
+def status_of(admin: Admin, state: State) -> Status:
+    lag, problem = None, None
+    try:
+        logs = admin.topics.watermarks(same_topic(admin, state.topic, state).places(), committed=True)
+        offsets, lag = dict(enumerate(state.offsets)), 0
+        for (_, number), (start, end) in sorted(logs.items()):
+            offset = offsets.get(number, 0)
+            lag += max(0, end - max(start, offset))
+            if offset < start:
+                problem = problem or deleted_text(state.topic, number, offset, start)
+    except AdminError as error:
+        problem = str(error)
+    return Status(
+        state.topic, state.rows, state.rejected, state.skipped, state.number, state.committed_ms, state.offsets, lag, problem
+    )

@@ -1,0 +1,67 @@
+"""A capture and its tables as a user sees them."""
+
+import json
+from pathlib import Path
+
+import duckdb
+from click.testing import CliRunner
+from confluent_kafka import Producer
+from pyiceberg.catalog import load_catalog
+
+from quorumlog.cli.main import quorumlog as program
+
+
+def query(directory: Path, form: str, table: str, sql: str):
+    """The table is `t`. One without files is empty."""
+    with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
+        if form == "iceberg":
+            catalogue = load_catalog("quorumlog", uri=f"sqlite:///{directory}/catalog.db")
+            database.register("t", catalogue.load_table(("quorumlog", table.replace("-", "_"))).scan().to_arrow())
+        elif any((directory / table).rglob("*.parquet")):
+            database.sql(f"CREATE VIEW t AS FROM read_parquet('{directory}/{table}/**/*.parquet', union_by_name = true)")
+        else:
+            return []
+        return database.sql(sql).to_arrow_table().to_pylist()
+
+
+class Scene:
+    """One topic, and one directory."""
+
+    def __init__(self, cluster, directory, form):
+        self.cluster, self.directory, self.form = cluster, directory, form
+        self.topic = cluster.create_topic(partitions=1)
+
+    def producer(self, **settings):
+        return Producer({"bootstrap.servers": self.cluster.bootstrap_servers, "log_level": 2, **settings})
+
+    def send(self, *values, **options):
+        producer = self.producer()
+        for value in values:
+            producer.produce(self.topic, json.dumps(value) if isinstance(value, dict) else value, **options)
+        assert producer.flush(60) == 0
+
+    def words(self, command, *others):
+        place = [str(self.directory), "--format", self.form, "-b", self.cluster.bootstrap_servers]
+        return ["capture", command, *place, "--topic", self.topic, *others]
+
+    def call(self, command, *others):
+        return CliRunner().invoke(program, self.words(command, *others), catch_exceptions=False)
+
+    def capture(self, *others):
+        result = self.call("run", "--until-current", "--output", "json", "--registry", self.cluster.schema_registry_url, *others)
+        assert result.exit_code == 0, result.output
+        return json.loads(result.stdout)
+
+    def refusal(self, *others):
+        result = self.call("run", "--until-current", *others)
+        assert result.exit_code == 1, result.output
+        return result.stderr
+
+    def rows(self, columns="*"):
+        return query(self.directory, self.form, self.topic, f"SELECT {columns} FROM t ORDER BY _partition, _offset")
+
+    def column(self, expression):
+        return [row["one"] for row in self.rows(f"{expression} AS one")]
+
+    def rejected(self):
+        return query(self.directory, self.form, f"{self.topic}__rejected", "FROM t ORDER BY _partition, _offset")

@@ -1,0 +1,142 @@
+"""What a capture reads, and when it stops."""
+
+import json
+import threading
+from contextlib import closing
+
+import pytest
+
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.connect.lake.capture import Capture, Options
+from quorumlog.connect.lake.decoding import Decoder
+from quorumlog.connect.lake.errors import LakeError, StoreFailure
+from quorumlog.connect.lake.parquet import ParquetLake
+from quorumlog.connect.lake.store import Store
+
+
+@pytest.fixture
+def admin(cluster):
+    with Admin(cluster.bootstrap_servers) as one:
+        yield one
+
+
+def follow(scene, admin, steps, **options):
+    """Runs a capture. Each step is a number of rows that it has read, and what happens then. The last one stops it."""
+    stop, steps = threading.Event(), list(steps)
+
+    def show(progress):
+        if steps and progress.read >= steps[0][0]:
+            steps.pop(0)[1]()
+        if not steps:
+            stop.set()
+
+    with closing(Store(str(scene.directory))) as store:
+        return Capture(admin, ParquetLake(store), Decoder(lambda: None), Options(**options), stop, show).run([scene.topic])
+
+
+def test_only_committed_transactions_are_captured(scene):
+    producer = scene.producer(**{"transactional.id": scene.topic})
+    producer.init_transactions(60)
+    for number, end in enumerate([producer.commit_transaction, producer.abort_transaction, producer.flush]):
+        producer.begin_transaction()
+        producer.produce(scene.topic, json.dumps({"n": number}))
+        producer.flush(60)
+        end(60)
+    scene.capture()
+    assert scene.column("n") == [0]
+    assert json.loads(scene.call("status", "--output", "json").stdout)[0]["offsets"] == [4]
+    producer.commit_transaction(60)
+    while not scene.capture()["rows"]:  # the marker follows the response
+        pass
+    assert scene.column("n") == [0, 2]
+
+
+def test_commits_follow_the_size_and_status_shows_the_lag(parquet):
+    parquet.send(*({"n": number} for number in range(300)), b"x")
+    assert parquet.capture("--commit-size", "1")["commits"] > 3
+    assert parquet.capture() == {"rows": 0, "rejected": 0, "commits": 0, "left": 0}
+    assert parquet.column("n") == list(range(300))
+    parquet.send({}, {})
+    (status,) = json.loads(parquet.call("status", "--output", "json").stdout)
+    assert (status["rows"], status["rejected"], status["lag"], status["problem"]) == (300, 1, 2, None)
+    assert parquet.call("status").stdout.splitlines()[-1].split()[:4] == [parquet.topic, "300", "1", "2"]
+
+
+def test_a_topic_that_was_created_again_stops_the_capture(scene, admin):
+    scene.send({"n": 1})
+    scene.capture()
+    admin.topics.delete(scene.topic)
+    scene.cluster.create_topic(scene.topic, partitions=1)
+    scene.send({"n": 2}, {"n": 3})
+    assert "created again" in scene.refusal("--skip-deleted")
+    assert "created again" in scene.call("status").stderr
+    assert scene.column("n") == [1]
+
+
+def test_rows_of_a_new_topic_with_the_same_name_are_not_committed(parquet, admin):
+    def replace_topic():
+        admin.topics.delete(parquet.topic)
+        parquet.cluster.create_topic(parquet.topic, partitions=1)
+
+    parquet.send({"n": 1})
+    with pytest.raises(LakeError, match="created again"):
+        follow(parquet, admin, [(1, replace_topic)])
+    assert parquet.rows() == []
+
+
+def test_deleted_records_stop_the_capture(parquet, admin):
+    parquet.send({"n": 0}, {"n": 1})
+    admin.topics.delete_records({TopicPartition(parquet.topic, 0): 1})
+    parquet.capture()
+    parquet.send({"n": 2}, {"n": 3}, {"n": 4})
+    admin.topics.delete_records({TopicPartition(parquet.topic, 0): 4})
+    assert "deleted offsets 2 to 3" in parquet.refusal()
+    assert parquet.call("status").exit_code == 1
+    parquet.capture("--skip-deleted")
+    assert parquet.column("n") == [1, 4]
+    assert json.loads(parquet.call("status", "--output", "json").stdout)[0]["skipped"] == 2
+
+
+def test_a_running_capture_finds_new_partitions(parquet, admin, monkeypatch):
+    def grow():
+        admin.topics.add_partitions(parquet.topic, 2)
+        parquet.send({"n": 2}, partition=1)
+
+    monkeypatch.setattr("quorumlog.connect.lake.capture.CHECK_S", 0)
+    parquet.send({"n": 1})
+    follow(parquet, admin, [(1, grow), (2, lambda: None)])
+    assert parquet.rows("_partition, n") == [{"_partition": 0, "n": 1}, {"_partition": 1, "n": 2}]
+
+
+def test_a_capture_that_loses_a_commit_continues_behind_the_other(parquet, admin):
+    parquet.send({"n": 1})
+    last = follow(parquet, admin, [(1, parquet.capture), (1, lambda: parquet.send({"n": 2})), (2, lambda: None)], commit_s=0)
+    assert (parquet.column("n"), last.rows) == ([1, 2], 1)
+
+
+def test_a_commit_whose_response_is_lost_is_not_repeated(parquet, admin, monkeypatch):
+    def create(store, key, data, real=Store.create):
+        has_won = real(store, key, data)
+        if key.endswith("2.json"):
+            raise StoreFailure("no response")
+        return has_won
+
+    monkeypatch.setattr(Store, "create", create)
+    parquet.send({"n": 1})
+    parquet.capture()
+    assert parquet.column("n") == [1]
+
+
+def test_a_compacted_topic(parquet, admin):
+    parquet.topic = parquet.cluster.create_topic(partitions=1, configs={"cleanup.policy": "compact"})
+    parquet.capture()
+    for key, value in [(b"a", {"n": 0}), (b"b", {"n": 1}), (b"a", {"n": 2}), (b"b", None)]:
+        parquet.send(value, key=key)
+    admin.logs.wait_for_compaction(parquet.topic, admin.logs.compact(parquet.topic))
+    parquet.capture()
+    assert [tuple(row.values()) for row in parquet.rows("_offset, n, _tombstone")] == [(2, 2, False), (3, None, True)]
+
+
+def test_the_command_names_what_to_install(parquet, monkeypatch):
+    monkeypatch.setattr("quorumlog.cli.capture.find_spec", lambda _name: None)
+    assert "pip install '.[lake]'" in parquet.refusal()

@@ -1,0 +1,121 @@
+"""Exactly once: a writer dies at each step of a commit, or another writer works before each step."""
+
+import itertools
+from contextlib import closing, suppress
+from dataclasses import replace
+
+import pyarrow as pa
+import pytest
+from pyiceberg.catalog import load_catalog
+from pyiceberg.catalog.sql import SqlCatalog
+
+from quorumlog.connect.lake.batch import OF_RECORD, OF_REJECTED
+from quorumlog.connect.lake.errors import Conflict, LakeError
+from quorumlog.connect.lake.iceberg import IcebergLake
+from quorumlog.connect.lake.parquet import ParquetLake
+from quorumlog.connect.lake.state import State
+from quorumlog.connect.lake.store import Store
+from tests.lake.scene import query
+
+FORMS = ["parquet", pytest.param("iceberg", marks=pytest.mark.slow)]
+
+
+class Killed(BaseException):
+    pass
+
+
+def write(directory, form, end, *, at_once=1):
+    """Offsets up to `end`, each of them in both tables."""
+    with closing(Store(str(directory))) as store:
+        lake = ParquetLake(store) if form == "parquet" else IcebergLake(store.url, store, None, "quorumlog", may_create=True)
+        table = lake.table("orders")
+        while True:
+            with suppress(Conflict):
+                state = table.recover() or State("orders", "id", offsets=[0])
+                if state.offsets[0] >= end:
+                    return
+                offsets = range(state.offsets[0], min(end, state.offsets[0] + at_once))
+                tables = [
+                    pa.Table.from_pylist([{"_offset": one} for one in offsets], schema) for schema in (OF_RECORD, OF_REJECTED)
+                ]
+                table.commit(replace(state, number=state.number + 1, offsets=[offsets.stop], staged={}), *tables)
+
+
+def offsets(directory, form):
+    found = (query(directory, form, name, "SELECT _offset FROM t ORDER BY 1") for name in ("orders", "orders__rejected"))
+    return [[row["_offset"] for row in rows] for rows in found]
+
+
+def before_each_step(patch, action):
+    """The steps are all changes of files and of the catalogue, but for the files that only a later step makes visible."""
+
+    def watched(method):
+        def call(*arguments):
+            if not (isinstance(arguments[1], str) and arguments[1].endswith((".avro", "/probe"))):
+                action()
+            return method(*arguments)
+
+        return call
+
+    for name in ("put", "create", "delete"):
+        patch.setattr(Store, name, watched(getattr(Store, name)))
+    patch.setattr(SqlCatalog, "commit_table", watched(SqlCatalog.commit_table))
+
+
+@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("fault", ["death", "rival"])
+def test_a_fault_before_each_step(tmp_path, form, fault):
+    for chosen in itertools.count():
+        directory, steps = tmp_path / str(chosen), itertools.count()
+
+        def action(chosen=chosen, directory=directory, steps=steps):
+            step = next(steps)
+            if fault == "death" and step >= chosen:
+                raise Killed
+            if step == chosen:
+                write(directory, form, 2, at_once=2)
+
+        write(directory, form, 0)
+        with pytest.MonkeyPatch.context() as patch, suppress(Killed):
+            before_each_step(patch, action)
+            write(directory, form, 1)
+        if next(steps) <= chosen:
+            break
+        assert all(found == list(range(len(found))) for found in offsets(directory, form)), chosen
+        write(directory, form, 2, at_once=2)
+        assert offsets(directory, form) == [[0, 1]] * 2, chosen
+    assert chosen >= 7
+
+
+def test_a_store_that_ignores_conditions_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(Store, "create", lambda store, key, data: store.put(key, data) or True)
+    with pytest.raises(LakeError, match="ignores conditional writes"):
+        write(tmp_path, "parquet", 1)
+
+
+def test_files_may_be_removed_but_not_their_offsets(tmp_path):
+    write(tmp_path, "parquet", 1)
+    (tmp_path / "orders/000000000001.parquet").unlink()
+    write(tmp_path, "parquet", 2)
+    assert offsets(tmp_path, "parquet") == [[1], [0, 1]]
+    first, second = sorted((tmp_path / "orders/_capture/commits").iterdir())
+    second.write_text(second.read_text().replace('"offsets": [2]', '"offsets": [1]'))
+    with pytest.raises(LakeError, match="damaged"):
+        write(tmp_path, "parquet", 3)
+    first.unlink()
+    second.unlink()
+    with pytest.raises(LakeError, match="no offsets"):
+        write(tmp_path, "parquet", 3)
+
+
+@pytest.mark.slow
+def test_other_programs_may_maintain_an_iceberg_table(tmp_path):
+    write(tmp_path, "iceberg", 2)
+    table = load_catalog("quorumlog", uri=f"sqlite:///{tmp_path}/catalog.db").load_table("quorumlog.orders")
+    table.delete("_offset = 0")
+    table.maintenance.expire_snapshots().by_ids([one.snapshot_id for one in table.snapshots()[:-1]]).commit()
+    write(tmp_path, "iceberg", 3)
+    assert offsets(tmp_path, "iceberg") == [[1, 2], [0, 1, 2]]
+    table.refresh().transaction().remove_properties("commit.retry.num-retries").commit_transaction()
+    with pytest.raises(LakeError, match=r"commit\.retry\.num-retries"):
+        write(tmp_path, "iceberg", 4)

@@ -1,0 +1,247 @@
+"""Each value arrives exactly, or its record is rejected with its bytes and the reason."""
+
+import io
+import json
+import struct
+from datetime import UTC, date, datetime, time
+from decimal import Decimal
+
+import fastavro
+import pytest
+from google.protobuf.json_format import ParseDict
+from google.protobuf.message_factory import GetMessageClass
+
+from quorumlog.admin.schemas.registry import Registry, Unreachable
+from quorumlog.connect.lake.arrays import columns_of
+from quorumlog.connect.lake.errors import Misfit
+from quorumlog.connect.lake.kinds import column_names
+from quorumlog.registry.protobuf.schema import ProtobufSchema
+
+
+def registered(scene, text, kind):
+    """What a serializer writes before the data."""
+    registry, subject = Registry([scene.cluster.schema_registry_url]), f"{scene.topic}-value"
+    registry.send("PUT", "config", subject, body={"compatibility": "NONE"})
+    found = registry.send("POST", "subjects", subject, "versions", body={"schema": text, "schemaType": kind})
+    return struct.pack(">bI", 0, found["id"])
+
+
+def avro(scene, fields, *records):
+    schema = {"type": "record", "name": "Order", "fields": [{"name": name, "type": one} for name, one in fields.items()]}
+    head, found = registered(scene, json.dumps(schema), "AVRO"), []
+    for record in records:
+        fastavro.schemaless_writer(data := io.BytesIO(), schema, record)
+        found.append(head + data.getvalue())
+    return found
+
+
+def logical(kind, name, **others):
+    return {"type": kind, "logicalType": name, **others}
+
+
+def test_plain_json_is_exact_and_gains_columns(scene):
+    scene.send(b'{"id": 9223372036854775807, "price": 2, "to": {"city": "Oslo"}, "tags": [], "note": null}', *[b"{}"] * 20)
+    scene.send(b'{"id": -9223372036854775808, "price": 12345678901234567890.123456789012345678, "to": {"zip": 1}}')
+    scene.capture()
+    scene.send(b'{"tags": [{"a": true}, null], "note": "x", "to": {"floor": 3}, "big": 18446744073709551615}')
+    scene.capture()
+    first, *_, second, third = scene.rows('id, price, "to", tags, note, big')
+    assert (first["id"], first["price"], first["to"]) == (2**63 - 1, 2, {"city": "Oslo", "zip": None, "floor": None})
+    assert (second["id"], second["price"]) == (-(2**63), Decimal("12345678901234567890.123456789012345678"))
+    assert (third["tags"], third["note"], third["big"], third["to"]["floor"]) == ([{"a": True}, None], "x", 2**64 - 1, 3)
+    assert scene.rejected() == []
+
+
+def test_what_does_not_fit_is_rejected_with_its_bytes(scene):
+    scene.send({"n": 1, "price": 0.5, "name": "a"})
+    scene.capture()
+    misfits = {
+        b'{"n": 1.5, "never": 1}': "'n' has 1.5, which does not fit the type long",
+        b'{"n": "1"}': "type long",
+        b'{"n": true}': "type long",
+        b'{"n": 9223372036854775808}': "type long",
+        b'{"price": 1e30}': "decimal",
+        b'{"price": 1e-19}': "decimal",
+        b'{"price": 1e999999999}': "decimal",
+        b'{"price": "1.5"}': "decimal",
+        b'{"price": NaN}': "not JSON",
+        b'{"name": 7}': "type string",
+        b'{"name": {"a": 1}}': "type string",
+        b'{"name": "\\ud800"}': "type string",
+        b'{"name": "\xff"}': "not JSON",
+        b'{"mixed": [1, "a"]}': "'mixed[]'",
+        b'{"n": 1}{"n": 2}': "not JSON",
+        b"[1]": "not an object",
+        b"": "not JSON",
+        b'{"a":' * 50 + b"1" + b"}" * 50: "nested",
+        b'{"a":' * 5000 + b"1" + b"}" * 5000: "not JSON",
+        json.dumps({f"c{number}": 1 for number in range(1001)}).encode(): "1000 columns",
+        b"\0\0\x0f\0\0data": "the registry does not have",
+        b"\0": "id of a schema",
+    }
+    scene.send(*(one for misfit in misfits for one in (misfit, b'\xef\xbb\xbf {"n": 2.0}\r\n')), key=b"k", headers=[("h", b"v")])
+    assert scene.capture()["rejected"] == len(misfits)
+    rejected = scene.rejected()
+    assert [row["_value"] for row in rejected] == list(misfits)
+    assert [row["_reason"] for row in rejected if misfits[row["_value"]] not in row["_reason"]] == []
+    assert (rejected[0]["_key"], rejected[0]["_headers"], rejected[0]["_offset"]) == (b"k", [{"name": "h", "value": b"v"}], 1)
+    assert scene.column("n") == [1] + [2] * len(misfits)
+    assert {name for name in scene.rows()[0] if not name.startswith("_")} == {"n", "price", "name"}
+
+
+def test_names_that_collide_keep_their_columns(scene):
+    scene.send({"id": 1, "ID": 2, "_offset": 3, "a.b": 4, "a b": 5, "": 6, "1st": 7, "größe": 8, "in": {"x": 9, "X": 10}})
+    scene.capture()
+    scene.send({"Id": 11, "ID": 12, "ID_2": 13})
+    scene.capture()
+    first, second = scene.rows('id, ID_2, _offset_2, a_b, a_b_2, _, _1st, größe, "in".X_2, _offset, Id_3, ID_2_2')
+    assert list(first.values()) == [1, 2, 3, 4, 5, 6, 7, 8, 10, 0, None, None]
+    assert [one for one in second.values() if one is not None] == [12, 1, 11, 13]
+
+
+def test_the_parts_of_a_record(scene):
+    scene.topic = scene.cluster.create_topic(partitions=1, configs={"message.timestamp.after.max.ms": str(2**63 - 1)})
+    scene.send({"n": 1}, key=b"\xff", headers=[("a", b"1"), ("a", None), ("a", b"")], timestamp=1_700_000_000_123)
+    scene.send(None, key=b"")
+    scene.send({})
+    scene.send({"n": 4}, timestamp=2**62)
+    scene.capture()
+    assert scene.column("_key") == [b"\xff", b"", None] and scene.column("_tombstone") == [False, True, False]
+    assert scene.column("_headers")[:2] == [[{"name": "a", "value": one} for one in (b"1", None, b"")], []]
+    assert scene.column("epoch_ms(_timestamp)")[0] == 1_700_000_000_123
+    assert [row["_timestamp_ms"] for row in scene.rejected()] == [2**62]
+
+
+def test_declared_columns_and_raw_values(parquet, tmp_path):
+    parquet.send({"x": 1e-30, "at": "2026-01-01T01:00:00.123456789+01:00", "any": [1, "a"]}, {"at": "2026-01-01T00:00:00"})
+    parquet.capture("--column", "x=double", "--column", "at=timestamptz", "--column", "any=json")
+    (row,) = parquet.rows('x, epoch_us("at") AS us, at_nanos, "any"')
+    assert row == {"x": 1e-30, "us": 1767225600123456, "at_nanos": 789, "any": '[1,"a"]'}
+    assert "timestamptz" in parquet.rejected()[0]["_reason"]
+    assert "another type" in parquet.refusal("--column", "x=long")
+    assert "no type of a column" in parquet.refusal("--column", "y=int")
+    parquet.directory = tmp_path / "raw"
+    parquet.capture("--raw")
+    assert parquet.column("value")[1] == b'{"at": "2026-01-01T00:00:00"}'
+
+
+def test_avro(scene):
+    line = {
+        "type": "record",
+        "name": "Line",
+        "fields": [{"name": "n", "type": "int"}, {"name": "next", "type": ["null", "Line"]}],
+    }
+    other = {"type": "record", "name": "Other", "fields": [{"name": "n", "type": "int"}]}
+    fields = {
+        "id": ("long", 2**63 - 1),
+        "price": (logical("bytes", "decimal", precision=38, scale=4), Decimal("1234567890123456789012345678901234.5678")),
+        "sent": (["null", logical("long", "timestamp-micros")], datetime(2262, 5, 1, 1, 2, 3, 999_999, UTC)),
+        "wall": (logical("long", "local-timestamp-micros"), datetime(1969, 12, 31, 23, 59, 59, 1)),
+        "born": (logical("int", "date"), date(1, 1, 1)),
+        "opens": (logical("long", "time-micros"), time(23, 59, 59, 999_999)),
+        "uuid": (logical("string", "uuid"), "00000000-0000-0000-0000-00000000000A"),
+        "raw": ("bytes", b"\0\xff"),
+        "lines": ({"type": "array", "items": line}, [{"n": 1, "next": None}]),
+        "one": (["null", "Line"], {"n": 1, "next": None}),
+        "counts": ({"type": "map", "values": "int"}, {"a": 1}),
+        "either": (["null", "Line", other], ("Other", {"n": 5})),
+    }
+    values = {name: value for name, (_, value) in fields.items()}
+    (data,) = avro(scene, {name: kind for name, (kind, _) in fields.items()}, values)
+    scene.send(data, data + b"x", data[:-1])
+    scene.send(data[5:], headers=[("__value_schema_id", data[:5])])
+    scene.capture()
+    assert scene.rows(", ".join(fields)) == [values | {"counts": [("a", 1)], "either": '{"Other":{"n":5}}'}] * 2
+    assert [row["_value"] for row in scene.rejected()] == [data + b"x", data[:-1]]
+    assert set(scene.column("_schema")) == {str(int.from_bytes(data[1:5]))}
+
+
+def test_avro_evolves(scene):
+    scene.send(
+        *avro(scene, {"n": "int", "gone": "string", "m": {"type": "map", "values": "int"}}, {"n": 1, "gone": "a", "m": {}})
+    )
+    scene.send(*avro(scene, {"n": "long", "added": ["null", "float"]}, {"n": 2**40, "added": 0.5}))
+    scene.capture()
+    scene.send(*avro(scene, {"n": "double", "last": "boolean"}, {"n": 3.0, "last": True}, {"n": 3.5, "last": True}))
+    scene.capture()
+    rows = [tuple(row.values()) for row in scene.rows("n, gone, added, last")]
+    assert rows == [(1, "a", None, None), (2**40, None, 0.5, None), (3, None, None, True)]
+    assert "3.5" in scene.rejected()[0]["_reason"]
+
+
+PROTO = """syntax = "proto3"; import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto";
+message Order { uint64 u = 1; sint64 s = 2; google.protobuf.Timestamp sent = 3; optional int32 absent = 4; int32 zero = 5;
+  map<int32, Order> parts = 6; repeated fixed64 many = 7; google.protobuf.StringValue note = 8; State state = 9; bytes raw = 10;
+  enum State { NEW = 0; PAID = 1; } }"""
+
+
+def test_protobuf(scene):
+    head = registered(scene, PROTO, "PROTOBUF") + b"\0"
+    order = GetMessageClass(ProtobufSchema(PROTO, ()).file.message_types_by_name["Order"])
+    given = {"u": 2**64 - 1, "s": -(2**63), "sent": "1970-01-01T00:00:01.000002003Z", "many": [2**63], "note": "", "state": 1}
+    data = head + ParseDict(given | {"parts": {"7": {"u": 2**64 - 2}}, "raw": "/w=="}, order()).SerializeToString()
+    scene.send(data, data + b"\xf8\x01\x01")
+    scene.capture()
+    (row,) = scene.rows("u, s, epoch_us(sent), sent_nanos, absent, zero, many, note, state, raw, parts['7']")
+    *plain, part = row.values()
+    assert plain == [2**64 - 1, -(2**63), 1_000_002, 3, None, 0, [2**63], "", "PAID", b"\xff"]
+    assert json.loads(part)["u"] == 2**64 - 2
+    assert "fields that Order lacks" in scene.rejected()[0]["_reason"]
+
+
+def test_json_schema(scene):
+    properties = {
+        "price": {"$ref": "#/$defs/price"},
+        "day": {"type": ["string", "null"], "format": "date"},
+        "either": {"oneOf": [{"type": "string"}, {"type": "integer"}]},
+        "never": {"type": "boolean"},
+    }
+    head = registered(
+        scene, json.dumps({"type": "object", "properties": properties, "$defs": {"price": {"type": "number"}}}), "JSON"
+    )
+    scene.send(head + b'{"price": 2, "day": "2026-02-28", "either": 1, "extra": "x"}')
+    scene.capture()
+    scene.send(head + b'{"price": 0.1, "either": "1"}', head + b'{"day": "2026-02-30"}')
+    scene.capture()
+    rows = [tuple(row.values()) for row in scene.rows('price, "day", either, never, extra')]
+    assert rows == [(2, date(2026, 2, 28), "1", None, "x"), (Decimal("0.1"), None, '"1"', None, None)]
+    assert len(scene.rejected()) == 1
+
+
+def test_a_registry_that_fails_rejects_nothing(parquet, monkeypatch):
+    monkeypatch.setattr("quorumlog.connect.lake.capture.PATIENCE_S", 0)
+    monkeypatch.setattr("quorumlog.admin.schemas.registry.Registry.get", _unreachable)
+    parquet.send(*avro(parquet, {"n": "int"}, {"n": 1}))
+    parquet.refusal("--registry", parquet.cluster.schema_registry_url)
+    monkeypatch.undo()
+    assert (parquet.capture()["rows"], parquet.rejected()) == (1, [])
+
+
+def _unreachable(*_path):
+    raise Unreachable("no response")
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        ("double", 2**53 + 1),
+        ("double", Decimal("1e400")),
+        ("long", float("nan")),
+        ("decimal(2)", Decimal("0.001")),
+        ("timestamp", "2026-01-01T00:00:00Z"),
+        ("date", datetime(2026, 1, 1, 12)),
+        ("time", "10:00:00.0000001"),
+        ("string", b"a"),
+        ("boolean", 1),
+        ({"list": "string"}, "abc"),
+    ],
+)
+def test_no_value_is_coerced(kind, value):
+    with pytest.raises(Misfit, match="does not fit"):
+        columns_of({"fields": {"a": kind}}, [{"a": value}])
+
+
+def test_a_later_field_renames_no_column():
+    fields = ["a", "A", "a_2", "A_2", "a 2"]
+    assert [column_names(fields[:count])[-1] for count in range(1, 6)] == column_names(fields)
+    assert len({name.lower() for name in column_names(fields)}) == 5
