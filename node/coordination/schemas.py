@@ -188,6 +188,9 @@ class SchemaRegistry(Coordinator[LedSchemas]):
                 answer, records = await self._worker.run(self._decision(before, request))
                 if led.present() is not before:
                     return None
+                if records and led.partition.mirror is not None:
+                    reason = f"The schemas are read-only: mirror {led.partition.mirror} copies them, until it is promoted."
+                    return Answer.of_error(RegistryError(Code.OPERATION_NOT_PERMITTED, reason))
                 logged = led.submit(lambda shard, waiter: shard.log(before, answer, records, waiter), logs=bool(records))
         except ClusterError as error:
             logger.debug("the registry cannot serve yet: %s", error)

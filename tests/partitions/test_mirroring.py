@@ -1,0 +1,179 @@
+"""A leader's copy of another cluster's partition: holes, the comparison with the source, and the end of the mirror."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, HOLE_MAX, Copy, Diverged, Stopped
+from quorumlog.partitions.schedules.entries import Entry, Kind, build_entry
+from quorumlog.wire.batches import CorruptBatch, read_header
+from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.records.rewriting import emptied
+from tests.partitions.stage import TINY, Host, batch_of, changed, send, stored
+from tests.partitions.transactions import end, transactional
+
+COMPACTED = replace(TINY, cleanup_policy="compact", delete_retention_ms=1)
+
+
+def at(offset, batch):
+    """As the source has it, in one of its own leader epochs."""
+    return changed(batch, base_offset=offset, leader_epoch=77)
+
+
+def plain(offset, *values):
+    return at(offset, batch_of(list(values)))
+
+
+class Mirror:
+    def __init__(self, config=TINY):
+        self.host = Host(config=config)
+        self.lead()
+
+    def lead(self):
+        self.partition = self.host.leader()
+        self.partition.apply_mirror("west")
+        self.copy = Copy(self.partition, 1000)
+
+    def restart(self):
+        self.host.crash(power=False)
+        self.lead()
+
+    def take(self, *batches, start=0, end=None, wall_ms=1000):
+        end = read_header(batches[-1]).next_offset if end is None else end
+        appended = self.copy.take(b"".join(batches), start=start, end=end, now=0.0, wall_ms=wall_ms)
+        self.host.flush(self.partition)
+        return appended
+
+    def shape(self):
+        """The base offset and the number of records of each batch."""
+        return [(offset, read_header(batch).record_count) for offset, _, batch in stored(self.partition)]
+
+
+def test_batches_keep_their_offsets_and_bytes_and_holes_are_filled():
+    mirror, batches = Mirror(), [plain(0, b"a", b"b"), plain(7, b"c")]
+    mirror.take(*batches, plain(8, b"cut off")[:-1], end=9)
+    assert mirror.shape() == [(0, 2), (2, 0), (7, 1)]
+    assert [batch for _, _, batch in stored(mirror.partition)][::2] == [changed(one, leader_epoch=1) for one in batches]
+    assert mirror.copy.fetch_offset == 8
+
+
+@pytest.mark.parametrize("start", [105, 2**31 + 5, 2**33])
+def test_a_new_copy_begins_where_the_source_does_also_inside_a_batch(start):
+    mirror = Mirror()
+    mirror.copy.on_out_of_range(start)
+    assert mirror.copy.fetch_offset == start
+    mirror.take(plain(start - 1, b"deleted", b"first"), start=start)
+    mirror.take(start=start, end=start + 1)
+    mirror.restart()
+    assert (mirror.partition.log_start_offset, mirror.shape()) == (start, [(start - 1, 2)])
+
+
+def test_an_empty_source_gives_its_start_to_the_copy():
+    mirror = Mirror()
+    mirror.copy.on_out_of_range(50)
+    for _ in range(2):
+        mirror.take(start=50, end=50)
+    assert (mirror.partition.log_start_offset, mirror.partition.high_watermark) == (50, 50)
+
+
+def test_a_hole_beyond_the_limit_stops_the_copy():
+    with pytest.raises(Stopped, match="a mirror can skip"):
+        Mirror().take(plain(HOLE_MAX + 1, b"a"))
+
+
+def test_a_damaged_batch_is_refused_with_the_valid_ones_before_it():
+    mirror = Mirror()
+    with pytest.raises(CorruptBatch):
+        mirror.take(plain(0, b"a"), plain(1, b"b")[:-1] + b"\xff")
+    assert mirror.shape() == []
+
+
+def test_entries_of_delayed_records_become_fillers():
+    mirror = Mirror()
+    mirror.take(at(0, build_entry(Entry(Kind.DELIVERED, offsets=[0]), 1000)), plain(1, b"a"))
+    assert mirror.shape() == [(0, 0), (1, 1)]
+
+
+def test_a_new_leader_compares_the_last_batch_before_it_continues():
+    mirror = Mirror()
+    mirror.take(plain(0, b"a"), plain(1, b"b", b"c"), emptied(read_header(plain(3, b"d"))))
+    mirror.restart()
+    assert mirror.copy.fetch_offset == 1
+    mirror.take(plain(1, b"b", b"c"), emptied(read_header(plain(3, b"d"))), plain(4, b"e"))
+    assert (mirror.shape(), mirror.copy.fetch_offset) == ([(0, 1), (1, 2), (3, 0), (4, 1)], 5)
+
+
+@pytest.mark.parametrize("config", [TINY, COMPACTED], ids=["delete", "compact"])
+@pytest.mark.parametrize("other", [plain(1, b"x", b"y"), plain(0, b"a", b"b"), plain(2, b"c")], ids=["bytes", "before", "inside"])
+def test_a_source_with_another_history_has_diverged(config, other):
+    mirror = Mirror(config)
+    mirror.take(plain(0, b"a"), plain(1, b"b", b"c"))
+    mirror.copy.doubt()
+    with pytest.raises(Diverged, match="other records at offset 1"):
+        mirror.take(other, plain(3, b"d"))
+    assert mirror.partition.log_end_offset == 3
+
+
+@pytest.mark.parametrize("left", [[], [changed(plain(0, b"a"), last_offset_delta=1)]], ids=["removed", "rewritten"])
+def test_only_compaction_may_change_the_last_batch_at_the_source(left):
+    deleting, compacted = Mirror(), Mirror(COMPACTED)
+    for mirror in (deleting, compacted):
+        mirror.take(plain(0, b"a", b"b"))
+        mirror.copy.doubt()
+    compacted.take(*left, plain(2, b"c"))
+    assert compacted.shape() == [(0, 2), (2, 1)]
+    with pytest.raises(Diverged):
+        deleting.take(*left, plain(2, b"c"))
+
+
+def test_a_source_that_has_deleted_uncopied_records_or_ends_earlier_stops_the_copy():
+    mirror = Mirror()
+    mirror.take(plain(0, b"a", b"b"))
+    with pytest.raises(Stopped, match="ends before offset 2"):
+        mirror.copy.on_out_of_range(0)
+    with pytest.raises(Stopped, match="deleted the offsets 2 to 4"):
+        mirror.copy.on_out_of_range(5)
+
+
+def test_a_source_that_has_deleted_only_copied_records_is_continued():
+    mirror = Mirror()
+    mirror.take(plain(0, b"a", b"b"))
+    mirror.restart()
+    mirror.copy.on_out_of_range(2)
+    mirror.take(plain(2, b"c"), start=2)
+    assert (mirror.partition.log_start_offset, mirror.shape()) == (2, [(2, 1)])
+
+
+def test_a_hole_after_a_long_absence_may_hide_a_deletion():
+    mirror = Mirror(COMPACTED)
+    mirror.take(plain(0, b"a"))
+    with pytest.raises(Diverged, match=r"delete\.retention\.ms"):
+        mirror.take(plain(5, b"b"), wall_ms=2000 + ABSENCE_MS_MIN)
+    mirror.take(plain(1, b"b"), wall_ms=2000 + ABSENCE_MS_MIN)
+    assert mirror.shape() == [(0, 1), (1, 1)]
+
+
+def test_a_copy_takes_no_producer_marker_or_deletion_and_has_no_retention_of_its_own():
+    mirror = Mirror(replace(TINY, retention_ms=1))
+    mirror.take(at(0, transactional([b"open"], producer_id=7)))
+    for refused in (lambda: send(mirror.partition, [b"a"]), lambda: mirror.partition.appender.delete_records(1)):
+        with pytest.raises(ClusterError, match="read-only: mirror west"):
+            refused()
+    assert end(mirror.partition, producer_id=7, commit=True) is None
+    mirror.partition.apply_retention(10**9)
+    assert (mirror.shape(), mirror.partition.last_stable_offset) == ([(0, 1)], 0)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_the_end_aborts_transactions_and_a_producer_with_an_id_of_the_source_loses_nothing(restarts):
+    mirror = Mirror()
+    mirror.take(at(0, batch_of([b"theirs"], producer_id=5, base_sequence=0)), at(1, transactional([b"open"], producer_id=7)))
+    mirror.copy.end(now=0.0, wall_ms=1000)
+    mirror.host.flush(mirror.partition)
+    if restarts:
+        mirror.restart()
+    partition = mirror.partition
+    partition.apply_mirror(None)
+    assert (partition.known_producers(), partition.last_stable_offset) == ([], 4)
+    assert [(one.producer_id, one.first_offset) for one in partition.log.aborted.between(0, 4)] == [(7, 1)]
+    assert send(partition, [b"ours"], producer_id=5, base_sequence=0) == 4
