@@ -28,6 +28,8 @@ def pytest_collection_finish() -> None:
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """`@pytest.mark.root("mounts")` names what the machine must permit."""
+    if item.get_closest_marker("process"):
+        gc.collect()  # ports are used again: an earlier test's unclosed producer would connect, and create its topic
     for marker in item.iter_markers("root"):
         for need in marker.args:
             require(need)

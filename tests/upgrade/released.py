@@ -71,10 +71,11 @@ def install(release: Release, directory: Path) -> Program:
 
 @contextmanager
 def running(program: Program, directory: Path) -> Iterator[LocalProcesses]:
-    """A cluster of one node."""
+    """A cluster of one node. It creates no topic for a client that still knows its port from another test."""
+    settings = {key: str(value) for key, value in TEST_SETTINGS.items()} | {"auto_create_topics": "false"}
     cluster, ports = LocalProcesses(directory, die_with_parent=True, node_command=program.node_command), ReservedPorts(1)
     try:
-        cluster.up(node_count=1, base_port=ports.base_port, settings={key: str(value) for key, value in TEST_SETTINGS.items()})
+        cluster.up(node_count=1, base_port=ports.base_port, settings=settings)
         yield cluster
     finally:
         cluster.kill_all()
