@@ -32,6 +32,7 @@ class Kind(IntEnum):
     BROKER_LOGGER = 8
     CLIENT_METRICS = 16
     GROUP = 32
+    MIRROR = 100  # only in quorumlog
 
 
 class Operation(IntEnum):

@@ -30,7 +30,7 @@ class Pair:
         self.set(bootstrap_servers=self.source.bootstrap_servers, sync_interval_ms=100, **settings)
 
     def states(self):
-        nodes = [node for node, state in self.target.states().items() if state == "running"]
+        nodes = [node for node, state in self.target.states().items() if state != "stopped"]
         return [self.here.configs.state(WEST, "quorumlog.mirror.state", node=node) for node in nodes]
 
     def stops(self):
