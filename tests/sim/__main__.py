@@ -180,6 +180,8 @@ def tell_one(result: Result, plan: Plan, output: str) -> None:
         click.echo(f"seed {result.seed}: {plan.describe()}")
         for what in (*(plan.groups.groups if plan.groups is not None else ()), *plan.faults):
             click.echo(f"  {what}")
+        for fault in plan.mirror.source.faults if plan.mirror is not None else ():
+            click.echo(f"  {fault} at the source")
         click.echo(
             f"{result.operations} operations, {result.messages} messages, {result.simulated_s:.1f} s simulated in "
             f"{result.cpu_s:.2f} s of CPU, in sync {result.in_sync_after_s:.1f} s after the healing, trace {result.trace}"

@@ -79,7 +79,7 @@ def find_victim(world: "World", fault: Fault) -> Machine:
 
 def _another(world: "World", victim: Machine, chance: float) -> Machine:
     others = [world.machines[number] for number in sorted(world.machines) if number != victim.node_id]
-    return others[int(chance * 1000) % len(others)]
+    return others[int(chance * 1000) % len(others)] if others else victim
 
 
 # --- processes and machines

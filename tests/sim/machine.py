@@ -22,7 +22,6 @@ from tests.sim.runners import NodeClock, QuorumOnLoop, SlowWorker
 if TYPE_CHECKING:
     from tests.sim.world import World
 
-CLUSTER = "simulated"
 WALL_START_MS = 1_700_000_000_000
 FIRST_PORT = 19192  # for other nodes
 
@@ -57,7 +56,8 @@ class Machine:
         """A new, empty disk, made this node's storage."""
         self.disk, self.store = SimDisk(self._rng), SimStore(self._rng)
         self.storage_id = storage_id = str(UUID(int=self._rng.getrandbits(128), version=4))
-        format_quorum(self.store, cluster_id=CLUSTER, node_id=self.node_id, storage_id=storage_id, voters=self._world.voters)
+        world = self._world
+        format_quorum(self.store, cluster_id=world.cluster_id, node_id=self.node_id, storage_id=storage_id, voters=world.voters)
 
     def copied_disk(self) -> tuple[SimDisk, SimStore]:
         return copy.deepcopy((self.disk, self.store))
@@ -79,7 +79,7 @@ class Machine:
         assert not self.is_up, self.node_id
         self.lives += 1
         self.store.reopen()
-        name = f"node {self.node_id}" + (f" life {self.lives}" if self.lives > 1 else "")
+        name = f"{self._world.node_title} {self.node_id}" + (f" life {self.lives}" if self.lives > 1 else "")
         self.process = Process(name, node_id=self.node_id, offset_s=self._offset_s, rate=self._rate)
         self._world.loop.call_soon(self._begin, context=self.process.main.context)
 
@@ -114,12 +114,13 @@ class Machine:
             make_cleaner=lambda: InlineCleaner(self.disk, self.draw_sync_s),
             levels=self.levels,
             object_store=self._world.objects,
+            **self._world.more_ports(self.node_id),
         )
 
     def _config(self) -> NodeConfig:
         overrides: dict[str, Any] = {
             "node_id": self.node_id,
-            "cluster_id": CLUSTER,
+            "cluster_id": self._world.cluster_id,
             "data_dir": "simulated",
             "voters": ",".join(f"{voter}@node-{voter}:{FIRST_PORT}" for voter in self._world.voters),
             "kafka_listen": f"node-{self.node_id}:19092",

@@ -69,6 +69,7 @@ class Plan:
     bounds_delays: bool = False  # its one fault is a sickness, which must not be felt
     schedules: SchedulesPlan | None = None  # delayed records beside it
     shares: SharesPlan | None = None  # share groups beside it
+    mirror: "MirrorPlan | None" = None  # a second cluster, which this one copies
 
     def without_faults(self, numbers: set[int]) -> "Plan":
         return replace(self, faults=tuple(fault for number, fault in enumerate(self.faults) if number not in numbers))
@@ -91,8 +92,23 @@ class Plan:
     def without_shares(self, numbers: set[int]) -> "Plan":
         return self if self.shares is None else replace(self, shares=self.shares.without(numbers))
 
+    def with_source(self, change: Callable[["Plan"], "Plan"]) -> "Plan":
+        return self if self.mirror is None else replace(self, mirror=replace(self.mirror, source=change(self.mirror.source)))
+
     def describe(self) -> str:
         return json.dumps(asdict(self.options))
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorPlan:
+    """The source of a mirror, and what the operator of the mirror does."""
+
+    source: Plan
+    settings: dict[str, str]
+    created_at_s: float
+    fails_over_at_s: float | None = None  # None: it is ended when it has caught up
+    repairs: bool = False  # topics with a stopped partition are deleted, and copied again
+    restarts: bool = False  # all nodes lose power after a promotion
 
 
 FLEETING = (

@@ -19,6 +19,8 @@ from tests.sim.clients.tiering_plan import draw_tiering_settings, with_tiering
 from tests.sim.clients.transaction_plan import OUTPUT, draw_input, draw_more, draw_transaction_settings, draw_transactions
 from tests.sim.clients.workload import draw_workload
 from tests.sim.invariants.sight import Violation
+from tests.sim.mirror.drawing import draw_mirror_plan
+from tests.sim.mirror.world import MirrorWorld
 from tests.sim.plan import (
     FAULTS_BEGIN_S,
     OLDER_COPY,
@@ -229,6 +231,7 @@ DRAWINGS: dict[str, Callable[[int], Plan]] = {
     "voters": draw_voters_plan,
     "sick": draw_sick_plan,
     "tiering": draw_tiering_plan,
+    "mirror": draw_mirror_plan,
 }
 
 
@@ -252,7 +255,7 @@ def again(seed: int, workload: str) -> str:
 
 
 def run_plan(plan: Plan) -> Result:
-    world = World(plan)
+    world = World(plan) if plan.mirror is None else MirrorWorld(plan)
     started = time.process_time()
     failure, detail = None, ""
     try:

@@ -25,7 +25,16 @@ class Shrinker:
         self._leave_out(lambda plan: len(plan.access.ops) if plan.access else 0, Plan.without_access)
         self._leave_out(lambda plan: len(plan.schedules.ops) if plan.schedules else 0, Plan.without_schedules)
         self._leave_out(lambda plan: len(plan.shares.sends) if plan.shares else 0, Plan.without_shares)
+        if self.plan.mirror is not None:
+            self._leave_out_of_source(lambda plan: len(plan.faults), Plan.without_faults)
+            self._leave_out_of_source(lambda plan: len(plan.workload.ops), Plan.without_operations)
         self._leave_out(lambda plan: len(plan.faults), Plan.without_faults)
+
+    def _leave_out_of_source(self, count: Callable[[Plan], int], without: Callable[[Plan, set[int]], Plan]) -> None:
+        self._leave_out(
+            lambda plan: count(plan.mirror.source) if plan.mirror else 0,
+            lambda plan, numbers: plan.with_source(lambda source: without(source, numbers)),
+        )
 
     def _leave_out(self, count: Callable[[Plan], int], without: Callable[[Plan, set[int]], Plan]) -> None:
         """Halves, quarters, ... single ones."""

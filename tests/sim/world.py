@@ -35,7 +35,7 @@ from tests.sim.clients.schedule_workload import ScheduleWorkload
 from tests.sim.clients.share_workload import ShareWorkload
 from tests.sim.clients.transaction_workload import TransactionWorkload
 from tests.sim.clients.workload import Hang, Workload
-from tests.sim.faults import find_victim, strike
+from tests.sim.faults import End, find_victim, strike
 from tests.sim.invariants.access import AccessWatch
 from tests.sim.invariants.delays import DelayWatch
 from tests.sim.invariants.schedules import DelayedOnce
@@ -48,7 +48,7 @@ from tests.sim.machine import Machine
 from tests.sim.peers import SimNetwork
 from tests.sim.plan import SICK_DISKS, Fault, Plan
 from tests.sim.steps import HERE, Trap, watched_steps
-from tests.sim.wire import SimWire
+from tests.sim.wire import Factory, SimServer, SimWire
 
 START_WITHIN_S = 15.0
 FINISH_WITHIN_S = 60.0
@@ -68,10 +68,14 @@ EVENTS_KEPT = 60
 class World:
     """One run, from nothing to the verdict. Not to be used twice."""
 
-    def __init__(self, plan: Plan) -> None:
+    cluster_id = "simulated"
+    node_title = "node"  # in the names of processes
+
+    def __init__(self, plan: Plan, loop: SimLoop | None = None) -> None:
+        """A world that is given the `loop` of another one must be run and watched by that one."""
         self.plan = plan
         self.voters = list(range(1, plan.options.voters + 1))
-        self.loop = SimLoop(random.Random(f"{plan.seed} turns"))
+        self.loop = loop or SimLoop(random.Random(f"{plan.seed} turns"))
         self.network = SimNetwork(draw_delay=self._draw_delay)
         self.network.trace = self._trace_message
         self._rng = random.Random(f"{plan.seed} links")
@@ -79,9 +83,10 @@ class World:
         self.slow_links: dict[tuple[int, int], float] = {}
         self.lossy_links: dict[tuple[int, int], float] = {}
         self.wire = SimWire(random.Random(f"{plan.seed} wire"), delay_s=plan.options.client_delay_s)
-        self.loop.listen = self.wire.listen
-        self.loop.look = self._look
-        self.loop.set_exception_handler(self._on_unhandled)
+        if loop is None:
+            self.loop.listen = self._listen
+            self.loop.look = self._look
+            self.loop.set_exception_handler(self._on_unhandled)
         self.machines = {node_id: Machine(self, node_id) for node_id in range(1, plan.options.nodes + 1)}
         self.watch = Watch()
         self.objects = self._make_objects() if "remote_storage_url" in plan.options.settings else None
@@ -152,6 +157,13 @@ class World:
         await asyncio.sleep(self.plan.heal_at_s)
         self._heal()
         await self._finish(workload, running if not tasks else self._all(running, *tasks), clients)
+
+    def more_ports(self, _node_id: int) -> dict[str, Any]:
+        """Further arguments for the `Host` of a node."""
+        return {}
+
+    def _listen(self, node_id: int, factory: Factory) -> SimServer:
+        return self.wire.listen(node_id, factory)
 
     def _all(self, *tasks: "asyncio.Task[None]") -> "asyncio.Task[None]":
         async def all_of_them() -> None:
@@ -421,11 +433,14 @@ class World:
         if self.delays is not None and fault.kind != SICK_DISKS:
             sick = find_victim(self, fault).node_id
             self.delays.on_sick(sick, self.loop.now, is_controller=sick == self.active_controller())
-        what, end = strike(self, fault)
+        what, end = self._make_fault(fault)
         self.struck[fault.kind] += 1
         self.note(f"{what}, for {fault.lasts_s} s")
         self._ends[fault] = end
         self.loop.call_later(fault.lasts_s, self._end, fault)
+
+    def _make_fault(self, fault: Fault) -> tuple[str, End]:
+        return strike(self, fault)
 
     def _end(self, fault: Fault) -> None:
         if (end := self._ends.pop(fault, None)) is not None:

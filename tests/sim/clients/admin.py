@@ -60,8 +60,11 @@ class Admin:
         return await self.alter_topic(name, {COMPACTION_REQUEST: str(number)})
 
     async def alter_topic(self, name: str, configs: dict[str, str]) -> Answer:
+        return await self.alter(TOPIC, name, configs)
+
+    async def alter(self, resource_type: int, name: str, configs: dict[str, str]) -> Answer:
         changes = [{"name": key, "config_operation": SET, "value": value} for key, value in configs.items()]
-        resource = {"resource_type": TOPIC, "resource_name": name, "configs": changes}
+        resource = {"resource_type": resource_type, "resource_name": name, "configs": changes}
         body = {"resources": [resource], "validate_only": False}
         return await self._until_clear(
             INCREMENTAL_ALTER_CONFIGS, body, lambda answer: answer.responses[0], ErrorCode.unknown_topic_or_partition

@@ -8,6 +8,7 @@ from quorumlog.wire.errors import ErrorCode
 
 from .client import Client
 from .connection import FETCH, LIST_OFFSETS
+from .fetched import read_fetched
 from .reader import CONSUMER, EARLIEST
 
 
@@ -30,13 +31,33 @@ async def read_retained(client: Client, topic: str, partition: int, end: int) ->
     return start, headers
 
 
-async def _ask(client: Client, topic: str, partition: int, api_key: int, wanted: dict[str, int]) -> Struct:
+async def read_committed(client: Client, topic: str, partition: int, end: int) -> tuple[int, list[int]]:
+    """The earliest offset, and the offsets of the records that a `read_committed` consumer gets from there up to `end`."""
+    start = offset = (await _ask(client, topic, partition, LIST_OFFSETS, {"timestamp": EARLIEST})).offset
+    offsets: list[int] = []
+    while offset < end:
+        wanted = {"fetch_offset": offset, "last_fetched_epoch": -1, "log_start_offset": -1, "partition_max_bytes": 5000}
+        answer = await _ask(client, topic, partition, FETCH, wanted, isolation_level=1)
+        fetched = read_fetched(
+            f"{topic}-{partition}",
+            answer.records or b"",
+            offset=offset,
+            epoch=-1,
+            high_watermark=answer.last_stable_offset,
+            aborted=[(one.producer_id, one.first_offset) for one in answer.aborted_transactions or ()],
+        )
+        offsets += [at for at, _ in fetched.records]
+        offset = fetched.next_offset
+    return start, offsets
+
+
+async def _ask(client: Client, topic: str, partition: int, api_key: int, wanted: dict[str, int], **options: int) -> Struct:
     while True:
         if (leader := client.leader(topic, partition)) is not None:
             wanted = {**wanted, "current_leader_epoch": leader.epoch}
             try:
                 connection = await client.reach(leader.node_id)
-                response = await connection.ask(api_key, _body(client, topic, partition, api_key, wanted), extra_s=1.0)
+                response = await connection.ask(api_key, _body(client, topic, partition, api_key, wanted) | options, extra_s=1.0)
                 answer = (response.responses if api_key == FETCH else response.topics)[0].partitions[0]
                 if answer.error_code in (ErrorCode.none, ErrorCode.offset_out_of_range):
                     return answer

@@ -3,7 +3,7 @@
 import random
 from dataclasses import dataclass, field, replace
 
-FORGETTING = ("retention.ms", "retention.bytes")  # settings by which records leave a topic
+FORGETTING = ("retention.ms", "retention.bytes", "unclean.leader.election.enable")  # settings by which records leave a topic
 PRODUCERS = ("idempotent", "plain", "leader")
 COMPRESSIONS = ("none", "none", "none", "gzip", "snappy", "lz4", "zstd")
 BEGIN_S = 0.5  # before that no operation, so that some topics are there

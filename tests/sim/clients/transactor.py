@@ -157,9 +157,12 @@ class Transactor:
     def _batch(self, values: tuple[str, ...], sequence: int) -> bytes:
         assert self._producer is not None
         timestamp = WALL_START_MS + int(self.client.now() * 1000)
-        records = [Record(index, timestamp, None, value.encode()) for index, value in enumerate(values)]
+        records = [Record(index, timestamp, self._key(value), value.encode()) for index, value in enumerate(values)]
         producer_id, epoch = self._producer
         return build_batch(records, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence, is_transactional=True)
+
+    def _key(self, _value: str) -> bytes | None:
+        return None
 
     async def _produce(self, topic: str, partition: int, batches: Sequence[bytes]) -> list[tuple[int, int]]:
         """One after the other. Error codes and offsets, in order."""

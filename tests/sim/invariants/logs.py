@@ -2,7 +2,7 @@
 
 from uuid import UUID
 
-from quorumlog.wire.batches import NO_PRODUCER, NO_SEQUENCE, SEQUENCE_LIMIT, BatchHeader
+from quorumlog.wire.batches import DELETE_HORIZON, NO_PRODUCER, NO_SEQUENCE, SEQUENCE_LIMIT, BatchHeader
 
 from .copies import Copy, brief
 from .ledger import Ledger
@@ -153,6 +153,8 @@ class HeadersTellTheTime(Invariant):
             start = self._read.get(key, 0)
             self._read[key] = len(headers)
             for header in headers[start:]:
+                if header.attributes & DELETE_HORIZON:  # a mirror commits compacted batches, whose first timestamp is the horizon
+                    continue
                 if header.record_count and not header.is_log_append_time and header.max_timestamp < header.base_timestamp:
                     raise self.broken(
                         f"{brief(header)}: the greatest timestamp is {header.max_timestamp}, the first {header.base_timestamp}"

@@ -111,6 +111,13 @@ def tiering(seed: int) -> str | None:
     return run_seed(seed, "tiering").failure
 
 
+def mirror(seed: int) -> str | None:
+    """Two whole clusters, one of which copies the other."""
+    from tests.sim.run import run_seed
+
+    return run_seed(seed, "mirror").failure
+
+
 def balance(seed: int) -> str | None:
     """The whole cluster, in racks, whose replicas move by themselves."""
     from tests.sim.test_balance import plan_of
@@ -175,6 +182,7 @@ JUDGES: dict[str, Judge] = {
     "voters": voters,
     "sick": sick,
     "tiering": tiering,
+    "mirror": mirror,
     "balance": balance,
     "schemas": schemas,
     "levels": levels,

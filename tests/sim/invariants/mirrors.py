@@ -1,0 +1,313 @@
+"""A mirror: its committed log is a prefix of one history of the source, then its own markers, then what local producers wrote."""
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from quorumlog.wire.batches import BatchHeader
+from quorumlog.wire.records.record import Record
+
+from .compacted import CompactionKeepsLast
+from .copies import Copy, brief
+from .ledger import Ledger
+from .model import Model
+from .sight import Invariant, News, PartitionKey, Violation
+from .source_logs import History, Place, SourceLog, SourceLogs, id_of
+from .watch import Watch
+
+TRANSACTION_KEY = b"x"  # the keys of transactional records begin so, and no others
+COMMIT_KEY = b"\0\0\0\1"
+
+
+class Local(NamedTuple):
+    """A batch of a producer at the mirror."""
+
+    producer_id: int
+    sequence: int
+    count: int
+
+
+class Match:
+    """How far a mirrored log agrees with one history."""
+
+    def __init__(self, log: SourceLog, history: History) -> None:
+        self.log = log
+        self.history = history
+        self.copied: list[tuple[BatchHeader, list[Record]]] = []  # as the source has or had them
+        self.count = 0  # of the mirror's batches
+        self.end = 0
+        self.mismatch: str | None = None
+        self._next = 0  # of the history's batches
+
+    def follow(self, headers: list[BatchHeader]) -> None:
+        while self.mismatch is None and self.count < len(headers):
+            header = headers[self.count]
+            self.mismatch = self._fill(header) if _is_filler(header) else self._take(header)
+            if self.mismatch is None:
+                self.count += 1
+                self.end = header.next_offset
+
+    def _take(self, header: BatchHeader) -> str | None:
+        if self._next == len(self.history):
+            return f"{brief(header)} is beyond all that the source has committed"
+        written = self.history[self._next]
+        form = header._replace(leader_epoch=written.leader_epoch)
+        if (records := self.log.forms[id_of(written)].get(form)) is None:
+            return f"it has {brief(header)}, and the source {brief(written)}"
+        self.copied.append((form, records))
+        self._next += 1
+        return None
+
+    def _fill(self, filler: BatchHeader) -> str | None:
+        """What a compaction has removed may be missing, and so may what was deleted before the first batch was copied."""
+        if filler.next_offset > (self.history[-1].next_offset if self.history else 0):
+            return f"the filler of {brief(filler)} is beyond all that the source has committed"
+        while self._next < len(self.history) and (written := self.history[self._next]).next_offset <= filler.next_offset:
+            is_deleted = not self.copied and written.next_offset <= self.log.start
+            is_emptied = any(not form.record_count for form in self.log.forms[id_of(written)])
+            if not (is_deleted or is_emptied or id_of(written) in self.log.removed):
+                return f"the filler of {brief(filler)} hides the source's {brief(written)}"
+            self._next += 1
+        return None
+
+    def readable(self) -> list[Record]:
+        """What a consumer of committed records gets of the copied batches. The source's markers decide, up to the end."""
+        markers = [header for header in self.history if header.is_control and header.next_offset <= self.end]
+        readable: list[Record] = []
+        for header, records in self.copied:
+            own = (one for one in markers if one.producer_id == header.producer_id and one.base_offset > header.base_offset)
+            if not header.is_control and (not header.is_transactional or self._commits(next(own, None))):
+                readable += records
+        return readable
+
+    def _commits(self, marker: BatchHeader | None) -> bool:
+        return marker is not None and self.log.forms[id_of(marker)][marker][0].key == COMMIT_KEY
+
+
+@dataclass(slots=True)
+class Mirrored:
+    """What is known of one partition of the mirror."""
+
+    place: Place
+    ledger: Ledger
+    matches: dict[int, Match] = field(default_factory=dict)  # by the identity of the history
+    judged: int = 0  # batches
+    ended_at: int | None = None  # the offset of the batch that makes the replicas forget the producers
+    is_ending: bool = False
+    open_transactions: set[int] = field(default_factory=set)
+    local: dict[int, Local] = field(default_factory=dict)  # by offset
+    furthest: int = 0  # the greatest log end of any replica
+
+    def __str__(self) -> str:
+        return f"{self.place[0]}-{self.place[1]}"
+
+    @property
+    def best(self) -> list[Match]:
+        """Those that explain the most."""
+        most = max((match.count for match in self.matches.values()), default=0)
+        return [match for match in self.matches.values() if match.count == most]
+
+
+class MirrorIsAPrefix(Invariant):
+    """Looks at the logs by itself; the world tells it what clients have done and seen."""
+
+    name = "mirror-is-a-prefix"
+
+    def __init__(self, model: Model, source: SourceLogs) -> None:
+        self.may_end = False  # the operator has asked for it
+        self._model = model
+        self._source = source
+        self._mirrored: dict[PartitionKey, Mirrored] = {}
+        self._sent: set[tuple[Place, Local]] = set()
+        self._acknowledged: list[tuple[Place, Local, int]] = []
+
+    # --- the logs
+
+    def look(self, news: News) -> None:
+        for key in news.keys:
+            if (mirrored := self._of_key(key)) is not None and mirrored.judged < len(mirrored.ledger.headers):
+                self._judge(mirrored)
+        for copy in news.copies:
+            if (mirrored := self._of_key(copy.key)) is not None:
+                mirrored.furthest = max(mirrored.furthest, copy.stand.log_end)
+                self._check_replica(mirrored, copy)
+
+    def _of_key(self, key: PartitionKey) -> Mirrored | None:
+        name = self._model.newest.topic_names.get(key[0], "_")
+        if key not in self._mirrored and not name.startswith("_"):
+            self._mirrored[key] = Mirrored((name, key[1]), self._model.ledgers[key])
+        return self._mirrored.get(key)
+
+    def _follow(self, mirrored: Mirrored) -> list[Match]:
+        if not mirrored.is_ending:
+            for log in self._source.of(mirrored.place):
+                for history in log.histories:
+                    mirrored.matches.setdefault(id(history), Match(log, history)).follow(mirrored.ledger.headers)
+        return mirrored.best
+
+    def _judge(self, mirrored: Mirrored) -> None:
+        best, headers = self._follow(mirrored), mirrored.ledger.headers
+        for number, header in enumerate(headers[mirrored.judged :], mirrored.judged):
+            if number >= best[0].count:
+                self._judge_own(mirrored, header, best[0].mismatch)
+            if header.is_control:
+                mirrored.open_transactions.discard(header.producer_id)
+            elif header.is_transactional and header.record_count:
+                mirrored.open_transactions.add(header.producer_id)
+        mirrored.judged = len(headers)
+        siblings = [one for one in self._mirrored.values() if one.ledger.key[0] == mirrored.ledger.key[0] and one.best]
+        origins = [{match.log.key[0] for match in one.best} for one in siblings if one.best[0].count]
+        if origins and not set.intersection(*origins):
+            raise self.broken(f"the partitions of {mirrored.place[0]} are copies of different topics of that name")
+
+    def _judge_own(self, mirrored: Mirrored, header: BatchHeader, mismatch: str | None) -> None:
+        """A batch that is not the source's."""
+        if self.may_end and header.is_control and not mirrored.local:
+            mirrored.is_ending = True
+            if header.producer_id < 0:
+                if mirrored.open_transactions:
+                    raise Violation("mirror-ends-cleanly", f"{mirrored}: {sorted(mirrored.open_transactions)} stay open")
+                mirrored.ended_at = header.base_offset
+            return
+        if mirrored.ended_at is None:
+            raise self.broken(f"{mirrored}: {mismatch}")
+        batch = Local(header.producer_id, header.base_sequence, header.record_count)
+        if (mirrored.place, batch) not in self._sent or (batch.producer_id >= 0 and batch in mirrored.local.values()):
+            raise Violation("mirror-ends-cleanly", f"{mirrored} has {brief(header)} after its end: {batch}")
+        mirrored.local[header.base_offset] = batch
+
+    def _check_replica(self, mirrored: Mirrored, copy: Copy) -> None:
+        start = max((log.start for log in self._source.of(mirrored.place)), default=0)
+        if copy.stand.log_start > start:
+            raise self.broken(f"{copy} starts at {copy.stand.log_start}, and the source at {start}")
+        ended_at = mirrored.ended_at
+        if ended_at is None or copy.stand.high_watermark <= ended_at or copy.is_frozen or not self._is_reliable(mirrored):
+            return
+        own = {header.producer_id for header in copy.headers if header.base_offset > ended_at}
+        if known := [number for number, _ in copy.partition.known_producers() if number not in own]:
+            raise Violation("mirror-ends-cleanly", f"{copy} still knows the source's producers {known}")
+        if copy.partition.last_stable_offset < copy.partition.high_watermark:
+            raise Violation("mirror-ends-cleanly", f"{copy} has a transaction open at {copy.partition.last_stable_offset}")
+
+    def _is_reliable(self, mirrored: Mirrored) -> bool:
+        """Whether the ledger is what the replicas have: no loss is excused, and no replica is unreadable."""
+        copies = self._model.copies.get(mirrored.ledger.key, {}).values()
+        return mirrored.ledger.excuse is None and not any(map(self._model.is_doubtful, copies))
+
+    def finish(self) -> None:
+        for place, batch, offset in self._acknowledged:
+            mirrored = self._present()[place]
+            if self._is_reliable(mirrored) and mirrored.local.get(offset) != batch:
+                raise Violation("local-producers-lose-nothing", f"{mirrored}: {batch} is not at the acknowledged {offset}")
+
+    # --- for the world
+
+    def _present(self) -> dict[Place, Mirrored]:
+        return {one.place: one for one in map(self._of_key, self._model.states) if one is not None}
+
+    def places(self) -> list[Place]:
+        return sorted(self._present())
+
+    def _leader(self, mirrored: Mirrored) -> Copy | None:
+        key = mirrored.ledger.key
+        return self._model.copies.get(key, {}).get(self._model.states[key].leader)
+
+    def end_of(self, place: Place) -> int:
+        mirrored = self._present()[place]
+        leader = self._leader(mirrored)
+        return mirrored.ledger.end if self._is_reliable(mirrored) or leader is None else leader.stand.high_watermark
+
+    def colliding(self, place: Place) -> Local:
+        """The first batch of the last producer that the partition has copied, or any."""
+        written = [one for one in self._present()[place].ledger.headers if one.producer_id >= 0 and one.base_sequence == 0]
+        return Local(written[-1].producer_id, 0, max(1, written[-1].record_count)) if written else Local(0, 0, 1)
+
+    def on_sent(self, place: Place, batch: Local) -> None:
+        self._sent.add((place, batch))
+
+    def on_acknowledged(self, place: Place, batch: Local, offset: int) -> None:
+        self._acknowledged.append((place, batch, offset))
+
+    def check_stop(self, place: Place, reason: str) -> None:
+        """The source must have replaced the topic, lost a copied record, or removed something that the mirror needs."""
+        logs, mirrored = self._source.of(place), self._present()[place]
+        if len(logs) > 1 or logs[0].key not in self._source.model.states or mirrored.ledger.key in self._model.excused:
+            return
+        (log,), end = logs, mirrored.ledger.end
+        if not (log.start > end or log.has_lost(mirrored.furthest) or _has_removed_ending(log, end)):
+            raise Violation("stops-have-a-cause", f"{mirrored} ends at {end}, the source starts at {log.start}: {reason}")
+
+    def check_group_offset(self, place: Place, offset: int, at_source: int) -> None:
+        copies = [one for one in self._mirrored.values() if one.place == place]  # a repair makes a second one
+        end = max((one.ledger.end if self._is_reliable(one) else one.furthest for one in copies), default=-1)
+        if offset > min(end, at_source):
+            raise Violation("offsets-are-copied", f"{place} ends at {end}; the group is at {offset}, at the source {at_source}")
+
+    def behind(self, stopped: Collection[Place]) -> str | None:
+        """What is still missing, when the source is quiet."""
+        present = self._present()
+        for place, source in self._source.leaders():
+            if place in stopped:
+                continue
+            if source is None or place not in present or (leader := self._leader(present[place])) is None:
+                return f"{place} is missing"
+            here, there = (leader.stand.log_start, self.end_of(place)), (source.stand.log_start, source.stand.log_end)
+            if here != there:
+                return f"{place} has the offsets {here}, the source {there}"
+            last = {id_of(header) for header in source.headers[-1:]}
+            best = [match for match in self._follow(present[place]) if match.log.key == source.key]
+            if self._is_reliable(present[place]) and not any(last <= set(map(id_of, match.history)) for match in best):
+                return f"{place} has a history that the source has lost"
+        return None
+
+    def not_ended(self) -> str | None:
+        open_ones = [str(one) for one in self._present().values() if one.ended_at is None and self._is_reliable(one)]
+        return f"{open_ones} have no batch that ends the mirror" if open_ones else None
+
+    def check_read(self, place: Place, start: int, offsets: list[int], end: int) -> None:
+        """A consumer of committed records has read these, from `start` to `end`."""
+        mirrored = self._present()[place]
+        if not self._is_reliable(mirrored):
+            return
+        records = [record for record in mirrored.best[0].readable() if record.offset >= start]
+        local = {at + index for at, batch in mirrored.local.items() for index in range(batch.count)}
+        allowed = needed = {record.offset for record in records} | local
+        if any(copy.is_keyed for copy in self._model.copies[mirrored.ledger.key].values()):
+            last = {record.key: record for record in records}
+            needed = {record.offset for record in last.values() if record.value is not None} | local
+        missing, extra = {at for at in needed if at < end} - set(offsets), set(offsets) - allowed
+        if missing or extra:
+            raise Violation("mirror-reads-the-same", f"{mirrored}: a consumer misses {sorted(missing)}, and gets {sorted(extra)}")
+
+
+def _is_filler(header: BatchHeader) -> bool:
+    return not header.record_count and header.producer_id < 0 and not header.is_control
+
+
+def _has_removed_ending(log: SourceLog, end: int) -> bool:
+    """Whether a compaction has removed the marker, from `end` on, of a transaction that has records before `end`."""
+    (history, *_), open_ones = log.histories, set()
+    for header in history:
+        if header.is_control and header.producer_id in open_ones:
+            open_ones.remove(header.producer_id)
+            is_gone = id_of(header) in log.removed or any(not form.record_count for form in log.forms[id_of(header)])
+            if header.base_offset >= end and is_gone:
+                return True
+        elif header.is_transactional and not header.is_control and header.base_offset < end:
+            open_ones.add(header.producer_id)
+    return False
+
+
+class _KeepsLastOutsideTransactions(CompactionKeepsLast):
+    """The ledger does not know which records were aborted. `mirror-reads-the-same` covers the keys of transactions."""
+
+    def _check_last(self, copy: Copy, key: bytes, last: Record, found: Record | None) -> None:
+        if not key.startswith((TRANSACTION_KEY, b"\0")) or copy.partition.tp.topic.startswith("_"):  # 0: a control record
+            super()._check_last(copy, key, last, found)
+
+
+def spare_transactions(watch: Watch) -> None:
+    """For a cluster in which transactions write to a compacted topic."""
+    watch.invariants[:] = [
+        _KeepsLastOutsideTransactions(watch.model) if isinstance(one, CompactionKeepsLast) else one for one in watch.invariants
+    ]

@@ -1,0 +1,54 @@
+"""The connections from the nodes of a mirror to its source, over the source's simulated wire."""
+
+import asyncio
+
+from tests.sim.clients.connection import SIZE
+from tests.sim.wire import ClientStream, SimWire
+
+CONNECT_TIMEOUT_S = 120.0  # the node sets a shorter one
+
+
+class Lines:
+    """Serves `Host.dial` for one node. While it is cut off, requests and responses wait, and arrive afterwards."""
+
+    def __init__(self, wire: SimWire, node_id: int) -> None:
+        self._cuts = 0
+        self._is_passable = asyncio.Event()
+        self._is_passable.set()
+        self._wire = wire
+        self._name = f"mirror-{node_id}"
+
+    async def dial(self, host: str, _port: int, _tls: object) -> "Line":
+        await self.passable()
+        return Line(self, await self._wire.connect(self._name, int(host.removeprefix("node-")), CONNECT_TIMEOUT_S))
+
+    async def passable(self) -> None:
+        await self._is_passable.wait()
+
+    def cut(self) -> None:
+        self._cuts += 1
+        self._is_passable.clear()
+
+    def heal(self) -> None:
+        """One of the cuts."""
+        self._cuts -= 1
+        if not self._cuts:
+            self._is_passable.set()
+
+
+class Line:
+    def __init__(self, lines: Lines, stream: ClientStream) -> None:
+        self._lines = lines
+        self._stream = stream
+
+    async def exchange(self, frame: bytes, bytes_max: int) -> bytes:
+        await self._lines.passable()
+        self._stream.write(SIZE.pack(len(frame)) + frame)
+        (size,) = SIZE.unpack(await self._stream.read_exactly(SIZE.size))
+        assert 0 <= size <= bytes_max, (size, bytes_max)
+        response = await self._stream.read_exactly(size)
+        await self._lines.passable()
+        return response
+
+    def close(self) -> None:
+        self._stream.close()
