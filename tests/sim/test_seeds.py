@@ -69,6 +69,7 @@ def test_each_workload_keeps_its_promises_under_faults(workload: str) -> None:
         ("voters", "2..8"),  # an operator adds and removes voters of the metadata quorum
         ("tiering", "2..5"),  # topics are tiered, and the object store fails
         ("sick", "2..9"),  # one node is slow, and commits do not wait for it
+        ("mirror", "2..3"),  # one cluster copies another one, and both fail
     ],
 )
 def test_more_seeds(workload: str, seeds: str) -> None:

@@ -19,6 +19,7 @@ from .controller import CONTROLLER
 from .dedup import DEDUP
 from .delays import DELAYS
 from .groups import GROUPS
+from .mirroring import MIRRORING
 from .mutant import Mutant
 from .raft import RAFT
 from .replication import REPLICATION
@@ -48,6 +49,7 @@ CATALOGUE: tuple[Mutant, ...] = (
     *SICKNESS,
     *SHARES,
     *TIERING,
+    *MIRRORING,
 )
 
 

@@ -1,7 +1,7 @@
 """Who may find a mutant: each judge runs one seed and says what broke, or None.
 
-`sim`, `groups`, `compaction`, `transactions`, `dedup`, `access`, `scrub`, `voters`, `sick`, `balance` and `levels` are the judges
-that count: whole clusters, with one workload each.
+`sim`, `groups`, `compaction`, `transactions`, `dedup`, `access`, `scrub`, `voters`, `sick`, `mirror`, `balance` and `levels` are
+the judges that count: whole clusters, with one workload each.
 
 The others are the older searches for a part of the house each. They judge what
 the whole cluster cannot come to with the sizes that a node has (entries of the quorum that are split over several messages,
