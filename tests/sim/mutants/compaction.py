@@ -37,7 +37,7 @@ COMPACTION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.compaction.record_filter:RecordFilter.left_of",
-                "6a76cfcd1b46",
+                "768ead50d212",
                 ("if not is_last and not self._is_needed(", "if not self._is_needed("),
             ),
         ),
@@ -73,7 +73,7 @@ COMPACTION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.compaction.record_filter:RecordFilter.left_of",
-                "6a76cfcd1b46",
+                "768ead50d212",
                 ("except BatchError:", "except ZeroDivisionError:"),
             ),
         ),

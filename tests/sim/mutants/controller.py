@@ -100,7 +100,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.metadata.machine:records_that_make",
-                "6275bc39e172",
+                "b6cc090b67e1",
                 ("if image.next_producer_id:", "if image.next_producer_id < 0:"),
             ),
         ),
@@ -156,7 +156,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="forgets-the-old-node",
         breaks="The level of the cluster rises only if every node supports it.",
         needs="An operator who raises the level while a node runs the old version.",
-        edits=(edit(f"{BROKERS}:_why_not", "e45c38eb5b26", ("if wanted not in levels:", "if wanted < levels.least:")),),
+        edits=(edit(f"{BROKERS}:_why_not", "53324219979e", ("if wanted not in levels:", "if wanted < levels.least:")),),
         seeds=10,
         judge="levels",
     ),

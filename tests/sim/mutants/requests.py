@@ -85,8 +85,8 @@ REQUESTS: tuple[Mutant, ...] = (
         needs="A producer with old metadata: it sends to a leader of the past that lives. Leaders that move under load.",
         edits=(
             edit(
-                "quorumlog.partitions.appending:Appender._check_takes",
-                "6a4b3c1d644f",
+                "quorumlog.partitions.appending:Appender._check_replicates",
+                "35fdb3a2df57",
                 ("status.check_leads(leader_epoch)\n", "pass\n"),
             ),
             edit("quorumlog.node.handlers.produce:Appends._admitted", "e7d6b7cd5dce", ("partition.status.check_leads()", "pass")),

@@ -10,7 +10,7 @@ SCHEMAS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.coordination.schemas:SchemaRegistry._decide",
-                "f4fe82918a62",
+                "8e23c82b5b82",
                 ("outcome = await logged", 'outcome = {"answer": answer}'),
             ),
         ),
