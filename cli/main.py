@@ -55,6 +55,7 @@ COMMANDS = {
     "groups": ("quorumlog.cli.groups", "groups", "List, describe and delete consumer groups, and reset their offsets."),
     "host": ("quorumlog.cli.machine.host", "host", "Run several nodes on this machine as one service."),
     "local": ("quorumlog.cli.machine.local", "local", "Run a cluster of node processes on this machine."),
+    "mirror": ("quorumlog.cli.mirror", "mirror", "Copy topics from another cluster with their offsets, and take over from it."),
     "nodes": ("quorumlog.cli.nodes", "nodes", "List nodes, and take them out of service."),
     "outbox": ("quorumlog.cli.connect.outbox", "outbox", "Publish the events that a service stores in its own database."),
     "partitions": ("quorumlog.cli.partitions.commands", "partitions", "Find hot partitions, and the keys that cause them."),

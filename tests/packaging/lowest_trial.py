@@ -56,6 +56,7 @@ transactions list ->
 dlq list ->
 topics create later --config quorumlog.delay.enable=true -> created later
 delays describe later ->
+mirror status ->
 users create alice --password-file password -> alice
 users list -> alice
 acls create --user alice --operation read --resource topic:orders ->

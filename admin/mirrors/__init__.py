@@ -1,0 +1,6 @@
+"""Mirrors: topics that the nodes copy from another cluster, with their offsets. docs/mirror.md is the guide.
+
+plan (what a new mirror would do) -> control (create, pause, delete) -> ending (promote, fail over); status serves all of them
+
+Change here: what an operator can do with a mirror. The copying is in node/mirroring/.
+"""

@@ -1,0 +1,86 @@
+"""Up to which offset a partition is the same in two clusters.
+
+A batch is identified by its offsets and its checksum, which covers its timestamps and its producer. Two logs that have a batch in
+common have the same history before it. Compaction may have removed different parts of that history.
+"""
+
+from collections.abc import Iterator
+from functools import partial
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import AdminError, Unavailable, checked
+from quorumlog.admin.metadata import leaders
+from quorumlog.admin.topics import Watermarks
+from quorumlog.wire.batches import HEADER_SIZE, BatchError, BatchHeader, read_header
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.ids import TopicPartition
+
+FETCH_BYTES = 1 << 20
+FIRST_WINDOW = 64  # offsets
+VERSIONS = range(4, 13)  # later ones name a topic by its id
+
+
+def diverged_from(admin: Admin, source: Admin, place: TopicPartition, here: Watermarks, there: Watermarks) -> int | None:
+    """The first offset behind the last common batch, or None if the source continues this log. Raises AdminError.
+
+    The search goes backward in windows of growing size, so that it reads little more than what has diverged.
+    """
+    first_own, end, window = None, here.end, FIRST_WINDOW
+    while end > here.start:
+        start = max(here.start, end - window)
+        theirs = _batches(source, place, max(start, there.start), min(end, there.end))
+        their, has_common, own = next(theirs, None), False, None
+        for batch in _batches(admin, place, start, end):
+            while their is not None and their.base_offset < batch.base_offset:
+                their = next(theirs, None)
+            if their is not None and batch.placed(batch.base_offset, their.leader_epoch) == their:
+                has_common, own = True, None
+            elif own is None:
+                own = max(here.start, batch.base_offset)
+        first_own = first_own if own is None else own
+        if has_common:
+            break
+        end, window = start, window * 2
+    return there.end if first_own is None and here.end > there.end else first_own
+
+
+def check_readable(admin: Admin, place: TopicPartition, offset: int) -> None:
+    """Raises AdminError if the user may not read the topic."""
+    admin.transport.persist(partial(_fetch, admin, place, offset))
+
+
+def _batches(admin: Admin, place: TopicPartition, start: int, end: int) -> Iterator[BatchHeader]:
+    """The batches with records that overlap these offsets."""
+    while start < end:
+        for header in admin.transport.persist(partial(_headers, admin, place, start)):
+            if header.base_offset >= end:
+                return
+            if header.record_count:
+                yield header
+            start = header.next_offset
+
+
+def _fetch(admin: Admin, place: TopicPartition, offset: int) -> bytes:
+    """One attempt."""
+    leader = leaders(admin.transport, [place])[place]
+    if isinstance(leader, AdminError):
+        raise leader
+    wanted = {"partition": place.partition, "fetch_offset": offset, "partition_max_bytes": FETCH_BYTES}
+    body = {"replica_id": -1, "max_bytes": FETCH_BYTES, "topics": [{"topic": place.topic, "partitions": [wanted]}]}
+    response = checked(admin.transport.send(ApiKey.FETCH, body, node=leader, versions=VERSIONS))
+    found = [checked(one, f"{place} at {admin.servers}") for topic in response.responses for one in topic.partitions]
+    return b"".join(one.records or b"" for one in found)
+
+
+def _headers(admin: Admin, place: TopicPartition, offset: int) -> list[BatchHeader]:
+    """One attempt. The result has at least one batch."""
+    data, position, headers = _fetch(admin, place, offset), 0, []
+    try:
+        while position + HEADER_SIZE <= len(data):  # the last batch may be incomplete; its header is enough
+            headers.append(read_header(data, position))
+            position += headers[-1].size
+    except BatchError as error:
+        raise AdminError(f"cannot compare {place} at {admin.servers}: {error}") from None
+    if not headers or headers[-1].next_offset <= offset:
+        raise Unavailable(f"{place} at {admin.servers} returns no batch for offset {offset}")
+    return headers

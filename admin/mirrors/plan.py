@@ -1,0 +1,175 @@
+"""What a new mirror would copy, and what it would delete in this cluster. Nothing here changes a cluster."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, PartialFailure, Refused, Unavailable
+from quorumlog.admin.metadata import Metadata, Topic
+from quorumlog.admin.observer import SILENT, Observer
+from quorumlog.admin.settings.properties import as_text
+from quorumlog.admin.suggest import unknown
+from quorumlog.admin.topics import Watermarks
+from quorumlog.admin.transport import in_parallel
+from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.regex import compiled
+
+from .comparing import check_readable, diverged_from
+from .credentials import connection_settings
+from .status import RUNNING, mirror_names, resource_of, visible_mirrors
+
+SCHEMAS, DELAYS = "_schemas", "quorumlog.delay.enable"
+NOTHING = Watermarks(0, 0)
+
+
+@dataclass(frozen=True, slots=True)
+class Wish:
+    """What to mirror. A pattern is an expression of RE2 for the whole name."""
+
+    topics: Sequence[str] = ()
+    topics_pattern: str | None = None  # it never matches a name that begins with _
+    groups_pattern: str | None = None
+    acls: bool = False
+    schemas: bool = False
+    throttle_bytes_per_s: int | None = None  # for each node
+    sync_interval_ms: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """Offsets that only this cluster has, from `start` to before `end`."""
+
+    partition: TopicPartition
+    start: int
+    end: int
+    cause: Literal["diverged", "deleted in the source"]
+
+
+@dataclass(frozen=True, slots=True)
+class Planned:
+    """A topic of the source. To replace a topic is to delete it here, and to copy it again."""
+
+    topic: str
+    partitions: int
+    offsets: int  # to copy
+    action: Literal["create", "continue", "replace"]
+    losses: Sequence[Loss] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """It contains no credential."""
+
+    name: str
+    wish: Wish
+    topics: Sequence[Planned]
+
+    @property
+    def deletes(self) -> bool:
+        """Whether the mirror would delete something in this cluster."""
+        return any(one.losses or one.action == "replace" for one in self.topics)
+
+
+def plan_mirror(admin: Admin, source: Admin, name: str, wish: Wish, observer: Observer = SILENT) -> Plan:
+    """Check the settings and the source, and compare the topics that exist in both clusters. Raises AdminError."""
+    if not (wish.topics or wish.topics_pattern or wish.schemas):
+        raise InvalidInput("a mirror needs topics, or a pattern of topics")
+    if name in mirror_names(admin):
+        raise InvalidInput(f"mirror {name!r} exists already")
+    admin.configs.alter(resource_of(name), settings_of(source, Plan(name, wish, ())), validate_only=True)
+    here = admin.metadata()
+    try:
+        there = source.metadata()
+        _refuse_same_cluster(here, there)
+        chosen = _chosen(there, wish)
+        marks = _examine(source, chosen)
+    except (Refused, PartialFailure, Unavailable) as error:
+        raise AdminError(f"cannot use the source: {error}") from error
+    _refuse_mirrored(admin, source, [one.name for one in chosen if one.name in here.topics])
+    return Plan(name, wish, [_planned(admin, source, one, here.topics.get(one.name), marks, observer) for one in chosen])
+
+
+def settings_of(source: Admin, plan: Plan) -> dict[str, str]:
+    """Those of the new mirror, with the credentials."""
+    wish = plan.wish
+    settings = {
+        **connection_settings(source.servers),
+        "topics": list(wish.topics),
+        "topics.pattern": wish.topics_pattern,
+        "topics.existing": [one.topic for one in plan.topics if one.action == "continue"],
+        "groups.pattern": wish.groups_pattern,
+        "acls": wish.acls,
+        "schemas": wish.schemas,
+        "throttle.bytes.per.second": wish.throttle_bytes_per_s,
+        "sync.interval.ms": wish.sync_interval_ms,
+        "state": RUNNING,
+    }
+    return {key: as_text(value) for key, value in settings.items() if value}
+
+
+def _chosen(there: Metadata, wish: Wish) -> list[Topic]:
+    names = {*wish.topics, *[SCHEMAS] * wish.schemas}
+    if missing := sorted(names - there.topics.keys()):
+        raise NotFound(f"the source lacks a topic, or its user may not describe it: {unknown('topic', missing[0], there.topics)}")
+    if wish.topics_pattern:
+        try:
+            pattern = compiled(wish.topics_pattern, "the pattern")
+        except ClusterError as error:
+            raise InvalidInput(str(error)) from None
+        names |= {name for name in there.topics if not name.startswith("_") and pattern.fullmatch(name)}
+    return [there.topics[name] for name in sorted(names)]
+
+
+def _examine(source: Admin, topics: Sequence[Topic]) -> dict[TopicPartition, Watermarks]:
+    """Where the partitions start and end. It needs the same permissions as the nodes do."""
+    for topic, settings in source.configs.describe_all([Resource.topic(one.name) for one in topics], [DELAYS]).items():
+        if DELAYS in settings and settings[DELAYS].value == "true":
+            raise InvalidInput(f"{topic} has {DELAYS}=true, and delayed records cannot be mirrored")
+    marks = source.topics.watermarks([place for topic in topics for place in topic.places()])
+    in_parallel(lambda place: check_readable(source, place, marks[place].end), [one.places()[0] for one in topics])
+    return marks
+
+
+def _refuse_same_cluster(here: Metadata, there: Metadata) -> None:
+    """The id of a cluster proves nothing by itself: operators copy it with a file of settings."""
+
+    def signs(metadata: Metadata) -> set[object]:
+        return {*(one.address for one in metadata.brokers.values()), *(one.id for one in metadata.topics.values())}
+
+    if here.cluster_id == there.cluster_id and signs(here) & signs(there):
+        raise InvalidInput("the source is this cluster; a mirror copies from another one")
+
+
+def _refuse_mirrored(admin: Admin, source: Admin, existing: Sequence[str]) -> None:
+    """A topic has one mirror at most. Two mirrors in opposite directions would make it read-only in both clusters."""
+    for cluster, where in ((admin, "this cluster"), (source, "the source")) if existing else ():
+        for mirror in visible_mirrors(cluster):
+            if both := sorted(mirror.topics.keys() & existing):
+                raise InvalidInput(f"topic {both[0]!r} belongs to mirror {mirror.name!r} of {where}: promote that mirror first")
+
+
+def _planned(
+    admin: Admin, source: Admin, topic: Topic, own: Topic | None, marks: Mapping[TopicPartition, Watermarks], observer: Observer
+) -> Planned:
+    count, everything = len(topic.partitions), sum(marks[place].end - marks[place].start for place in topic.places())
+    if own is None:
+        return Planned(topic.name, count, everything, "create")
+    losses, copied, continues = [], 0, len(own.partitions) <= count
+    with observer.progress(f"comparing {topic.name}", len(own.partitions)) as advance:
+        for place, here in admin.topics.watermarks(own.places()).items():
+            there = marks.get(place, NOTHING)
+            diverged = diverged_from(admin, source, place, here, there)
+            common_end = here.end if diverged is None else max(here.start, diverged)
+            if here.start < (deleted_end := min(common_end, there.start)):
+                losses.append(Loss(place, here.start, deleted_end, "deleted in the source"))
+            if common_end < here.end:
+                losses.append(Loss(place, common_end, here.end, "diverged"))
+            continues &= diverged is None and (here.end == 0 or here.end >= there.start)
+            copied += max(0, here.end - there.start)
+            advance(1)
+    if continues:
+        return Planned(topic.name, count, everything - copied, "continue", losses)
+    return Planned(topic.name, count, everything, "replace", losses)

@@ -1,0 +1,135 @@
+"""How far a mirror is. Each node reports the partitions that it leads."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Kind, Resource
+from quorumlog.admin.errors import AdminError, NotFound, Unsupported
+from quorumlog.admin.plain import typed
+from quorumlog.admin.suggest import unknown
+from quorumlog.admin.wording import about_partitions
+from quorumlog.wire.ids import TopicPartition
+
+STATE = "quorumlog.mirror.state"
+RUNNING, PAUSED, ENDED = "running", "paused", "ended"
+TIMEOUT_S = 3.0
+REASONS_MAX = 10
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    """One mirrored partition. `source_end` and `lag_records` are -1 until its leader has reached the source."""
+
+    topic: str
+    partition: int
+    state: str  # starting, copying, failing (it may pass), stopped (it needs an operator), paused or ending
+    reason: str | None
+    high_watermark: int
+    source_end: int
+    lag_records: int
+    lag_ms: int
+    checked_ms_ago: int | None
+    open_transactions: int
+
+    @property
+    def place(self) -> TopicPartition:
+        return TopicPartition(self.topic, self.partition)
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """`topics` are those that are still mirrored, with the number of such partitions. No field contains a credential."""
+
+    name: str
+    state: str
+    source: str
+    topics: Mapping[str, int]
+    partitions: Sequence[Copy]
+    problems: Sequence[str]  # of the synchronization of topics, settings, groups and ACLs
+    synced_ms_ago: Mapping[int, int | None]  # by node: since the beginning of its last successful synchronization
+    silent_nodes: Sequence[int]  # in service, but without a response
+    lag_records: int  # the sum of those that are known
+    lag_ms: int  # the greatest
+
+    def in_state(self, state: str) -> list[Copy]:
+        return [one for one in self.partitions if one.state == state]
+
+    def stops(self) -> list[str]:
+        """A sentence for each of the first partitions that need an operator."""
+        return _explained(self.in_state("stopped"), "has stopped")
+
+    def troubles(self) -> list[str]:
+        """A sentence for each other thing that keeps the mirror from working."""
+        unreported = sum(self.topics.values()) - len(self.partitions)
+        return [
+            *(f"node {node} does not respond" for node in self.silent_nodes),
+            *([f"no leader reports {unreported} of the partitions"] if unreported > 0 else []),
+            *_explained(self.in_state("failing"), "fails"),
+            *self.problems,
+        ]
+
+
+def resource_of(name: str) -> Resource:
+    return Resource(Kind.MIRROR, name)
+
+
+def mirror_names(admin: Admin) -> list[str]:
+    """Raises AdminError."""
+    if not admin.features.is_quorumlog():
+        raise Unsupported(f"the cluster at {admin.servers} has no mirrors: the destination of a mirror must be quorumlog")
+    return [one.name for one in admin.configs.resources(Kind.MIRROR)]
+
+
+def require(admin: Admin, name: str) -> None:
+    """Raises NotFound if there is no such mirror."""
+    if name not in (names := mirror_names(admin)):
+        raise NotFound(unknown("mirror", name, names))
+
+
+def read_status(admin: Admin, name: str) -> Status:
+    """Raises AdminError."""
+    require(admin, name)
+    return status_of(admin, name)
+
+
+def visible_mirrors(admin: Admin) -> list[Status]:
+    """The status of each mirror. Empty if the cluster cannot have mirrors, or if the user may not see them."""
+    try:
+        return [status_of(admin, name) for name in mirror_names(admin)]
+    except AdminError as error:
+        if error.is_retriable:
+            raise
+        return []
+
+
+def status_of(admin: Admin, name: str) -> Status:
+    """The status of a mirror that is known to exist. Raises AdminError."""
+    resource, nodes = resource_of(name), admin.metadata(()).brokers
+    settings = {key: one.value or "" for key, one in admin.configs.describe(resource, ["state", "bootstrap.servers"]).items()}
+    found = admin.transport.try_each(nodes, lambda node: admin.configs.state(resource, STATE, node=node, timeout_s=TIMEOUT_S))
+    reports = {node: one for node, one in found.items() if one}
+    topics: dict[str, int] = {}
+    for report in reports.values():  # the metadata of a node may be behind
+        topics |= {topic: max(count, topics.get(topic, 0)) for topic, count in report["topics"].items()}
+    copies = [typed(Copy, one) for report in reports.values() for one in report["partitions"]]
+    # During an election, two nodes may report a partition.
+    newest = {one.place: one for one in sorted(copies, key=lambda one: one.high_watermark)}
+    partitions = [newest[place] for place in sorted(newest)]
+    return Status(
+        name=name,
+        state=settings.get("state") or RUNNING,
+        source=settings.get("bootstrap.servers", ""),
+        topics=dict(sorted(topics.items())),
+        partitions=partitions,
+        problems=list(dict.fromkeys(problem for report in reports.values() for problem in report["problems"])),
+        synced_ms_ago={node: report["synced_ms_ago"] for node, report in reports.items()},
+        silent_nodes=[node for node in nodes if node not in reports],
+        lag_records=sum(max(0, one.lag_records) for one in partitions),
+        lag_ms=max((max(0, one.lag_ms or 0) for one in partitions), default=0),
+    )
+
+
+def _explained(copies: Sequence[Copy], verb: str) -> list[str]:
+    named = [f"{one.place} {verb}: {one.reason}" for one in copies[:REASONS_MAX]]
+    return named + about_partitions([one.place for one in copies[REASONS_MAX:]], "more")

@@ -1,0 +1,290 @@
+"""`quorumlog mirror`: topics that this cluster copies from another one, with their offsets."""
+
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import click
+
+from quorumlog.admin import Admin, Servers
+from quorumlog.admin.mirrors import control, ending
+from quorumlog.admin.mirrors.plan import Plan, Wish, plan_mirror
+from quorumlog.admin.mirrors.status import Copy, Status, mirror_names, read_status, status_of
+from quorumlog.admin.plain import plain
+from quorumlog.admin.settings.choice import read_file
+from quorumlog.admin.settings.servers import ADDRESSES, servers_of
+from quorumlog.admin.waiting import STALLED_S
+from quorumlog.cli.options import Command, addresses, admin_of, bootstrap_option, may_remove, rate, removal_options
+from quorumlog.cli.output import output_option, print_data, print_rows, say, watch_option
+from quorumlog.cli.progress import TERMINAL, notify
+
+PARTITION_COLUMNS = ("topic", "partition", "state", "high_watermark", "source_end", "lag_records", "lag_seconds")
+name_argument = click.argument("name")
+dry_run_option = click.option("--dry-run", is_flag=True, help="Only show what would happen.")
+yes_option = click.option("--yes", is_flag=True, help="Continue without a confirmation.")
+throttle_option = click.option("--throttle", type=rate, metavar="RATE", help="What each node may copy in a second, such as 20MB.")
+
+
+def source_options(command: Command) -> Command:
+    servers = click.option("--source", type=addresses, metavar="HOST:PORT[,...]", help="Nodes of the cluster to copy from.")
+    config = click.option("--source-config", metavar="FILE", help="Client properties for the source, as for --command-config.")
+    return servers(config(command))
+
+
+@click.group()
+def mirror() -> None:
+    """Copy topics from another cluster, with the same offsets, and take over from it.
+
+    The commands go to the destination. The source may be any cluster that speaks Kafka's protocol.
+    """
+
+
+@mirror.command()
+@name_argument
+@source_options
+@click.option("--topic", "topics", multiple=True, metavar="NAME", help="A topic to copy. Repeatable.")
+@click.option("--topics", "topics_pattern", metavar="REGEX", help="Copy each topic whose whole name matches, also future ones.")
+@click.option("--groups", "groups_pattern", metavar="REGEX", help="Copy the offsets of each group whose whole name matches.")
+@click.option("--schemas", is_flag=True, help="Copy the schemas, with their ids.")
+@click.option("--acls", is_flag=True, help="Copy the ACLs.")
+@throttle_option
+@click.option(
+    "--sync-interval",
+    "sync_s",
+    type=click.FloatRange(min=0.1, max=60),
+    metavar="SECONDS",
+    help="How often new topics, settings, offsets of groups and ACLs are copied.  [default: 5]",
+)
+@click.option("--truncate", is_flag=True, help="Allow the deletion of records that only this cluster has.")
+@dry_run_option
+@yes_option
+@bootstrap_option
+@output_option
+def create(
+    *,
+    name: str,
+    source: str | None,
+    source_config: str | None,
+    throttle: int | None,
+    sync_s: float | None,
+    truncate: bool,
+    dry_run: bool,
+    yes: bool,
+    bootstrap_servers: Servers,
+    output: str,
+    **selection: Any,
+) -> None:
+    """Start a mirror. Its topics refuse producers until it is promoted.
+
+    \b
+    quorumlog mirror create move --source old:9092 --topic orders --groups '.*'
+    quorumlog mirror create move --source-config old.properties --topics '.*' --dry-run
+
+    A topic that exists here is compared with the source's. If it has offsets that the source lacks, these are shown, and
+    --truncate is required.
+    """
+    admin, other = admin_of(bootstrap_servers), _source(source, source_config)
+    wish = Wish(**selection, throttle_bytes_per_s=throttle, sync_interval_ms=round(sync_s * 1000) if sync_s else None)
+    plan = plan_mirror(admin, other, name, wish, TERMINAL)
+    _print_plan(plan, output)
+    if dry_run:
+        return
+    if plan.deletes and truncate and not yes:
+        click.confirm("Delete these records in this cluster?", abort=True, err=True)
+    started = control.create(admin, other, plan, truncate=truncate)
+    for problem in started.problems:
+        notify(f"warning: {problem}")
+    notify(f"mirror {name} copies from {started.source}")
+
+
+@mirror.command()
+@click.argument("name", required=False)
+@watch_option
+@bootstrap_option
+@output_option
+def status(name: str | None, bootstrap_servers: Servers, output: str) -> None:
+    """List the mirrors, or show the partitions of one. Example: quorumlog mirror status move"""
+    admin = admin_of(bootstrap_servers)
+    found = [status_of(admin, one) for one in mirror_names(admin)] if name is None else [read_status(admin, name)]
+    if output != "table":
+        print_data(output, plain(found if name is None else found[0]))
+        return
+    print_rows([_row(one) for one in found], output, ("name", "state", "source", "topics", "lag_records", "lag_seconds"))
+    if name is not None and found[0].partitions:
+        rows = [{key: None if value == -1 else value for key, value in _row(one).items()} for one in found[0].partitions]
+        say("")
+        print_rows(rows, output, PARTITION_COLUMNS)
+    say(*(f"{one.name}: {line}" for one in found for line in (*one.stops(), *one.troubles())))
+
+
+@mirror.command()
+@name_argument
+@source_options
+@throttle_option
+@click.option("--no-throttle", is_flag=True, help="Remove the throttle.")
+@bootstrap_option
+@output_option
+def alter(
+    *,
+    name: str,
+    source: str | None,
+    source_config: str | None,
+    throttle: int | None,
+    no_throttle: bool,
+    bootstrap_servers: Servers,
+    output: str,
+) -> None:
+    """Change the throttle, or replace the source's addresses and credentials together.
+
+    Example: quorumlog mirror alter move --source-config new-password.properties
+    """
+    if throttle and no_throttle:
+        raise click.UsageError("give --throttle or --no-throttle, not both")
+    if not (source or source_config or throttle or no_throttle):
+        raise click.UsageError("give --source, --source-config, --throttle or --no-throttle")
+    admin = admin_of(bootstrap_servers)
+    if source or source_config:
+        control.reconnect(admin, name, _source(source, source_config))
+    if throttle or no_throttle:
+        control.throttle(admin, name, throttle or 0)
+    _print_result(name, "changed", output)
+
+
+@mirror.command()
+@name_argument
+@bootstrap_option
+@output_option
+def pause(name: str, bootstrap_servers: Servers, output: str) -> None:
+    """Stop copying. The topics remain read-only. Example: quorumlog mirror pause move"""
+    control.pause(admin_of(bootstrap_servers), name)
+    _print_result(name, "paused", output)
+
+
+@mirror.command()
+@name_argument
+@click.option("--retry-stopped", is_flag=True, help="Try stopped partitions again, and accept that they may lack tombstones.")
+@bootstrap_option
+@output_option
+def resume(name: str, retry_stopped: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Continue a paused mirror. Example: quorumlog mirror resume move"""
+    control.resume(admin_of(bootstrap_servers), name, retry_stopped=retry_stopped)
+    _print_result(name, "resumed", output)
+
+
+@mirror.command()
+@name_argument
+@click.option(
+    "--stalled",
+    "stalled_s",
+    type=click.FloatRange(min=0),
+    default=STALLED_S,
+    show_default=True,
+    metavar="SECONDS",
+    help="Give up if the lag has not fallen for this long.",
+)
+@dry_run_option
+@bootstrap_option
+@output_option
+def promote(name: str, stalled_s: float, dry_run: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Wait until nothing is missing, and then let the topics accept producers. This is final.
+
+    Stop the producers and consumers of the source first. Open transactions are aborted. Example: quorumlog mirror promote move
+    """
+    admin = admin_of(bootstrap_servers)
+    if not dry_run:
+        _print_ending(ending.promote(admin, name, stalled_s=stalled_s, observer=TERMINAL), output)
+        notify(f"mirror {name} is promoted: its topics accept producers")
+        return
+    reasons = ending.obstacles(read_status(admin, name))
+    if output != "table":
+        print_data(output, {"name": name, "waits_for": reasons})
+    else:
+        say(*_listed("a promotion would wait:", reasons) or ["nothing is missing at present"])
+
+
+@mirror.command()
+@name_argument
+@dry_run_option
+@yes_option
+@bootstrap_option
+@output_option
+def failover(name: str, dry_run: bool, yes: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Let the topics accept producers now, and say what may be missing. This is final.
+
+    Use it if the source is lost. Open transactions are aborted. Example: quorumlog mirror failover standby --dry-run
+    """
+    admin = admin_of(bootstrap_servers)
+    if dry_run:
+        _print_ending(ending.preview_failover(admin, name), output)
+        return
+    if not yes and sys.stdin.isatty():
+        for line in _ending_lines(ending.preview_failover(admin, name)):
+            notify(line)
+        click.confirm("Fail over?", abort=True, err=True)
+    _print_ending(ending.fail_over(admin, name), output)
+    notify(f"mirror {name} has ended: its topics accept producers")
+
+
+@mirror.command()
+@name_argument
+@removal_options
+@bootstrap_option
+@output_option
+def delete(name: str, dry_run: bool, yes: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Forget a mirror that has ended or has no topics, and its credentials. Example: quorumlog mirror delete move"""
+    admin = admin_of(bootstrap_servers)
+    control.check_deletion(admin, name)
+    if dry_run and output != "table":
+        _print_result(name, "would be deleted", output)
+    elif may_remove(f"mirror {name}", dry_run=dry_run, yes=yes):
+        control.delete(admin, name)
+        _print_result(name, "deleted", output)
+
+
+def _source(given: str | None, config: str | None) -> Admin:
+    """The environment and the profile are not used: their credentials belong to the destination."""
+    properties = (read_file(Path(config)) if config else {}) | ({ADDRESSES: given} if given else {})
+    if ADDRESSES not in properties:
+        raise click.UsageError(f"give --source, or {ADDRESSES} in --source-config")
+    return admin_of(servers_of(properties))
+
+
+def _row(one: Status | Copy) -> dict[str, Any]:
+    topics = {"topics": len(one.topics)} if isinstance(one, Status) else {}
+    return {**plain(one), **topics, "lag_seconds": round(max(0, one.lag_ms or 0) / 1000, 1)}
+
+
+def _print_plan(plan: Plan, output: str) -> None:
+    if output != "table":
+        print_data(output, {"name": plan.name, "topics": plain(plan.topics)})
+        return
+    print_rows(plain(plan.topics), output, ("topic", "partitions", "offsets", "action"))
+    losses = [f"{one.partition}: offsets {one.start} to {one.end - 1} ({one.cause})" for t in plan.topics for one in t.losses]
+    say(*_listed("only this cluster has these offsets, and the mirror deletes them:", losses))
+    say(*(f"{one.topic} is deleted here, and copied again" for one in plan.topics if one.action == "replace"))
+    if not plan.topics:
+        say("no topic of the source matches at present")
+
+
+def _print_ending(found: ending.Ending, output: str) -> None:
+    if output != "table":
+        print_data(output, plain(found))
+    else:
+        say(*_ending_lines(found))
+
+
+def _ending_lines(found: ending.Ending) -> list[str]:
+    still_open = [f"{one.place}: {one.open_transactions}" for one in found.partitions if one.open_transactions]
+    return [*_listed("this may be missing:", found.may_be_missing), *_listed("open transactions are aborted:", still_open)]
+
+
+def _listed(title: str, lines: Sequence[str]) -> list[str]:
+    return [title, *(f"- {line}" for line in lines)] if lines else []
+
+
+def _print_result(name: str, result: str, output: str) -> None:
+    if output != "table":
+        print_data(output, {"name": name, "result": result})
+    else:
+        say(f"{result} mirror {name}")
