@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError, partly
+from quorumlog.admin.mirrors.status import ENDED, PAUSED, Status, visible_mirrors
 from quorumlog.admin.tiers import store_problems
 from quorumlog.admin.wording import about_partitions
 from quorumlog.wire.ids import TopicPartition
@@ -13,12 +14,21 @@ from quorumlog.wire.ids import TopicPartition
 from .state import Condition, PartitionState, State, read_state
 
 TOPICS_MAX = 500  # whose settings are requested
+MIRROR_LAG_S = 60  # from which a lag is a warning
 MIN_IN_SYNC = "min.insync.replicas"
 NODE_STATES: Mapping[str, str] = {
     "down": "is down",
     "fenced": "responds, but the controller has not admitted it (yet)",
     "no answer": "does not respond to this command, but the controller counts it as in service",
 }
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorLag:
+    """The sum over the partitions in records, and the greatest in time."""
+
+    records: int
+    seconds: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +47,7 @@ class Health:
     moving: Mapping[TopicPartition, Sequence[int]] = field(default_factory=dict)
     slow: Mapping[int, str] = field(default_factory=dict)  # nodes on probation, with the evidence
     warnings: Sequence[str] = ()  # they do not make the cluster unhealthy
+    mirrors: Mapping[str, MirrorLag] = field(default_factory=dict, compare=False)  # another lag is no change of health
 
 
 def check_health(admin: Admin, nodes_min: int = 0) -> Health:
@@ -54,7 +65,19 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     failures, unused = ({}, {}) if state.complaint else store_problems(admin, sorted(state.up))
     reasons = [*found.reasons, *(f"node {node} cannot use the object store: {error}" for node, error in failures.items())]
     warnings = [f"node {node} saves nothing to the object store: {cause}" for node, cause in unused.items()]
-    return replace(found, healthy=not reasons, reasons=reasons, warnings=warnings)
+    mirrors = [] if state.complaint else [one for one in visible_mirrors(admin) if one.state != ENDED or one.topics]
+    reasons += [f"mirror {one.name}: {stop}" for one in mirrors for stop in one.stops()]
+    warnings += [f"mirror {one.name}: {text}" for one in mirrors for text in _mirror_warnings(one)]
+    lags = {one.name: MirrorLag(one.lag_records, one.lag_ms / 1000) for one in mirrors}
+    return replace(found, healthy=not reasons, reasons=reasons, warnings=warnings, mirrors=lags)
+
+
+def _mirror_warnings(mirror: Status) -> list[str]:
+    """A source that is down does not make this cluster unhealthy."""
+    if mirror.state == PAUSED:
+        return ["it is paused"]
+    is_late = mirror.lag_ms > MIRROR_LAG_S * 1000
+    return [*mirror.troubles(), *[f"it is more than {MIRROR_LAG_S} s behind its source"] * is_late]
 
 
 def min_in_sync(admin: Admin, topics: Iterable[str]) -> tuple[dict[str, int], list[AdminError]]:

@@ -27,8 +27,8 @@ def health(wait_s: float | None, watch: bool, nodes_min: int | None, bootstrap_s
     """Say whether the cluster is healthy, and if not, why. The exit status is 0 or 1.
 
     A cluster is healthy if it has a quorum, all known nodes are up and none is slow, and each partition has a leader and all
-    its replicas in sync. With tiered storage, the object store must work. Partitions that move to other nodes are shown; they are
-    no problem.
+    its replicas in sync. With tiered storage, the object store must work. No partition of a mirror may have stopped.
+    Partitions that move to other nodes, and the lag of mirrors, are shown; they are no problem.
 
     \b
     Start three nodes, and continue when everything is in sync:
@@ -66,9 +66,10 @@ def _watch(admin: Admin, nodes_min: int, output: str) -> None:
 
 
 def _lines(found: Health) -> list[str]:
-    """The verdict, then a line for each reason, each warning and each move."""
+    """The verdict, then a line for each reason, each warning, each move and each mirror."""
     verdict = (
         f"healthy: {len(found.nodes)} nodes, {found.partitions} partitions, all in sync" if found.healthy else "not healthy:"
     )
     moving = [f"moving: {partition} to {','.join(map(str, nodes))}" for partition, nodes in found.moving.items()]
-    return [verdict, *(f"- {reason}" for reason in found.reasons), *(f"warning: {one}" for one in found.warnings), *moving]
+    lags = [f"mirror {name}: lag of {lag.records} records, {lag.seconds:.1f} s" for name, lag in found.mirrors.items()]
+    return [verdict, *(f"- {reason}" for reason in found.reasons), *(f"warning: {one}" for one in found.warnings), *moving, *lags]

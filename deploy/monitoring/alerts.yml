@@ -103,6 +103,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "tiered storage on {{ $labels.instance }} fails or is behind, and its disk keeps the records"
+      - alert: MirrorStopped
+        expr: quorumlog_mirror_stopped_partitions > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions of mirror {{ $labels.mirror }} have stopped, because the source does not continue them"
+      - alert: MirrorBehind
+        expr: quorumlog_mirror_lag_seconds > 60 or quorumlog_mirror_problems > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "mirror {{ $labels.mirror }} on {{ $labels.instance }} is behind or fails, and a fail-over would lose data"
       - alert: DeadLettersWait
         expr: quorumlog_share_records{state="archiving"} > 0
         for: 10m

@@ -132,6 +132,18 @@ tests:
       - {series: 'quorumlog_remote_failing{instance="node-1:9292"}', values: "1x10"}
     promql_expr_test:
       - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="ObjectStoreFails"}', value: 1}]}
+  - name: MirrorStopped
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_mirror_stopped_partitions{instance="node-1:9292", mirror="standby"}', values: "1x2"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="MirrorStopped"}', value: 1}]}
+  - name: MirrorBehind
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_mirror_lag_seconds{instance="node-1:9292", mirror="standby"}', values: "0+60x10"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="MirrorBehind"}', value: 1}]}
   - name: DeadLettersWait
     interval: 1m
     input_series:

@@ -5,11 +5,12 @@ import { Badge, Card, Chart, Loaded, Notice, Page, Sentence, Stat, Table, Tabs }
 import { overview, verdict } from "../../shell/health.js";
 import { Disks } from "./disks.js";
 import { PartitionMap } from "./map.js";
+import { Mirrors } from "./mirrors.js";
 import { Operations } from "./operations.js";
 import { Timeline } from "./timeline.js";
 
-const TABS = { overview: "Overview", decisions: "Decisions", disks: "Disks", operations: "Operations" };
-const VIEWS = { overview: Overview, decisions: Decisions, disks: Disks, operations: Operations };
+const TABS = { overview: "Overview", decisions: "Decisions", disks: "Disks", operations: "Operations", mirrors: "Mirrors" };
+const VIEWS = { overview: Overview, decisions: Decisions, disks: Disks, operations: Operations, mirrors: Mirrors };
 
 export function Cluster({ tab, ...params }) {
   const state = overview.use();

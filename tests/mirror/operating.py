@@ -1,0 +1,74 @@
+"""What the tests of `quorumlog mirror` do with clusters, as an operator and as a client."""
+
+import json
+import time
+
+from click.testing import CliRunner
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+
+from quorumlog.admin import Admin
+from quorumlog.cli.main import quorumlog
+from tests.clients.stage import eventually
+
+TIMEOUT_S = 120
+
+
+def run(cluster, *words, status=0, text=None):
+    command = [*map(str, words), "--bootstrap-server", cluster.bootstrap_servers]
+    result = CliRunner().invoke(quorumlog, command, input=text, catch_exceptions=False)
+    assert status is None or result.exit_code == status, result.output
+    return result
+
+
+def data(cluster, *words, status=0):
+    return json.loads(run(cluster, *words, "--output", "json", status=status).stdout)
+
+
+def create(cluster, name, source, *words, **options):
+    words = ("--source", source.bootstrap_servers, "--sync-interval", 0.1, *words)
+    return run(cluster, "mirror", "create", name, *words, **options)
+
+
+def wait_for(cluster, name, **fields):
+    """Until each partition of a mirror has these values."""
+
+    def has_them():
+        found = data(cluster, "mirror", "status", name)["partitions"]
+        return found and all(one[key] == value for one in found for key, value in fields.items())
+
+    eventually(has_them, f"mirror {name} has {fields}", TIMEOUT_S)
+
+
+def producer_of(cluster, **settings):
+    return Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0, "linger.ms": 0, **settings})
+
+
+def write(cluster, topic, *values, partition=0):
+    """Each value in a batch of its own. Returns the errors."""
+    producer, errors = producer_of(cluster, **{"batch.num.messages": 1, "max.in.flight": 1}), []
+    for value in values:
+        producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: error and errors.append(error.name()))
+    assert producer.flush(TIMEOUT_S) == 0
+    return errors
+
+
+def values(cluster, topic):
+    return [(one.offset, one.value.decode()) for one in cluster.records(topic)]
+
+
+def read(cluster, topic, isolation="read_committed"):
+    """All records with everything that a consumer sees of them, in order."""
+    with Admin(cluster.bootstrap_servers, timeout_s=TIMEOUT_S) as admin:
+        unread = set(range(len(admin.topics.describe(topic).partitions)))
+    settings = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": "reader", "isolation.level": isolation}
+    found, deadline = [], time.monotonic() + TIMEOUT_S
+    with Consumer(settings | {"enable.partition.eof": True, "enable.auto.commit": False, "check.crcs": True}) as consumer:
+        consumer.assign([TopicPartition(topic, number, -2) for number in unread])
+        while unread:
+            assert time.monotonic() < deadline, f"partitions {unread} were not read to their ends"
+            for one in consumer.consume(1000, 0.1):
+                if one.error() is None:
+                    found.append((one.partition(), one.offset(), one.key(), one.value(), one.timestamp(), one.headers()))
+                elif one.error().code() == KafkaError._PARTITION_EOF:
+                    unread.discard(one.partition())
+    return sorted(found)

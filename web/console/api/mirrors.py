@@ -1,0 +1,59 @@
+"""Mirrors: how far each one is behind its source, and what has stopped."""
+
+from dataclasses import dataclass
+
+from fastapi import APIRouter
+
+from quorumlog.admin.mirrors.status import Copy, Status, mirror_names, status_of
+
+from .common import Int64, Viewing
+
+router = APIRouter(tags=["Mirrors"])
+
+MAX_AGE_S = 2.0
+
+
+@dataclass(frozen=True, slots=True)
+class MirroredPartition:
+    """`source_end` and `lag_records` are null until the leader has reached the source."""
+
+    topic: str
+    partition: int
+    state: str
+    high_watermark: Int64
+    source_end: Int64 | None
+    lag_records: Int64 | None
+    lag_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class Mirror:
+    """`stops` need an operator; `troubles` may pass. Both are sentences."""
+
+    name: str
+    state: str
+    source: str
+    lag_records: Int64
+    lag_s: float
+    stops: list[str]
+    troubles: list[str]
+    partitions: list[MirroredPartition]
+
+
+@router.get("/mirrors")
+def list_mirrors(viewer: Viewing) -> list[Mirror]:
+    """List the mirrors, with the lag of each partition."""
+    if not viewer.is_quorumlog():
+        return []
+    admin = viewer.admin
+    return viewer.recent("mirrors", MAX_AGE_S, lambda: [_mirror(status_of(admin, name)) for name in mirror_names(admin)])
+
+
+def _mirror(one: Status) -> Mirror:
+    partitions = [_partition(copy) for copy in one.partitions]
+    return Mirror(one.name, one.state, one.source, one.lag_records, one.lag_ms / 1000, one.stops(), one.troubles(), partitions)
+
+
+def _partition(one: Copy) -> MirroredPartition:
+    end, lag = (None if number < 0 else number for number in (one.source_end, one.lag_records))
+    return MirroredPartition(one.topic, one.partition, one.state, one.high_watermark, end, lag, one.lag_ms / 1000)
