@@ -39,7 +39,15 @@ def test_a_tutorial(page: Path, tmp_path: Path) -> None:
         follow(page.read_text(), tmp_path, {"QUORUMLOG_BOOTSTRAP_SERVER": cluster.bootstrap_servers, **ONLY_OUR_PLUGIN})
 
 
-def test_a_migration_moves_records_offsets_and_schemas(tmp_path: Path) -> None:
+def test_the_page_about_mirrors(tmp_path: Path) -> None:
+    with Cluster(nodes=1) as old, Cluster(nodes=1) as new:
+        old.create_topic("orders")
+        addresses = {"SOURCE": old.bootstrap_servers, "QUORUMLOG_BOOTSTRAP_SERVER": new.bootstrap_servers}
+        follow((DOCS / "mirror.md").read_text(), tmp_path, addresses)
+        assert "orders" in new.topics()
+
+
+def test_a_migration_by_backup_moves_records_offsets_and_schemas(tmp_path: Path) -> None:
     with Cluster(nodes=1) as old, Cluster(nodes=1) as new:
         producer = Producer({"bootstrap.servers": old.bootstrap_servers, "enable.idempotence": True})
         producer.produce(old.create_topic("orders"), b"order 1")
@@ -52,7 +60,7 @@ def test_a_migration_moves_records_offsets_and_schemas(tmp_path: Path) -> None:
 
         addresses = {"OLD": old.bootstrap_servers, "NEW": new.bootstrap_servers}
         addresses |= {"OLD_REGISTRY": old.schema_registry_url, "NEW_REGISTRY": new.schema_registry_url}
-        follow((DOCS / "migration.md").read_text(), tmp_path, addresses)
+        follow((DOCS / "migration.md").read_text().partition("## Without a connection")[2], tmp_path, addresses)
 
         assert [record.value for record in new.records("orders")] == [b"order 1"]
         with Consumer({"bootstrap.servers": new.bootstrap_servers, "group.id": "billing"}) as consumer:
