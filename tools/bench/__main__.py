@@ -19,6 +19,7 @@ from tools.bench import (
     delays,
     fairness,
     groups,
+    mirror,
     opening,
     report,
     schemas,
@@ -176,6 +177,7 @@ main.add_command(security.command)
 main.add_command(fairness.command)
 main.add_command(sick_command)
 main.add_command(tiering.command)
+main.add_command(mirror.command)
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # as an exception, which takes the clusters down
