@@ -12,6 +12,8 @@ import pytest
 from confluent_kafka import ShareConsumer
 from prometheus_client.parser import text_string_to_metric_families
 
+from quorumlog.admin import Admin
+from quorumlog.admin.configs import Kind, Resource
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.telemetry.declared import METRICS
 from quorumlog.testing import LocalCluster
@@ -476,7 +478,7 @@ def test_metrics_are_those_of_the_page(cluster: LocalCluster, topic: str, leader
         "throttled",
         "authentications",
         "certificate.expiry",
-        *(name for name in METRICS if name.startswith(("remote.", "share.", "delays.")) and name != "share.sessions"),
+        *(name for name in METRICS if name.startswith(("remote.", "share.", "delays.", "mirror.")) and name != "share.sessions"),
     }
     assert declared.keys() - found.keys() == {METRICS[name].prometheus_name for name in unused}
 
@@ -486,11 +488,13 @@ def test_metrics_are_those_of_the_page(cluster: LocalCluster, topic: str, leader
     assert of_topic["quorumlog_topic_sent_bytes_total"] >= len(batch(b"value"))
 
 
-def test_metrics_of_tiers_queues_and_delays(tmp_path) -> None:
+def test_metrics_of_tiers_queues_delays_and_mirrors(tmp_path) -> None:
     with LocalCluster(nodes=1, settings={**QUICK, "remote_storage_url": str(tmp_path)}) as cluster:
         servers = cluster.bootstrap_servers
         cluster.create_topic("jobs", partitions=1, configs=TIERED)
         cluster.create_topic("later", partitions=1, configs={"quorumlog.delay.enable": "true"})
+        with Admin(servers) as admin:  # its own cluster is a source that lacks the topic
+            admin.configs.alter(Resource(Kind.MIRROR, "west"), {"bootstrap.servers": servers, "topics": "missing"})
         configure_group(servers, "workers", {"share.auto.offset.reset": "earliest"})
         write(cluster, "jobs", [(None, b"job")] * 3)
         for delay_ms in ("1", "3600000", "3600000"):
@@ -506,6 +510,7 @@ def test_metrics_of_tiers_queues_and_delays(tmp_path) -> None:
                 return sum(values) if values else None
 
             wanted = {"delays.waiting": 2, "delays.delivered": 1, "remote.failing": 0, "remote.lag": 0, "share.records": 0}
+            wanted |= {"mirror.problems": 1, "mirror.stopped.partitions": 0, "mirror.lag": 0, "mirror.lag.records": 0}
             until(lambda: {name: total(name) for name in wanted} == wanted, "the values")
             assert all(total(name) for name in ("remote.uploaded", "remote.size", "delays.size", "share.outcomes"))
             assert all(total(name) is not None for name in METRICS if name.startswith(("remote.", "share.", "delays.")))

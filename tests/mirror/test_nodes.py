@@ -179,5 +179,5 @@ def test_a_password_is_not_shown_logged_or_sent_to_another_server(pair):
     assert "the login has failed" in until(pair.problems)[0]
     shown = [pair.here.configs.describe(WEST), pair.states(), *map(pair.target.log, (1, 2, 3))]
     assert "never shown" not in repr(shown)
-    with pytest.raises(AdminError, match="must give sasl.password again"):
+    with pytest.raises(AdminError, match=r"must give sasl\.password again"):
         pair.set(bootstrap_servers=pair.target.bootstrap_servers)

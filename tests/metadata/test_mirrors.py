@@ -1,0 +1,111 @@
+"""The controller's decisions about mirrors."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumlog.metadata.controller import Controller, ControllerConfig
+from quorumlog.metadata.image import Mirrored, MirrorStop
+from quorumlog.metadata.machine import dump_image, load_image
+from quorumlog.metadata.records import ResourceKind
+from quorumlog.metadata.requests import (
+    AlterConfigs,
+    ConfigChange,
+    ConfigEntry,
+    ConfigOperation,
+    Direction,
+    MirrorReport,
+    MirrorTopic,
+    ReportMirrored,
+    ResourceChanges,
+    UpdateLevel,
+)
+from quorumlog.wire.errors import ClusterError
+from tests.metadata.given import TOPIC_ID, image_of, state, uuid
+
+WEST = {"bootstrap.servers": "127.0.0.1:9092", "topics.existing": "events"}
+EVENTS = MirrorTopic("west", "events", uuid(5), 2, (ConfigEntry("retention.ms", "-1"),))
+
+
+def controller_of(level=3):
+    image = replace(image_of(partitions=[state((1, 2, 3), leader_epoch=4)]), level=level)
+    return Controller(image, now=0.0, config=ControllerConfig(), new_uuid=lambda: uuid(9))
+
+
+def alter(controller, settings, name="west"):
+    """Returns the refusal."""
+    changes = tuple(ConfigChange(key, ConfigOperation.SET, value) for key, value in settings.items())
+    reply = controller.decide(AlterConfigs((ResourceChanges(ResourceKind.MIRROR, name, changes),)), 0.0).reply
+    return reply.resources[0].error_message
+
+
+def report(controller, *reports):
+    controller.decide(ReportMirrored(TOPIC_ID, tuple(MirrorReport(*one) for one in reports)), 0.0)
+    return controller.image.mirrored.get("events")
+
+
+@pytest.fixture
+def controller():
+    controller = controller_of()
+    assert alter(controller, WEST) is None
+    controller.decide(EVENTS, 0.0)
+    return controller
+
+
+@pytest.mark.parametrize(
+    ("settings", "reason"),
+    [
+        ({"bootstrap.servers": ""}, "needs bootstrap.servers"),
+        ({"bootstrap.servers": "127.0.0.1"}, "HOST:PORT"),
+        ({"bootstrap.servers": "127.0.0.1:70000"}, "between 1 and 65535"),
+        ({"security.protocol": "SASL_SSL"}, "needs sasl.username"),
+        ({"ssl.key.pem": "key"}, "need each other"),
+        ({"topics.pattern": "("}, "not a valid regular expression"),
+        ({"topics": "__consumer_offsets"}, "belongs to its cluster"),
+    ],
+)
+def test_unusable_settings_are_refused(settings, reason):
+    controller = controller_of()
+    assert reason in alter(controller, WEST | settings)
+    assert not controller.image.mirror_configs
+
+
+def test_a_secret_keeps_its_blanks_and_no_image_prints_it(controller):
+    assert alter(controller, {"sasl.password": " secret "}) is None
+    assert controller.image.mirror_configs["west"]["sasl.password"] == " secret "
+    assert "secret" not in repr(controller.image)
+
+
+def test_mirrors_need_level_3_and_prevent_a_downgrade(controller):
+    assert "need level 3" in alter(controller_of(level=2), WEST)
+    with pytest.raises(ClusterError, match="has no mirrors"):
+        controller.decide(UpdateLevel(2, Direction.UNSAFE_DOWNGRADE), 0.0)
+
+
+@pytest.mark.parametrize(
+    ("change", "reason"),
+    [({"partitions": 1}, "2 partitions here"), ({"source_id": uuid(6)}, "created it again"), ({"mirror": "east"}, "mirror west")],
+)
+def test_a_topic_follows_one_topic_of_one_source(controller, change, reason):
+    assert alter(controller, WEST, "east") is None
+    with pytest.raises(ClusterError, match=reason):
+        controller.decide(replace(EVENTS, **change), 0.0)
+
+
+def test_a_stop_of_the_present_leader_is_kept_until_the_mirror_is_resumed(controller):
+    assert report(controller, (0, 3, "of a former leader"), (0, 4, "diverged")).stops == (MirrorStop(0, "diverged"),)
+    restored = load_image(dump_image(controller.image))
+    assert (restored.mirrored, restored.mirror_configs) == (controller.image.mirrored, controller.image.mirror_configs)
+    alter(controller, {"state": "paused"})
+    alter(controller, {"state": "running"})
+    assert controller.image.mirrored["events"] == Mirrored("west", uuid(5))
+
+
+def test_partitions_end_one_by_one_and_only_after_their_mirror(controller):
+    assert report(controller, (0, 4, None)).ended == ()
+    alter(controller, {"state": "ended"})
+    report(controller, (0, 4, None))
+    assert [controller.image.mirror_of("events", partition) for partition in (0, 1)] == [None, "west"]
+    assert report(controller, (1, 0, None)) is None
+    with pytest.raises(ClusterError, match="not running"):
+        controller.decide(EVENTS, 0.0)
