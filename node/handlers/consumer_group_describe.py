@@ -2,57 +2,21 @@
 # v1: member types (KIP-1099)
 """Describes groups of KIP-848: epochs, members, current and target assignments."""
 
-from functools import partial
-
 from quorumlog.coordinators.groups.shard import GroupShard
-from quorumlog.coordinators.results import Reply, Result, Waiter
 from quorumlog.wire import requests, responses
-from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey
-from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..kafka.api import Api, Call
 from ..kafka.permissions import DESCRIBE, GROUP, TOPIC, Permission, needs
 from ..kafka.request_parts import parts
 from ..kafka.services import CoordinatorServices
-from .shared.groups import add_operations, all_answered, check_group_id
+from .shared.described_groups import described_groups
 
 
 async def handle_consumer_group_describe(
     services: CoordinatorServices, call: Call[requests.ConsumerGroupDescribe]
 ) -> responses.ConsumerGroupDescribe:
-    group_ids = list(dict.fromkeys(call.message.group_ids))
-    answers = [services.groups.submit(group_id, partial(_describe, group_id), logs=False) for group_id in group_ids]
-    groups = await all_answered(answers, [partial(_refused, group_id) for group_id in group_ids])
-    groups = [_without_secrets(services, call, group) for group in groups]
-    if call.message.include_authorized_operations:
-        add_operations(services, call, groups)
-    return {"groups": groups}
-
-
-def _without_secrets(
-    services: CoordinatorServices, call: Call[requests.ConsumerGroupDescribe], group: responses.ConsumerGroupDescribeGroup
-) -> responses.ConsumerGroupDescribeGroup:
-    """Assignments name topics. A client that may not describe one of them is refused the whole group, as in Kafka."""
-    names = {
-        topic["topic_name"]
-        for member in group.get("members", ())
-        for assignment in (member["assignment"], member["target_assignment"])
-        for topic in assignment["topic_partitions"]
-    }
-    if not any(services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name) for name in sorted(names)):
-        return group
-    message = f"{call.client.principal} may not describe all topics of this group"
-    return {"group_id": group["group_id"], "error_code": ErrorCode.topic_authorization_failed, "error_message": message}
-
-
-def _describe(group_id: str, shard: GroupShard, waiter: Waiter) -> Result:
-    check_group_id(group_id)
-    return Result((), (Reply(waiter, shard.describe_consumer(group_id)),))
-
-
-def _refused(group_id: str, error: ClusterError) -> responses.ConsumerGroupDescribeGroup:
-    return {"group_id": group_id, "error_code": error.code, "error_message": error.message}
+    return {"groups": await described_groups(services, call, GroupShard.describe_consumer)}
 
 
 API = Api(
