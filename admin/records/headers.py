@@ -1,5 +1,6 @@
 """The headers of a record from confluent-kafka."""
 
+from collections.abc import Sequence
 from operator import methodcaller
 from typing import Any
 
@@ -32,3 +33,16 @@ def headers_or_mark(message: Message) -> Any:
     except (UnicodeDecodeError, SystemError):
         message.set_headers(UNREADABLE)  # confluent-kafka would keep the broken list
         return UNREADABLE
+
+
+def all_headers_or_marks(messages: Sequence[Message]) -> list[Any]:
+    """The same for many records, without a call in Python for each."""
+    found: list[Any] = []
+    rest = map(_headers, messages)
+    while len(found) < len(messages):
+        try:
+            found.extend(rest)
+        except (UnicodeDecodeError, SystemError):
+            messages[len(found)].set_headers(UNREADABLE)
+            found.append(UNREADABLE)
+    return found

@@ -7,12 +7,14 @@ from typing import Any, NamedTuple
 import pyarrow as pa
 from confluent_kafka import Message
 
-from quorumlog.admin.records.headers import UNREADABLE, headers_or_mark
+from quorumlog.admin.records.headers import UNREADABLE, all_headers_or_marks
 from quorumlog.registry.validation.framing import HEADERS
 
 from .arrays import columns_of, type_of
 from .decoding import Decoded, Decoder
 from .errors import Misfit
+from .flat_json import flat_columns
+from .json_values import all_objects
 from .kinds import Kind, check_width, grown, merged
 
 TIME_MAX_MS = 253_402_300_799_999  # the end of the year 9999
@@ -45,7 +47,7 @@ class Batch:
 
     def add(self, messages: Sequence[Message]) -> None:
         """Each record becomes a row of one of the two tables. Raises AdminError."""
-        headers = list(map(headers_or_mark, messages))
+        headers = all_headers_or_marks(messages)
         if self._add_plain(messages, headers):
             return
         records = [record for pair in zip(messages, headers, strict=True) if (record := self._decoded(*pair))]
@@ -56,7 +58,8 @@ class Batch:
             columns = self._fit(records)
         if records:
             kept, their_headers, values = zip(*records, strict=True)
-            self._keep(kept, their_headers, _times(kept), [one.schema for one in values], columns)
+            last = [[one.schema for one in values], [one.value() is None for one in kept]]
+            self._keep(kept, their_headers, _times(kept), columns, last)
         self._keep_misfits()
 
     def tables(self) -> tuple[pa.Table, pa.Table]:
@@ -73,14 +76,17 @@ class Batch:
         """The common case without a step in Python for each record: plain JSON that fits. If false, nothing was added."""
         if any(one is UNREADABLE or HEADERS["value"] in dict(one) for one in filter(None, headers)):
             return False
-        times = _times(messages)
-        if max(times) > TIME_MAX_MS or (values := self._decoder.plain(list(map(Message.value, messages)))) is None:
+        times, values = _times(messages), list(map(Message.value, messages))
+        if self._decoder.is_raw or max(times) > TIME_MAX_MS:
             return False
-        try:
-            columns = self._columns(self.kind, values)
-        except Misfit:
-            return False
-        self._keep(messages, headers, times, [None] * len(messages), columns)
+        if (columns := flat_columns(self.kind, values)) is None:
+            if (objects := all_objects(values)) is None:
+                return False
+            try:
+                columns = self._columns(self.kind, objects)
+            except Misfit:
+                return False
+        self._keep(messages, headers, times, columns, [pa.nulls(len(values), pa.string()), pa.repeat(False, len(values))])
         return True
 
     def _decoded(self, message: Message, headers: Any) -> _Record | None:
@@ -127,12 +133,12 @@ class Batch:
         return list(records)
 
     def _keep(
-        self, messages: Sequence[Message], headers: Sequence[Any], times: list[int], schemas: list[Any], columns: list[pa.Array]
+        self, messages: Sequence[Message], headers: Sequence[Any], times: list[int], columns: list[pa.Array], last: list[Any]
     ) -> None:
+        """`last` has the columns _schema and _tombstone."""
         moments = pa.array(times if min(times) >= 0 else [one if one >= 0 else None for one in times], pa.timestamp("ms", "UTC"))
-        tombstones = [one is None for one in map(Message.value, messages)]
         own = [*_places(messages), moments.cast(OF_RECORD.field("_timestamp").type), list(map(Message.key, messages))]
-        part = pa.record_batch([*own, [one or () for one in headers], schemas, tombstones], schema=OF_RECORD)
+        part = pa.record_batch([*own, _headers(headers), *last], schema=OF_RECORD)
         values = pa.StructArray.from_arrays(columns, fields=list(type_of(self.kind, OF_RECORD.names))) if columns else None
         self._parts.append((part, values))
         self.size += PART_BYTES + part.nbytes + sum(one.nbytes for one in columns)
@@ -141,7 +147,7 @@ class Batch:
         if not self._misfits:
             return
         messages, headers, reasons = zip(*self._misfits, strict=True)
-        contents = list(map(Message.key, messages)), [one or () for one in headers], list(map(Message.value, messages))
+        contents = list(map(Message.key, messages)), _headers(headers), list(map(Message.value, messages))
         texts = [one.encode(errors="backslashreplace").decode() for one in reasons]
         self._rejected.append(pa.record_batch([*_places(messages), _times(messages), *contents, texts], schema=OF_REJECTED))
         self.size += PART_BYTES + self._rejected[-1].nbytes
@@ -150,6 +156,13 @@ class Batch:
 
 def _places(messages: Sequence[Message]) -> tuple[list[Any], list[Any]]:
     return list(map(Message.partition, messages)), list(map(Message.offset, messages))
+
+
+def _headers(headers: Sequence[Any]) -> pa.Array:
+    kind = OF_RECORD.field("_headers").type
+    if any(headers):
+        return pa.array([one or () for one in headers], kind)
+    return pa.ListArray.from_arrays(pa.repeat(pa.scalar(0, pa.int32()), len(headers) + 1), pa.array([], kind.value_type))
 
 
 def _times(messages: Sequence[Message]) -> list[int]:

@@ -13,7 +13,7 @@ from quorumlog.registry.validation.framing import BY_GUID, BY_ID, HEADERS, NotFr
 
 from .avro import AvroReader
 from .errors import LakeError, Misfit, StoreFailure
-from .json_values import DECODER, JsonReader, loads
+from .json_values import JsonReader, loads
 from .kinds import Kind
 from .protobuf import ProtobufReader
 
@@ -42,7 +42,7 @@ class Decoder:
     """It contacts the registry when the first record names a schema. With `is_raw`, values stay bytes."""
 
     def __init__(self, registry: Callable[[], Registry], *, is_raw: bool = False) -> None:
-        self._registry, self._is_raw = cache(registry), is_raw
+        self._registry, self.is_raw = cache(registry), is_raw
         self._readers: dict[str, Reader] = {}
         self._unknown: dict[str, str] = {}
 
@@ -50,22 +50,11 @@ class Decoder:
         """Schemas can be imported with their ids later."""
         self._unknown.clear()
 
-    def plain(self, values: Sequence[Any]) -> list[dict[str, Any]] | None:
-        """The result of `decode` in half of its time, if each value is a JSON object in UTF-8 without blanks around it."""
-        if self._is_raw:
-            return None
-        try:
-            texts = list(map(bytes.decode, values))
-            records, ends = zip(*map(DECODER.raw_decode, texts), strict=True)
-        except (ValueError, TypeError, ArithmeticError, RecursionError):
-            return None
-        return list(records) if ends == tuple(map(len, texts)) and set(map(type, records)) == {dict} else None
-
     def decode(self, value: bytes | None, headers: Headers) -> Decoded:
         """Raises Misfit. Raises AdminError if the registry fails: that says nothing about the record."""
         if value is None:
             return Decoded({})
-        if self._is_raw:
+        if self.is_raw:
             return Decoded({"value": value}, RAW)
         header = dict(headers).get(HEADERS["value"]) if headers else None
         if not header and not (value and value[0] in (BY_ID, BY_GUID)):

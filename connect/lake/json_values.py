@@ -1,7 +1,7 @@
 """Records in JSON, with or without a JSON Schema."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from typing import Any, NoReturn
 from urllib.parse import unquote
@@ -24,6 +24,16 @@ DECODER = json.JSONDecoder(parse_float=Decimal, parse_constant=_no_constant)
 def loads(data: bytes) -> Any:
     """Raises ValueError, ArithmeticError or RecursionError."""
     return DECODER.decode(data.decode(json.detect_encoding(data)))
+
+
+def all_objects(values: Sequence[Any]) -> list[dict[str, Any]] | None:
+    """As `loads` in half of its time. None unless each value is an object in UTF-8 without blanks around it."""
+    try:
+        texts = list(map(bytes.decode, values))
+        objects, ends = zip(*map(DECODER.raw_decode, texts), strict=True)
+    except (ValueError, TypeError, ArithmeticError, RecursionError):
+        return None
+    return list(objects) if ends == tuple(map(len, texts)) and set(map(type, objects)) == {dict} else None
 
 
 class JsonReader:

@@ -57,18 +57,23 @@ class Reader:
             self._at_once = max(1, min(AT_ONCE_MAX, 4 * self._at_once, AT_ONCE_BYTES // (1 + max(map(len, messages)))))
         events = [one for one in messages if one.error() is not None] if any(map(Message.error, messages)) else []
         records = [one for one in messages if one.error() is None] if events else messages
-        topics = list(map(Message.topic, records))
-        for (topic, number), last in dict(
-            zip(zip(topics, map(Message.partition, records), strict=True), records, strict=True)
-        ).items():
-            position, epoch = self._positions[topic or ""], last.leader_epoch()
-            position.offsets[number or 0] = (last.offset() or 0) + 1
-            position.epochs[number or 0] = -1 if epoch is None else epoch
+        found = self._by_topic(records) if records else {}
+        for topic, some in found.items():
+            position = self._positions[topic]
+            for number, last in dict(zip(map(Message.partition, some), some, strict=True)).items():
+                epoch = last.leader_epoch()
+                position.offsets[number or 0] = (last.offset() or 0) + 1
+                position.epochs[number or 0] = -1 if epoch is None else epoch
         for event in events:
             self._on_event(event)
+        return found
+
+    def _by_topic(self, records: list[Message]) -> dict[str, list[Message]]:
+        if len(self._positions) == 1:
+            return dict.fromkeys(self._positions, records)
         found: dict[str, list[Message]] = defaultdict(list)
-        for topic, record in zip(topics, records, strict=True):
-            found[topic or ""].append(record)
+        for record in records:
+            found[record.topic() or ""].append(record)
         return found
 
     def _on_event(self, event: Message) -> None:

@@ -12,6 +12,7 @@ from quorumlog.connect.lake.decoding import Decoder
 from quorumlog.connect.lake.errors import LakeError, StoreFailure
 from quorumlog.connect.lake.parquet import ParquetLake
 from quorumlog.connect.lake.store import Store
+from tests.lake.scene import Scene
 
 
 @pytest.fixture
@@ -140,3 +141,11 @@ def test_a_compacted_topic(parquet, admin):
 def test_the_command_names_what_to_install(parquet, monkeypatch):
     monkeypatch.setattr("quorumlog.cli.capture.find_spec", lambda _name: None)
     assert "pip install '.[lake]'" in parquet.refusal()
+
+
+def test_several_topics_in_one_run(parquet):
+    other = Scene(parquet.cluster, parquet.directory, "parquet")
+    parquet.send(*({"n": number} for number in range(50)))
+    other.send(*({"m": number} for number in range(60)))
+    assert parquet.capture("--topic", other.topic)["rows"] == 110
+    assert (parquet.column("n"), other.column("m")) == (list(range(50)), list(range(60)))

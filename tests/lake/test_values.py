@@ -3,6 +3,7 @@
 import io
 import json
 import struct
+from contextlib import closing
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
 
@@ -10,6 +11,7 @@ import fastavro
 import pytest
 from google.protobuf.json_format import ParseDict
 from google.protobuf.message_factory import GetMessageClass
+from kafka import KafkaProducer
 
 from quorumlog.admin.schemas.registry import Registry, Unreachable
 from quorumlog.connect.lake.arrays import columns_of
@@ -245,3 +247,18 @@ def test_a_later_field_renames_no_column():
     fields = ["a", "A", "a_2", "A_2", "a 2"]
     assert [column_names(fields[:count])[-1] for count in range(1, 6)] == column_names(fields)
     assert len({name.lower() for name in column_names(fields)}) == 5
+
+
+def test_a_header_whose_name_is_not_utf_8(parquet):
+    parquet.send({"n": 1}, headers=[("a", b"1")])
+    with closing(KafkaProducer(bootstrap_servers=parquet.cluster.bootstrap_servers, enable_idempotence=False)) as producer:
+        producer.send(parquet.topic, b'{"n": 2}', headers=[(NotUtf8("a"), b"2")]).get(60)
+    parquet.send({"n": 3})
+    parquet.capture()
+    assert parquet.column("n") == [1, 3]
+    assert [(row["_value"], "not UTF-8" in row["_reason"]) for row in parquet.rejected()] == [(b'{"n": 2}', True)]
+
+
+class NotUtf8(str):
+    def encode(self, *_arguments):
+        return b"\xff"

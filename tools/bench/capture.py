@@ -1,5 +1,6 @@
 """Capture of order lines in JSON beside pyarrow alone, and its memory for a short and a long topic."""
 
+import gc
 import json
 import subprocess
 import sys
@@ -19,6 +20,7 @@ from pyiceberg.catalog import load_catalog
 
 from quorumlog.admin import Admin
 from quorumlog.admin.schemas.choice import registry_of
+from quorumlog.cli.main import NEW_OBJECTS_MAX
 from quorumlog.connect.lake.capture import Capture, Options
 from quorumlog.connect.lake.decoding import Decoder
 from quorumlog.connect.lake.iceberg import IcebergLake
@@ -36,6 +38,7 @@ atexit.register(lambda: print(re.search(r"VmHWM:\\s*(\\d+)", pathlib.Path("/proc
 @click.option("--records", default=1_000_000, help="Of the long topic. The short one has a tenth.")
 def command(records: int) -> None:
     """Rows per second into Parquet and Iceberg, beside pyarrow alone; the memory for a topic ten times as long."""
+    gc.set_threshold(NEW_OBJECTS_MAX)  # as the command does
     with LocalCluster(nodes=1) as cluster, tempfile.TemporaryDirectory() as name, Admin(cluster.bootstrap_servers) as admin:
         directory, topics = Path(name), {count: cluster.create_topic(partitions=3) for count in (records // 10, records)}
         for count, topic in topics.items():
