@@ -1,6 +1,7 @@
 """Apache Kafka as the source of a mirror."""
 
 import time
+from contextlib import suppress
 
 import pytest
 from confluent_kafka import Consumer, KafkaException
@@ -10,7 +11,7 @@ from quorumlog.testing import LocalCluster
 from tests.clients.cache import LackingError
 from tests.clients.kafka_peer import KafkaCluster
 from tests.clients.stage import eventually
-from tests.cluster.barriers import wait_for_markers
+from tests.cluster.barriers import wait_for_markers, wait_for_metadata
 from tests.docs.blocks import ROOT, follow
 from tests.events import create_topic
 from tests.machine import leave_out
@@ -20,7 +21,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.nightly, pytest
 
 TOPIC, PARTITIONS, RECORDS = "accounts", 3, 60
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": "500", "min.cleanable.dirty.ratio": "0.01", "min.insync.replicas": "2"}
-# From then on, neither cluster compacts: otherwise each would remove records at its own time.
+# From then on, neither cluster compacts: otherwise each would remove aborted records at its own time.
 FROZEN = {"min.compaction.lag.ms": "86400000"}
 
 
@@ -51,20 +52,21 @@ def test_the_tutorial_of_the_migration(kafka, new, tmp_path):
 
 
 class Writer:
-    """Transactions over all partitions, of which each third is aborted. Most keys recur."""
+    """Transactions over all partitions, of which each third is aborted."""
 
     def __init__(self, kafka):
-        self._producer, self._number = producer_of(kafka, **{"transactional.id": "writer", "compression.type": "lz4"}), 0
+        self._producer, self._number = producer_of(kafka, **{"transactional.id": "writer"}), 0
         self._producer.init_transactions(TIMEOUT_S)
 
-    def write(self, transactions):
+    def write(self, transactions, replaced=None):
+        """With a value in `replaced`, most records have it, under keys that recur. Other keys are unique."""
         for _ in range(transactions):
             self._number += 1
             is_aborted = self._number % 3 == 0
             self._producer.begin_transaction()
             for index in range(RECORDS):
-                key = f"{self._number}-{index}" if index % 10 == 0 else f"{index}"
-                self._producer.produce(TOPIC, "aborted" if is_aborted else f"{self._number}", key, headers={"index": f"{index}"})
+                key, value = (f"{index}", replaced) if replaced and index % 10 else (f"{self._number}-{index}", "unique")
+                self._producer.produce(TOPIC, "aborted" if is_aborted else value, key, headers={"index": f"{index}"})
             self._producer.flush(TIMEOUT_S)
             try:
                 (self._producer.abort_transaction if is_aborted else self._producer.commit_transaction)(TIMEOUT_S)
@@ -76,17 +78,20 @@ class Writer:
 def test_a_compacted_topic_with_aborted_transactions_is_mirrored_while_nodes_are_killed(kafka, new):
     create_topic(kafka.bootstrap_servers, TOPIC, partitions=PARTITIONS, config=COMPACTED)
     writer = Writer(kafka)
+    writer.write(6, replaced="replaced")
+    writer.write(1, replaced="kept")
 
     def is_compacted():
-        writer.write(3)
-        found = read(kafka, TOPIC)
-        return not any(value == b"1" and b"-" not in key for _, _, key, value, *_ in found)
+        """Each replica compacts by itself, and any of them may lead later."""
+        writer.write(1)
+        files = [file for node in kafka.node_ids for file in kafka.data_dir(node).glob(f"{TOPIC}-*/*.log")]
+        with suppress(FileNotFoundError):
+            return not any(b"replaced" in file.read_bytes() for file in files)
 
-    eventually(is_compacted, "Kafka has compacted the first transaction", TIMEOUT_S)
+    eventually(is_compacted, "Kafka has compacted each replica", TIMEOUT_S)
     run(kafka, "configs", "alter", "topic", TOPIC, *(f"--set={name}={value}" for name, value in FROZEN.items()))
-    for node in kafka.node_ids:  # this also ends a compaction that has begun
-        kafka.kill(node)
-        kafka.start(node)
+    wait_for_metadata(kafka.bootstrap_servers, is_kafka=True)
+    frozen_ms = time.time() * 1000
     create(new, "moving", kafka, "--topic", TOPIC, "--groups", "audit")
 
     for node in kafka.node_ids:
@@ -99,13 +104,17 @@ def test_a_compacted_topic_with_aborted_transactions_is_mirrored_while_nodes_are
         new.start(victim)
         kafka.start(node)
     wait_for_markers(kafka.bootstrap_servers, TOPIC, PARTITIONS)
-    committed, everything = read(kafka, TOPIC), read(kafka, TOPIC, "read_uncommitted")
-    assert {one[3] for one in everything} - {one[3] for one in committed} >= {b"aborted"}
+
+    def uncompacted(cluster):
+        return [one for one in read(cluster, TOPIC, "read_uncommitted") if one[4][1] > frozen_ms]
+
+    committed, everything = read(kafka, TOPIC), uncompacted(kafka)
+    assert {one[3] for one in committed} == {b"kept", b"unique"} and b"aborted" in {one[3] for one in everything}
     before = consume(kafka, len(committed) // 2)
 
     assert data(new, "mirror", "promote", "moving")["may_be_missing"] == []
     assert read(new, TOPIC) == committed
-    assert read(new, TOPIC, "read_uncommitted") == everything
+    assert uncompacted(new) == everything
     after = consume(new, len(committed) - len(before))
     assert sorted(before + after) == [one[:2] for one in committed]
     Writer(new).write(1)
