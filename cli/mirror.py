@@ -121,6 +121,12 @@ def status(name: str | None, bootstrap_servers: Servers, output: str) -> None:
 @mirror.command()
 @name_argument
 @source_options
+@click.option("--add-topic", "added_topics", multiple=True, metavar="NAME", help="Also copy this topic. Repeatable.")
+@click.option("--remove-topic", "removed_topics", multiple=True, metavar="NAME", help="Undo a --topic. Repeatable.")
+@click.option("--topics", "topics_pattern", metavar="REGEX", help="Replace the pattern of topics; '' for none.")
+@click.option("--groups", "groups_pattern", metavar="REGEX", help="Replace the pattern of groups; '' for none.")
+@click.option("--schemas/--no-schemas", default=None, help="Whether to copy the schemas.")
+@click.option("--acls/--no-acls", default=None, help="Whether to copy the ACLs.")
 @throttle_option
 @click.option("--no-throttle", is_flag=True, help="Remove the throttle.")
 @bootstrap_option
@@ -134,20 +140,23 @@ def alter(
     no_throttle: bool,
     bootstrap_servers: Servers,
     output: str,
+    **selection: Any,
 ) -> None:
-    """Change the throttle, or replace the source's addresses and credentials together.
+    """Change what a mirror copies, its throttle, or the source's addresses and credentials together.
 
-    Example: quorumlog mirror alter move --source-config new-password.properties
+    \b
+    quorumlog mirror alter move --source-config new-password.properties
+    quorumlog mirror alter move --remove-topic carts --no-acls
+
+    A topic that is not selected any more remains mirrored until you delete it in this cluster.
     """
     if throttle and no_throttle:
         raise click.UsageError("give --throttle or --no-throttle, not both")
-    if not (source or source_config or throttle or no_throttle):
-        raise click.UsageError("give --source, --source-config, --throttle or --no-throttle")
-    admin = admin_of(bootstrap_servers)
-    if source or source_config:
-        control.reconnect(admin, name, _source(source, source_config))
-    if throttle or no_throttle:
-        control.throttle(admin, name, throttle or 0)
+    wanted = control.Alteration(**selection, throttle_bytes_per_s=0 if no_throttle else throttle)
+    other = _source(source, source_config) if source or source_config else None
+    if other is None and wanted == control.Alteration():
+        raise click.UsageError("give an option that says what to change")
+    control.alter(admin_of(bootstrap_servers), name, wanted, other)
     _print_result(name, "changed", output)
 
 

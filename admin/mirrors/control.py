@@ -1,8 +1,12 @@
 """Creates, changes and deletes mirrors. Each function raises AdminError."""
 
+from collections.abc import Sequence
+from dataclasses import dataclass
+
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, InvalidInput, Unavailable
 from quorumlog.admin.patience import poll
+from quorumlog.admin.settings.properties import as_text
 from quorumlog.admin.transport import in_parallel
 from quorumlog.admin.wording import some_of
 
@@ -12,6 +16,22 @@ from .status import ENDED, PAUSED, RUNNING, Status, mirror_names, read_status, r
 
 POLL_S = 0.1
 START_TIMEOUT_S = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class Alteration:
+    """None changes nothing. An empty pattern selects nothing, and a throttle of 0 is no limit.
+
+    A topic that is mirrored remains so until it is deleted here, also if it is not selected any more.
+    """
+
+    added_topics: Sequence[str] = ()
+    removed_topics: Sequence[str] = ()
+    topics_pattern: str | None = None
+    groups_pattern: str | None = None
+    acls: bool | None = None
+    schemas: bool | None = None
+    throttle_bytes_per_s: int | None = None
 
 
 def create(admin: Admin, source: Admin, plan: Plan, *, truncate: bool = False) -> Status:
@@ -54,18 +74,27 @@ def resume(admin: Admin, name: str, *, retry_stopped: bool = False) -> None:
     _set_state(admin, name, RUNNING)
 
 
-def reconnect(admin: Admin, name: str, source: Admin) -> None:
-    """Replace the addresses and the credentials of the source, if they work from here."""
+def alter(admin: Admin, name: str, wanted: Alteration, source: Admin | None = None) -> None:
+    """Make all changes or none. The addresses and the credentials of `source` replace the old ones, if they work from here."""
     require(admin, name)
-    settings = connection_settings(source.servers)
-    source.metadata(())
-    admin.configs.alter(resource_of(name), settings)
-
-
-def throttle(admin: Admin, name: str, bytes_per_s: int) -> None:
-    """Limit what each node copies. 0 removes the limit."""
-    require(admin, name)
-    admin.configs.alter(resource_of(name), {"throttle.bytes.per.second": bytes_per_s})
+    resource = resource_of(name)
+    named = [one for one in (admin.configs.describe(resource, ["topics"])["topics"].value or "").split(",") if one]
+    if strangers := [one for one in wanted.removed_topics if one not in named]:
+        raise InvalidInput(f"mirror {name!r} does not name the topic {strangers[0]!r}; it names {some_of(named) or 'none'}")
+    topics = [one for one in dict.fromkeys([*named, *wanted.added_topics]) if one not in wanted.removed_topics]
+    settings = {
+        "topics": None if topics == named else topics,
+        "topics.pattern": wanted.topics_pattern,
+        "groups.pattern": wanted.groups_pattern,
+        "acls": wanted.acls,
+        "schemas": wanted.schemas,
+        "throttle.bytes.per.second": wanted.throttle_bytes_per_s,
+    }
+    changes: dict[str, str | None] = {key: as_text(value) or None for key, value in settings.items() if value is not None}
+    if source is not None:
+        changes |= connection_settings(source.servers)
+        source.metadata(())
+    admin.configs.alter(resource, changes)
 
 
 def check_deletion(admin: Admin, name: str) -> None:

@@ -16,6 +16,7 @@ from .status import ENDED, PAUSED, Copy, Status, read_status, resource_of, statu
 
 POLL_S = 0.2
 REPORT_S = 5.0
+UNSELECT = "if the source cannot provide something, `quorumlog mirror alter` removes it from the mirror"
 STILL_WRITTEN = "the source still receives records: stop its producers"
 
 
@@ -36,6 +37,7 @@ def obstacles(status: Status) -> list[str]:
         *(["the mirror is paused"] if status.state == PAUSED else []),
         *status.stops(),
         *status.troubles(),
+        *[UNSELECT] * bool(status.problems),
         *about_partitions([one.place for one in status.partitions if one.source_end < 0], "without contact to the source"),
         *about_partitions(behind, f"behind the source by {status.lag_records} offsets"),
     ]

@@ -180,6 +180,21 @@ def test_a_topic_with_delays_is_refused_before_anything_is_deleted(old, new):
     assert values(new, "later") == [(0, "mine")]
 
 
+def test_a_topic_that_the_source_has_deleted_is_removed_so_that_the_rest_can_be_promoted(old, new):
+    for topic in ("gone", "added"):
+        write(old, old.create_topic(topic), "a")
+    create(new, "less", old, "--topic", "gone", "--groups", ".*")
+    old.delete_topic("gone")
+    eventually(
+        lambda: "`quorumlog mirror alter`" in run(new, "mirror", "promote", "less", "--dry-run").output, "a hint", TIMEOUT_S
+    )
+    run(new, "topics", "delete", "gone", "--yes")
+    assert "it names gone" in run(new, "mirror", "alter", "less", "--remove-topic", "typo", status=1).output
+    run(new, "mirror", "alter", "less", status=2)
+    run(new, "mirror", "alter", "less", "--remove-topic", "gone", "--add-topic", "added", "--groups", "", "--no-acls")
+    assert [one["topic"] for one in data(new, "mirror", "promote", "less")["partitions"]] == ["added"]
+
+
 def test_a_throttle_is_set_and_removed(old, new):
     create(new, "limited", old, "--topics", "none-yet", "--throttle", "2MB")
     with Admin(new.bootstrap_servers) as admin:

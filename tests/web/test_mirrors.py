@@ -15,7 +15,8 @@ def mirrored():
         create(new, "standby", old, "--topic", "orders")
         wait_for(new, "standby", high_watermark=2)
         old.delete_topic("orders")
-        wait_for(new, "standby", state="stopped")
+        old.create_topic("orders")
+        wait_for(new, "standby", state="stopped", reason="the source has deleted the topic orders, and created it again")
         yield new
 
 
