@@ -229,12 +229,12 @@ class MirrorIsAPrefix(Invariant):
         self._acknowledged.append((place, batch, offset))
 
     def check_stop(self, place: Place, reason: str) -> None:
-        """The source must have replaced the topic, lost a copied record, or removed something that the mirror needs."""
+        """The source must have replaced the topic, lost a copied record, or deleted one that is not copied yet."""
         logs, mirrored = self._source.of(place), self._present()[place]
         if len(logs) > 1 or logs[0].key not in self._source.model.states or mirrored.ledger.key in self._model.excused:
             return
         (log,), end = logs, mirrored.ledger.end
-        if not (log.start > end or log.has_lost(mirrored.furthest) or _has_removed_ending(log, end)):
+        if not (log.start > end or log.has_lost(mirrored.furthest)):
             raise Violation("stops-have-a-cause", f"{mirrored} ends at {end}, the source starts at {log.start}: {reason}")
 
     def check_group_offset(self, place: Place, offset: int, at_source: int) -> None:
@@ -282,20 +282,6 @@ class MirrorIsAPrefix(Invariant):
 
 def _is_filler(header: BatchHeader) -> bool:
     return not header.record_count and header.producer_id < 0 and not header.is_control
-
-
-def _has_removed_ending(log: SourceLog, end: int) -> bool:
-    """Whether a compaction has removed the marker, from `end` on, of a transaction that has records before `end`."""
-    (history, *_), open_ones = log.histories, set()
-    for header in history:
-        if header.is_control and header.producer_id in open_ones:
-            open_ones.remove(header.producer_id)
-            is_gone = id_of(header) in log.removed or any(not form.record_count for form in log.forms[id_of(header)])
-            if header.base_offset >= end and is_gone:
-                return True
-        elif header.is_transactional and not header.is_control and header.base_offset < end:
-            open_ones.add(header.producer_id)
-    return False
 
 
 class _KeepsLastOutsideTransactions(CompactionKeepsLast):
