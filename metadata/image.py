@@ -180,6 +180,11 @@ class Mirrored:
     source_id: UUID  # of the topic there; zero if that cluster has no topic ids
     ended: tuple[int, ...] = ()  # sorted; partitions that take producers again
     stops: tuple[MirrorStop, ...] = ()  # sorted; partitions that have diverged from the source
+    caught_up_ms: tuple[int, ...] = ()  # by partition, of compacted topics: a time whose records the copy has
+
+    def caught_up_at(self, partition: int) -> int:
+        """0 if it is not known."""
+        return self.caught_up_ms[partition] if partition < len(self.caught_up_ms) else 0
 
 
 @dataclass(frozen=True, slots=True)

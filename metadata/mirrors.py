@@ -5,10 +5,11 @@ from dataclasses import replace
 from uuid import UUID
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import NO_TOPIC_ID
 
 from .configs.alter import checked
 from .configs.mirror import ENDED, RUNNING, mirror_config, state_of
-from .configs.setting import setting_named, split_list
+from .configs.setting import SettingType, setting_named, split_list
 from .configs.topic import TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
 from .image import Image, Mirrored, MirrorStop
@@ -19,10 +20,21 @@ from .topics import USE_DEFAULT, Partitions, create_topics
 REASON_LENGTH_MAX = 500
 
 
+def followed_value(key: str, value: str) -> str | None:
+    """A setting of the source, as it is kept here; None if it has no counterpart. Raises INVALID_CONFIG.
+
+    Redpanda describes each limit that is switched off as -1.
+    """
+    setting = TOPIC_SETTINGS[key]
+    if value == "-1" and setting.least >= 0:
+        return str(setting.most) if setting.type is SettingType.LONG else None
+    return checked(setting, value)
+
+
 def is_followed(image: Image, request: MirrorTopic) -> bool:
     """Whether the request would change nothing."""
     mirrored = image.mirrored.get(request.name)
-    if mirrored is None or (mirrored.mirror, mirrored.source_id) != (request.mirror, request.source_id):
+    if mirrored is None or mirrored.mirror != request.mirror or request.source_id not in (mirrored.source_id, NO_TOPIC_ID):
         return False
     has_settings = all(_held(image, request.name, entry.key) == entry.value for entry in request.configs)
     return has_settings and len(image.topics[request.name].partitions) == request.partitions
@@ -39,8 +51,10 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
         (created,) = create_topics(draft, CreateTopics((NewTopic(name, request.partitions, USE_DEFAULT),)), new_uuid).topics
         if created.error_code is not ErrorCode.none:
             raise ClusterError(created.error_code, created.error_message or created.error_code.name)
-    if name not in draft.image.mirrored:
-        draft.add(MirroredRecord(draft.image.topics[name].topic_id, Mirrored(request.mirror, request.source_id)))
+    old = draft.image.mirrored.get(name)
+    if old is None or old.source_id == NO_TOPIC_ID != request.source_id:  # the upgrade to Kafka 2.8 gives topics their ids
+        new = replace(old or Mirrored(request.mirror, NO_TOPIC_ID), source_id=request.source_id)
+        draft.add(MirroredRecord(draft.image.topics[name].topic_id, new))
     for entry in request.configs:
         value = checked(setting_named(TOPIC_SETTINGS, entry.key, kind=ResourceKind.TOPIC), entry.value)
         if value != _held(draft.image, name, entry.key):
@@ -57,7 +71,7 @@ def _check_owned(image: Image, request: MirrorTopic) -> None:
             raise _refused("a topic of this name exists here, and is not mirrored")
     elif mirrored.mirror != request.mirror:
         raise _refused(f"it belongs to mirror {mirrored.mirror}")
-    elif mirrored.source_id != request.source_id:
+    elif NO_TOPIC_ID != mirrored.source_id != request.source_id != NO_TOPIC_ID:
         raise _refused("the source has created it again; delete it here to copy the new one")
 
 
@@ -78,14 +92,17 @@ def on_report(draft: Draft, request: ReportMirrored) -> Done:
         return Done()
     states, ended = draft.image.topics[name].partitions, set(old.ended)
     stops = {stop.partition: stop for stop in old.stops}
+    times = [old.caught_up_at(partition) for partition in range(len(states))]
     for report in request.partitions:
         if report.partition not in states or states[report.partition].leader_epoch != report.leader_epoch:
             continue
         if report.stop is not None:
             stops.setdefault(report.partition, MirrorStop(report.partition, report.stop[:REASON_LENGTH_MAX]))
-        elif state_of(draft.image, old.mirror) == ENDED:
+        times[report.partition] = report.caught_up_ms or times[report.partition]
+        if report.has_ended and state_of(draft.image, old.mirror) == ENDED:
             ended.add(report.partition)
     new = replace(old, ended=tuple(sorted(ended)), stops=tuple(stop for _, stop in sorted(stops.items())))
+    new = replace(new, caught_up_ms=tuple(times) if any(times) else ())
     if new != old:
         draft.add(MirroredRecord(request.topic_id, None if len(ended) == len(states) else new))
     return Done()

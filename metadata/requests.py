@@ -432,7 +432,9 @@ class MirrorTopic:
 class MirrorReport:
     partition: int
     leader_epoch: LeaderEpoch
-    stop: str | None  # why it has diverged; None: the batches that end its mirror are committed
+    stop: str | None = None  # why it has diverged
+    caught_up_ms: int = 0  # see `Mirrored`; 0: as before
+    has_ended: bool = False  # the batches that end its mirror are committed
 
 
 @dataclass(frozen=True, slots=True)

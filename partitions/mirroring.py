@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from functools import cached_property
 
 from quorumlog.host.ports import Buffer
-from quorumlog.wire.batches import DELETE_HORIZON, HEADER_SIZE, BatchHeader, check_crc, read_header
+from quorumlog.wire.batches import DELETE_HORIZON, HEADER_SIZE, BatchHeader, OldFormat, check_crc, read_header
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.markers import Marker, build_marker
 from quorumlog.wire.records.rewriting import filler
@@ -22,12 +22,17 @@ from .schedules.entries import is_entry
 FILLER_OFFSETS_MAX = 1 << 30
 HOLE_MAX = 1 << 42  # each filler of that size takes a segment
 ABSENCE_MS_MIN = 3_600_000  # with a shorter delete.retention.ms, every first copy would count as too slow
+ABSENCE_IN_TRANSACTION_MS_MIN = 60_000  # a missed abort is worse than a missed deletion: the next commit shows its records
 
 Placed = tuple[BatchHeader, Buffer]  # the header has the offset that the batch gets
 
 
 class Stopped(Exception):
     """The source does not continue the copy. The cause remains visible, so each leader finds it again."""
+
+
+class Lacking(Stopped):
+    """The source lacks what was copied. For a few seconds that is normal: its broker may be a new leader, or a deposed one."""
 
 
 class Diverged(Stopped):
@@ -37,12 +42,13 @@ class Diverged(Stopped):
 class Copy:
     """Lives for one leader epoch of a mirrored partition."""
 
-    def __init__(self, partition: Partition, wall_ms: int) -> None:
+    def __init__(self, partition: Partition, caught_up_ms: int) -> None:
+        """`caught_up_ms`: the log has all that the source had at this time. For an empty log, it is the present."""
         self._partition = partition
         self._is_compared = False
         self.source_start: Offset = 0
         self.source_end: Offset = -1  # its high watermark; -1: not known
-        self.caught_up_ms = wall_ms if partition.log_end_offset == 0 else min(wall_ms, partition.log.active.written_ms)
+        self.caught_up_ms = caught_up_ms
         self._goal = 0, self.caught_up_ms  # the source's end at a time; when it is reached, that time is `caught_up_ms`
 
     @property
@@ -51,6 +57,11 @@ class Copy:
         if self._to_compare is not None:
             return max(self._to_compare.base_offset, self.source_start)
         return max(self._partition.log_end_offset, self.source_start if self._is_blank else 0)
+
+    @property
+    def is_compared(self) -> bool:
+        """Whether the source has been found to continue this log, since the last `doubt`."""
+        return self._is_compared
 
     def doubt(self) -> None:
         """The source may have truncated its log: the next fetch begins with the last batch that was copied."""
@@ -63,15 +74,19 @@ class Copy:
         if source_start > end and not self._is_blank:
             raise Stopped(f"the source has deleted the offsets {end} to {source_start - 1} before they were copied")
         if self.fetch_offset == refused:
-            raise Stopped(f"the source's log ends before offset {refused}: it was truncated, or created again")
+            raise Lacking(f"the source's log ends before offset {refused}: it was truncated, or created again")
 
     def take(self, records: Buffer, *, start: Offset, end: Offset, now: float, wall_ms: int) -> Appended | None:
         """The response to a fetch at `fetch_offset`. Raises Stopped, BatchError and ClusterError, and then appends nothing."""
-        batches, partition = list(_whole_batches(records)), self._partition
+        try:
+            batches, partition = list(_whole_batches(records)), self._partition
+        except OldFormat as error:
+            raise Stopped(f"the source has records of Kafka 0.10 or earlier: {error}") from error
         if (last := self._to_compare) is not None:
-            if not batches:
+            if not batches:  # the response may have had no room
+                self.source_end = end
                 if end <= last.last_offset:
-                    raise Stopped(f"the source's log ends at offset {end}, and the copy at {partition.log_end_offset}")
+                    raise Lacking(f"the source's log ends at offset {end}, and the copy at {partition.log_end_offset}")
                 return None
             self._compare(last, batches[0][0])
         self.source_start = max(start, self.source_start)
@@ -82,9 +97,14 @@ class Copy:
         appended = partition.appender.append_copies(run, now=now, wall_ms=wall_ms) if run else None
         self._last, self._is_compared = last, True
         self._note_end(end, wall_ms)
+        self.follow_start(start)
+        return appended
+
+    def follow_start(self, start: Offset) -> None:
+        """Delete the committed records that the source has deleted."""
+        partition = self._partition
         if (new_start := min(start, partition.high_watermark)) > partition.log.start_offset:
             partition.log.raise_start(new_start)
-        return appended
 
     def end(self, *, now: float, wall_ms: int) -> Appended:
         """Abort the open transactions, and let all replicas forget the source's producers. Raises ClusterError."""
@@ -138,21 +158,22 @@ class Copy:
         for header, batch in batches:
             if header.next_offset <= offset:
                 continue
+            if header.base_offset > offset or (_is_rewritten(header) and self._partition.is_compacted):
+                self._check_absence(wall_ms)
             if _is_filler(header):
                 yield from _fillers(offset, header.next_offset)
             elif header.base_offset < offset:
                 raise Diverged(f"a batch of the source spans offset {offset}, at which the copy ends: it was truncated")
             else:
-                if header.base_offset > offset:
-                    self._check_absence(wall_ms)
-                    yield from _fillers(offset, header.base_offset)
+                yield from _fillers(offset, header.base_offset)
                 yield header, batch
             offset = header.next_offset
 
     def _check_absence(self, wall_ms: int) -> None:
-        """A hole may have contained the deletion of a copied record, or the marker of a copied transaction."""
+        """Compaction may have removed the deletion of a copied record, or the marker of a copied transaction."""
         retention_ms = self._partition.config.delete_retention_ms
-        if not self._is_blank and wall_ms - self.caught_up_ms > max(retention_ms, ABSENCE_MS_MIN):
+        least_ms = ABSENCE_IN_TRANSACTION_MS_MIN if len(self._partition.log.producers.transactions) else ABSENCE_MS_MIN
+        if not self._is_blank and wall_ms - self.caught_up_ms > max(retention_ms, least_ms):
             raise Diverged("the copy has lagged for longer than delete.retention.ms, and the source may have removed deletions")
 
     def _note_end(self, end: Offset, wall_ms: int) -> None:

@@ -680,14 +680,18 @@ class MirrorTopic(_message.Message):
     def __init__(self, mirror: _Optional[str] = ..., name: _Optional[str] = ..., source_id: _Optional[bytes] = ..., partitions: _Optional[int] = ..., configs: _Optional[_Iterable[_Union[ConfigEntry, _Mapping]]] = ...) -> None: ...
 
 class MirrorReport(_message.Message):
-    __slots__ = ("partition", "leader_epoch", "stop")
+    __slots__ = ("partition", "leader_epoch", "stop", "caught_up_ms", "has_ended")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     STOP_FIELD_NUMBER: _ClassVar[int]
+    CAUGHT_UP_MS_FIELD_NUMBER: _ClassVar[int]
+    HAS_ENDED_FIELD_NUMBER: _ClassVar[int]
     partition: int
     leader_epoch: int
     stop: str
-    def __init__(self, partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., stop: _Optional[str] = ...) -> None: ...
+    caught_up_ms: int
+    has_ended: bool
+    def __init__(self, partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., stop: _Optional[str] = ..., caught_up_ms: _Optional[int] = ..., has_ended: _Optional[bool] = ...) -> None: ...
 
 class ReportMirrored(_message.Message):
     __slots__ = ("topic_id", "partitions")

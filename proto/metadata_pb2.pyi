@@ -359,16 +359,18 @@ class MirrorStop(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class Mirrored(_message.Message):
-    __slots__ = ("mirror", "source_id", "ended", "stops")
+    __slots__ = ("mirror", "source_id", "ended", "stops", "caught_up_ms")
     MIRROR_FIELD_NUMBER: _ClassVar[int]
     SOURCE_ID_FIELD_NUMBER: _ClassVar[int]
     ENDED_FIELD_NUMBER: _ClassVar[int]
     STOPS_FIELD_NUMBER: _ClassVar[int]
+    CAUGHT_UP_MS_FIELD_NUMBER: _ClassVar[int]
     mirror: str
     source_id: bytes
     ended: _containers.RepeatedScalarFieldContainer[int]
     stops: _containers.RepeatedCompositeFieldContainer[MirrorStop]
-    def __init__(self, mirror: _Optional[str] = ..., source_id: _Optional[bytes] = ..., ended: _Optional[_Iterable[int]] = ..., stops: _Optional[_Iterable[_Union[MirrorStop, _Mapping]]] = ...) -> None: ...
+    caught_up_ms: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, mirror: _Optional[str] = ..., source_id: _Optional[bytes] = ..., ended: _Optional[_Iterable[int]] = ..., stops: _Optional[_Iterable[_Union[MirrorStop, _Mapping]]] = ..., caught_up_ms: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class MirroredRecord(_message.Message):
     __slots__ = ("topic_id", "mirrored")

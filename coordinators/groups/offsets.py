@@ -27,6 +27,7 @@ RETENTION: Key = ("offsets", "retention")
 EXPIRED_MAX = 2_000  # offsets that are taken out of one step, so that others are served in between
 CHECKED_MAX = 50_000
 BETWEEN_STEPS_S = 0.02
+COPIED = -2  # as the stored leader epoch of an offset that a mirror has written; clients get -1
 RENEWED_AFTER_MS = 3_600_000  # a copied offset that stays the same is written again, so that it does not expire
 GROUP_ID_NOT_FOUND_VERSION = 9  # of OffsetCommit: ILLEGAL_GENERATION before
 TOPIC_IDS_VERSION = 10  # of OffsetCommit and OffsetFetch: topics by id, no longer by name
@@ -165,7 +166,7 @@ class Offsets:
         if group is None or (group.is_empty and not isinstance(group, ShareGroup)):
             for topic, partition, offset, metadata in offsets:
                 stored = held.get(topic, {}).get(partition)
-                copied = CommittedOffset(offset, -1, metadata, wall_ms, -1)
+                copied = CommittedOffset(offset, COPIED, metadata, wall_ms, -1)
                 if stored is None or _replaces(copied, _committed(stored)):
                     self._context.journal.log(OffsetCommit(group_id, topic, partition, copied))
         self._context.journal.reply(waiter, {})
@@ -401,7 +402,7 @@ class Offsets:
 
 
 def _replaces(copied: CommittedOffset, held: CommittedOffset) -> bool:
-    if held.leader_epoch >= 0:  # a consumer has committed it here
+    if held.leader_epoch != COPIED:  # a consumer has committed it here
         return copied.offset > held.offset
     is_old = copied.commit_timestamp_ms - held.commit_timestamp_ms > RENEWED_AFTER_MS
     return is_old or (copied.offset, copied.metadata) != (held.offset, held.metadata)
@@ -439,7 +440,7 @@ def _offset_body(partition: int, stored: Stored | None, *, is_unstable: bool = F
     found: tuple[int, int, str] = (-1, -1, "")
     if stored is not None and not is_unstable:
         offset = _committed(stored)
-        found = (offset.offset, offset.leader_epoch, offset.metadata)
+        found = (offset.offset, -1 if offset.leader_epoch == COPIED else offset.leader_epoch, offset.metadata)
     return {
         "partition_index": partition,
         "committed_offset": found[0],

@@ -121,7 +121,7 @@ def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
     if (state_of(before, mirror), state_of(draft.image, mirror)) == (PAUSED, RUNNING):
         for topic in topics_of(before, mirror):
             if (mirrored := before.mirrored[topic]).stops:
-                draft.add(MirroredRecord(before.topics[topic].topic_id, replace(mirrored, stops=())))
+                draft.add(MirroredRecord(before.topics[topic].topic_id, replace(mirrored, stops=(), caught_up_ms=())))
 
 
 def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) -> None:

@@ -26,6 +26,7 @@ def why_unusable(image: Image, topic: str, broker_defaults: Mapping[str, str]) -
         "it is compacted, so that one letter would replace another": config.is_compacted,
         "it deduplicates, so that letters would be dropped": config.quorumlog_dedup_window_ms > 0,
         "it takes delayed records, so that letters could be parked": config.quorumlog_delay_enable,
+        "it is mirrored, so that it takes no records": topic in image.mirrored,
     }
     return next((problem for problem, applies in problems.items() if applies), None)
 

@@ -2,8 +2,10 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from typing import Any
+
+from immutables import Map
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.regex import compiled
@@ -123,6 +125,12 @@ def state_of(image: Image, mirror: str) -> str | None:
 
 def topics_of(image: Image, mirror: str) -> list[str]:
     return sorted(topic for topic, mirrored in image.mirrored.items() if mirrored.mirror == mirror)
+
+
+def with_ended_mirrors(image: Image) -> Image:
+    """For a back-up, which must have no secret. A restored log may have gaps and aborts, so no mirror could continue it."""
+    ended = {name: Map({SERVERS: given[SERVERS], STATE: ENDED}) for name, given in image.mirror_configs.items()}
+    return replace(image, mirror_configs=Map(ended))
 
 
 def check_mirror_config(before: Image, image: Image, name: str, keys: Iterable[str]) -> None:

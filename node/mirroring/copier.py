@@ -17,7 +17,7 @@ from typing import Any
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.mirror import MirrorConfig
 from quorumlog.metadata.image import Endpoint
-from quorumlog.partitions.mirroring import Stopped
+from quorumlog.partitions.mirroring import Lacking, Stopped
 from quorumlog.wire.client.conversation import Request
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
@@ -171,9 +171,10 @@ class Copier:
     def _append(self, one: LedCopy, fetched: Struct) -> None:
         partition, clock, records = one.partition, self._parts.clock, fetched.records or b""
         check(fetched.error_code, str(partition.tp))
-        if records and not self._parts.space.take(len(records)):
-            raise ClusterError(ErrorCode.kafka_storage_error, f"the disk of node {partition.node_id} is full")
         start, end = fetched.log_start_offset, fetched.high_watermark
+        if records and not self._parts.space.take(len(records)):
+            one.copy.follow_start(start)  # nothing else deletes records of a copy
+            raise ClusterError(ErrorCode.kafka_storage_error, f"the disk of node {partition.node_id} is full")
         appended = one.copy.take(records, start=start, end=end, now=clock.now(), wall_ms=clock.wall_ms())
         if appended is not None:
             one.awaited_offset = appended.base_offset
@@ -207,7 +208,7 @@ def _route_of(one: LedCopy, topic: Struct | None, partition: Struct | None, sour
     """Raises SourceError and Stopped."""
     tp = one.partition.tp
     if topic is None or topic.error_code == ErrorCode.unknown_topic_or_partition:
-        raise Stopped(f"the source has no topic {tp.topic} any more")
+        raise Lacking(f"the source has no topic {tp.topic} any more")
     check(topic.error_code, f"topic {tp.topic}")
     if NO_TOPIC_ID != one.source_id != topic.topic_id != NO_TOPIC_ID:
         raise Stopped(f"the source has deleted the topic {tp.topic}, and created it again")

@@ -5,8 +5,9 @@ from typing import Any, NamedTuple
 
 from quorumlog.host.ports import Clock
 from quorumlog.metadata.image import Endpoint, Mirrored
+from quorumlog.metadata.requests import MirrorReport
 from quorumlog.partitions.log.scan import DamagedBatch
-from quorumlog.partitions.mirroring import Copy, Diverged, Stopped
+from quorumlog.partitions.mirroring import ABSENCE_IN_TRANSACTION_MS_MIN, Copy, Diverged, Lacking, Stopped
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.errors import ClusterError
@@ -18,6 +19,7 @@ logger = logging.getLogger(__name__)
 
 FAILURES = (SourceError, Stopped, ClusterError, BatchError, DamagedBatch)
 RETRY_S, STOPPED_RETRY_S = 0.25, 2.0
+LACKING_S = 10.0  # for so long a source that lacks what was copied counts as failing
 FRESH_S = 3.0  # a copy that had everything so recently has no lag
 
 
@@ -34,7 +36,8 @@ class LedCopy:
     def __init__(self, partition: Partition, mirrored: Mirrored, clock: Clock) -> None:
         self.partition, self.leader_epoch, self._clock = partition, partition.leader_epoch, clock
         self.mirror, self.source_id = mirrored.mirror, mirrored.source_id
-        self.copy = Copy(partition, clock.wall_ms())
+        self._recorded_ms = mirrored.caught_up_at(partition.tp.partition)
+        self.copy = Copy(partition, self._recorded_ms if self._recorded_ms and partition.log_end_offset else clock.wall_ms())
         self.route: Route | None = None
         self.stop: str | None = None  # as the controller has recorded it
         self.divergence: str | None = None  # found here, and not recorded yet
@@ -42,6 +45,7 @@ class LedCopy:
         self.ended_at: Offset | None = None  # the offset behind the batches that end the mirror
         self._failure: tuple[str, str] | None = None  # a state and its reason
         self._retry_at = 0.0
+        self._lacking_since: float | None = None
         self._checked_at: float | None = None
         self._led_since_ms = clock.wall_ms()
 
@@ -69,7 +73,10 @@ class LedCopy:
             self.copy.doubt()
         self.route = route
 
-    def on_recorded(self, stop: str | None) -> None:
+    def on_recorded(self, mirrored: Mirrored) -> None:
+        index = self.partition.tp.partition
+        stop = next((one.reason for one in mirrored.stops if one.partition == index), None)
+        self._recorded_ms = mirrored.caught_up_at(index)
         if self.stop is not None and stop is None:  # an operator has resumed the mirror, and accepts what may be missing
             self._failure = None
             self.copy.caught_up_ms = self._clock.wall_ms()
@@ -77,16 +84,32 @@ class LedCopy:
             self.divergence = None
         self.stop = stop
 
+    def report(self, *, has_ended: bool) -> MirrorReport | None:
+        """What the controller has not recorded. The next leader of a compacted copy must know how long it has lagged."""
+        partition, caught_up_ms = self.partition, self.copy.caught_up_ms
+        interval_ms = max(partition.config.delete_retention_ms, ABSENCE_IN_TRANSACTION_MS_MIN) // 4
+        is_newer = partition.is_compacted and self.is_copying and caught_up_ms - self._recorded_ms > interval_ms
+        if not (has_ended or is_newer or self.divergence):
+            return None
+        return MirrorReport(
+            partition.tp.partition, self.leader_epoch, self.divergence, caught_up_ms if is_newer else 0, has_ended
+        )
+
     def on_fetched(self, requested_at: float) -> None:
+        if not self.copy.is_compared:
+            return
         if self._failure is not None:
             logger.info("mirror %s: %s is copied again", self.mirror, self.partition.tp)
-        self._failure, self._checked_at = None, requested_at
+        self._failure, self._lacking_since, self._checked_at = None, None, requested_at
 
     def fail(self, error: Exception) -> None:
         """Note one of FAILURES. The partition is tried again with fresh metadata, unless it has diverged."""
         if isinstance(error, DamagedBatch):
             self.partition.status.note_damage(error)
         is_stop = isinstance(error, Stopped)
+        if isinstance(error, Lacking):
+            self._lacking_since = self._clock.now() if self._lacking_since is None else self._lacking_since
+            is_stop = self._clock.now() - self._lacking_since >= LACKING_S
         failure = "stopped" if is_stop else "failing", str(error)
         if failure != self._failure:
             level = logging.ERROR if is_stop else logging.DEBUG

@@ -1,4 +1,4 @@
-"""The mirrors on one node: starts and stops their work by the metadata, and tells the controller of stops and ends."""
+"""The mirrors on one node: starts and stops their work by the metadata, and reports their progress to the controller."""
 
 import asyncio
 import logging
@@ -112,7 +112,7 @@ class Mirrors(Listener):
         if led is None or not led.is_led:
             led = LedCopy(partition, mirrored, self._parts.clock)
         self._led[partition] = led
-        led.on_recorded(next((stop.reason for stop in mirrored.stops if stop.partition == partition.tp.partition), None))
+        led.on_recorded(mirrored)
 
     def _run_as_configured(self, image: Image) -> None:
         configs = {name: mirror_config(given) for name, given in sorted(image.mirror_configs.items())}
@@ -129,15 +129,14 @@ class Mirrors(Listener):
         tasks.spawn(sync.run(), f"sync of mirror {name}")
         return Running(config, tasks, Copier(name, config, self._parts, lambda: self.led_of(name), tasks), sync)
 
-    # --- stops and ends
+    # --- reports to the controller
 
     async def _report(self) -> None:
         while self._parts.cluster.image.mirror_configs:
             reports: defaultdict[UUID, list[MirrorReport]] = defaultdict(list)
             for one in list(self._led.values()):
                 has_ended = state_of(self._parts.cluster.image, one.mirror) == ENDED and self._end(one)
-                if has_ended or one.divergence is not None:
-                    report = MirrorReport(one.partition.tp.partition, one.leader_epoch, None if has_ended else one.divergence)
+                if (report := one.report(has_ended=has_ended)) is not None:
                     reports[one.partition.topic_id].append(report)
             for topic_id, partitions in reports.items():
                 with suppress(ClusterError):  # the next round reports them again

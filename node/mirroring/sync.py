@@ -11,7 +11,7 @@ from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.mirror import MirrorConfig, topics_of
 from quorumlog.metadata.configs.topic import DELAY_ENABLE
-from quorumlog.metadata.mirrors import is_followed
+from quorumlog.metadata.mirrors import followed_value, is_followed
 from quorumlog.metadata.requests import ConfigEntry, MirrorTopic
 from quorumlog.wire.client.conversation import Request
 from quorumlog.wire.codec import Struct
@@ -119,7 +119,11 @@ class Sync:
         values = {entry.name: entry.value for entry in settings.configs if entry.value is not None}
         if values.get(DELAY_ENABLE) == "true":
             raise SourceError(f"it has {DELAY_ENABLE}=true, and records that wait cannot be mirrored")
-        configs = tuple(ConfigEntry(key, values[key]) for key in FOLLOWED if key in values)
-        request = MirrorTopic(self._name, name, topic.topic_id, len(topic.partitions), configs)
+        configs = []
+        for key in filter(values.__contains__, FOLLOWED):
+            with self._attempt(f"a setting of topic {name}"):  # the records are copied all the same
+                if (value := followed_value(key, values[key])) is not None:
+                    configs.append(ConfigEntry(key, value))
+        request = MirrorTopic(self._name, name, topic.topic_id, len(topic.partitions), tuple(configs))
         if not is_followed(self._parts.cluster.image, request):
             await self._parts.controller.request(request, timeout_s=CONTROLLER_TIMEOUT_S)

@@ -8,7 +8,6 @@ from uuid import UUID
 from immutables import Map
 
 from quorumlog.metadata.configs.maintenance import NODE_LISTS
-from quorumlog.metadata.configs.mirror import ENDED, STATE
 from quorumlog.metadata.configs.topic import effective_topic_config
 from quorumlog.metadata.image import CLUSTER_DEFAULT, NO_LEADER, Bucket, Endpoint, Image, PartitionState
 from quorumlog.metadata.records import BrokerRecord, BucketRecord, ConfigRecord, Record, RemoteRecord, ResourceKind
@@ -45,8 +44,6 @@ def restored_image(plan: Plan, found: Survey, partitions: Sequence[Copied]) -> I
     records: list[Record] = [_broker(plan, node, old.next_broker_epoch + at) for at, node in enumerate(plan.nodes)]
     records.append(BucketRecord(Bucket(plan.bucket_id, is_claimed=True)))
     records += (ConfigRecord(ResourceKind.BROKER, CLUSTER_DEFAULT, key, None) for key in NODE_LISTS)
-    # A restored log may have gaps and aborts that its source lacks, so no mirror can continue it.
-    records += (ConfigRecord(ResourceKind.MIRROR, name, STATE, ENDED) for name in sorted(old.mirror_configs))
     records += (record for record, _ in setting_changes(plan, found))
     for one in partitions:
         if one.manifest is not None:

@@ -16,6 +16,7 @@ from itertools import count
 from quorumlog.host.objects import NoSuchObject, ObjectStoreError
 from quorumlog.host.ports import Buffer, Clock
 from quorumlog.host.sleep import sleep
+from quorumlog.metadata.configs.mirror import with_ended_mirrors
 from quorumlog.metadata.configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC
@@ -180,7 +181,7 @@ class Backups:
 
     async def _save_image(self, image: Image) -> None:
         key = MetadataKey(image.index, self._clock.wall_ms())
-        data = await self._replicas.cold_reads.run(lambda: sealed([dump_image(image)], METADATA_MAGIC))
+        data = await self._replicas.cold_reads.run(lambda: sealed([dump_image(with_ended_mirrors(image))], METADATA_MAGIC))
         await self._bucket.store.put(str(key), data)
         self._saved_image, self._saved_key, self._is_tidy = image, key, False
 

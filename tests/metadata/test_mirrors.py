@@ -4,9 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from quorumlog.metadata.configs.mirror import with_ended_mirrors
 from quorumlog.metadata.controller import Controller, ControllerConfig
 from quorumlog.metadata.image import Mirrored, MirrorStop
 from quorumlog.metadata.machine import dump_image, load_image
+from quorumlog.metadata.mirrors import followed_value
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import (
     AlterConfigs,
@@ -21,6 +23,7 @@ from quorumlog.metadata.requests import (
     UpdateLevel,
 )
 from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.ids import NO_TOPIC_ID
 from tests.metadata.given import TOPIC_ID, image_of, state, uuid
 
 WEST = {"bootstrap.servers": "127.0.0.1:9092", "topics.existing": "events"}
@@ -74,6 +77,25 @@ def test_a_secret_keeps_its_blanks_and_no_image_prints_it(controller):
     assert alter(controller, {"sasl.password": " secret "}) is None
     assert controller.image.mirror_configs["west"]["sasl.password"] == " secret "
     assert "secret" not in repr(controller.image)
+    assert b"secret" not in dump_image(with_ended_mirrors(controller.image))
+
+
+def test_limits_that_redpanda_has_switched_off_have_counterparts():
+    keys = ("delete.retention.ms", "retention.ms", "min.cleanable.dirty.ratio")
+    assert [followed_value(key, "-1") for key in keys] == [str(2**63 - 1), "-1", None]
+
+
+def test_a_source_may_begin_to_have_topic_ids():
+    controller = controller_of()
+    alter(controller, WEST)
+    for source_id in (NO_TOPIC_ID, uuid(5), NO_TOPIC_ID):
+        controller.decide(replace(EVENTS, source_id=source_id), 0.0)
+    assert controller.image.mirrored["events"].source_id == uuid(5)
+
+
+def test_the_next_leader_learns_when_the_copy_had_everything(controller):
+    report(controller, (1, 0, None, 5000))
+    assert report(controller, (1, 0, "diverged")).caught_up_ms == (0, 5000)
 
 
 def test_mirrors_need_level_3_and_prevent_a_downgrade(controller):
@@ -102,10 +124,10 @@ def test_a_stop_of_the_present_leader_is_kept_until_the_mirror_is_resumed(contro
 
 
 def test_partitions_end_one_by_one_and_only_after_their_mirror(controller):
-    assert report(controller, (0, 4, None)).ended == ()
+    assert report(controller, (0, 4, None, 0, True)).ended == ()
     alter(controller, {"state": "ended"})
-    report(controller, (0, 4, None))
+    report(controller, (0, 4, None, 0, True))
     assert [controller.image.mirror_of("events", partition) for partition in (0, 1)] == [None, "west"]
-    assert report(controller, (1, 0, None)) is None
+    assert report(controller, (1, 0, None, 0, True)) is None
     with pytest.raises(ClusterError, match="not running"):
         controller.decide(EVENTS, 0.0)

@@ -160,6 +160,10 @@ def test_offsets_acls_and_schemas_follow_on_request(pair):
     pair.create(topics="orders", groups_pattern="billing.*", acls="true", schemas="true")
     until(lambda: [pair.here.groups.offsets(one) for one in ("billing", "billing-ahead")] == [{ORDERS: 1}, {ORDERS: 2}])
     assert pair.here.groups.offsets("other") == {}
+    pair.here.groups.commit("billing", {ORDERS: 2})  # it has moved here early, and is not set back
+    pair.there.groups.commit("billing-ahead", {ORDERS: 0})
+    until(lambda: pair.here.groups.offsets("billing-ahead") == {ORDERS: 0})
+    assert pair.here.groups.offsets("billing") == {ORDERS: 2}
     until(lambda: pair.here.acls.describe() == [reading("orders")])
     pair.there.acls.delete([reading("orders")])
     until(lambda: pair.here.acls.describe() == [])
@@ -171,6 +175,18 @@ def test_offsets_acls_and_schemas_follow_on_request(pair):
         assert b"mirror west" in response.read()
     pair.end()
     assert registry(pair.target, "/subjects/third/versions", {"schema": '"string"'})["id"] == second + 1
+
+
+def test_a_full_disk_still_deletes_what_the_source_has_deleted(pair):
+    produce(pair.source, b"a", b"b")
+    pair.create(topics="orders")
+    until(pair.is_copied)
+    for node in (1, 2, 3):
+        pair.target.fill_disk(node)
+    produce(pair.source, b"c")
+    until(lambda: any("is full" in (one["reason"] or "") for state in pair.states() for one in state["partitions"]))
+    pair.there.topics.delete_records({ORDERS: 1})
+    until(lambda: [one.value for one in pair.target.records("orders")] == [b"b"])
 
 
 def test_a_password_is_not_shown_logged_or_sent_to_another_server(pair):

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, HOLE_MAX, Copy, Diverged, Stopped
+from quorumlog.partitions.mirroring import ABSENCE_IN_TRANSACTION_MS_MIN, ABSENCE_MS_MIN, HOLE_MAX, Copy, Diverged, Stopped
 from quorumlog.partitions.schedules.entries import Entry, Kind, build_entry
 from quorumlog.wire.batches import CorruptBatch, read_header
 from quorumlog.wire.errors import ClusterError
@@ -144,11 +144,36 @@ def test_a_source_that_has_deleted_only_copied_records_is_continued():
     assert (mirror.partition.log_start_offset, mirror.shape()) == (2, [(2, 1)])
 
 
-def test_a_hole_after_a_long_absence_may_hide_a_deletion():
+def test_a_response_without_room_for_the_comparison_still_shows_the_lag():
+    mirror = Mirror()
+    mirror.take(plain(0, b"a"))
+    mirror.copy.doubt()
+    mirror.take(end=9)
+    assert (mirror.copy.is_compared, mirror.copy.source_end) == (False, 9)
+
+
+def test_records_of_an_old_format_stop_the_copy():
+    with pytest.raises(Stopped, match=r"Kafka 0\.10"):
+        Mirror().take(changed(plain(0, b"a"), magic=1), end=1)
+
+
+def test_a_hole_in_an_open_transaction_may_hide_its_abort_after_a_shorter_absence():
+    mirror = Mirror(COMPACTED)
+    mirror.take(at(0, transactional([b"aborted"], producer_id=7)))
+    with pytest.raises(Diverged):
+        mirror.take(at(2, transactional([b"next"], producer_id=7, sequence=1)), wall_ms=2000 + ABSENCE_IN_TRANSACTION_MS_MIN)
+
+
+@pytest.mark.parametrize(
+    "compacted",
+    [plain(5, b"b"), changed(plain(1, b"b"), last_offset_delta=1), emptied(read_header(plain(1, b"b")))],
+    ids=["hole", "thinned", "emptied"],
+)
+def test_a_compaction_during_a_long_absence_may_hide_a_deletion(compacted):
     mirror = Mirror(COMPACTED)
     mirror.take(plain(0, b"a"))
     with pytest.raises(Diverged, match=r"delete\.retention\.ms"):
-        mirror.take(plain(5, b"b"), wall_ms=2000 + ABSENCE_MS_MIN)
+        mirror.take(compacted, wall_ms=2000 + ABSENCE_MS_MIN)
     mirror.take(plain(1, b"b"), wall_ms=2000 + ABSENCE_MS_MIN)
     assert mirror.shape() == [(0, 1), (1, 1)]
 
