@@ -21,8 +21,7 @@ from .schedules.entries import is_entry
 
 FILLER_OFFSETS_MAX = 1 << 30
 HOLE_MAX = 1 << 42  # each filler of that size takes a segment
-ABSENCE_MS_MIN = 3_600_000  # with a shorter delete.retention.ms, every first copy would count as too slow
-ABSENCE_IN_TRANSACTION_MS_MIN = 60_000  # a missed abort is worse than a missed deletion: the next commit shows its records
+ABSENCE_MS_MIN = 60_000  # with a shorter delete.retention.ms, each fail-over would count as too long
 
 Placed = tuple[BatchHeader, Buffer]  # the header has the offset that the batch gets
 
@@ -172,8 +171,7 @@ class Copy:
     def _check_absence(self, wall_ms: int) -> None:
         """Compaction may have removed the deletion of a copied record, or the marker of a copied transaction."""
         retention_ms = self._partition.config.delete_retention_ms
-        least_ms = ABSENCE_IN_TRANSACTION_MS_MIN if len(self._partition.log.producers.transactions) else ABSENCE_MS_MIN
-        if not self._is_blank and wall_ms - self.caught_up_ms > max(retention_ms, least_ms):
+        if not self._is_blank and wall_ms - self.caught_up_ms > max(retention_ms, ABSENCE_MS_MIN):
             raise Diverged("the copy has lagged for longer than delete.retention.ms, and the source may have removed deletions")
 
     def _note_end(self, end: Offset, wall_ms: int) -> None:

@@ -7,7 +7,7 @@ from quorumlog.host.ports import Clock
 from quorumlog.metadata.image import Endpoint, Mirrored
 from quorumlog.metadata.requests import MirrorReport
 from quorumlog.partitions.log.scan import DamagedBatch
-from quorumlog.partitions.mirroring import ABSENCE_IN_TRANSACTION_MS_MIN, Copy, Diverged, Lacking, Stopped
+from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, Copy, Diverged, Lacking, Stopped
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.errors import ClusterError
@@ -87,7 +87,7 @@ class LedCopy:
     def report(self, *, has_ended: bool) -> MirrorReport | None:
         """What the controller has not recorded. The next leader of a compacted copy must know how long it has lagged."""
         partition, caught_up_ms = self.partition, self.copy.caught_up_ms
-        interval_ms = max(partition.config.delete_retention_ms, ABSENCE_IN_TRANSACTION_MS_MIN) // 4
+        interval_ms = max(partition.config.delete_retention_ms, ABSENCE_MS_MIN) // 4
         is_newer = partition.is_compacted and self.is_copying and caught_up_ms - self._recorded_ms > interval_ms
         if not (has_ended or is_newer or self.divergence):
             return None

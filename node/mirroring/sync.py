@@ -13,6 +13,7 @@ from quorumlog.metadata.configs.mirror import MirrorConfig, topics_of
 from quorumlog.metadata.configs.topic import DELAY_ENABLE
 from quorumlog.metadata.mirrors import followed_value, is_followed
 from quorumlog.metadata.requests import ConfigEntry, MirrorTopic
+from quorumlog.partitions.mirroring import ABSENCE_MS_MIN
 from quorumlog.wire.client.conversation import Request
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
@@ -56,6 +57,7 @@ class Sync:
         self._offsets = OffsetCopier(name, config, parts, source, ends, self._attempt)
         self._acls = AclCopier(name, config, parts, source)
         self._found: list[str] = []
+        self._warned: set[str] = set()
         self.problems: list[str] = []  # of the last round
         self.synced_at: float | None = None  # when the last round without a problem began
 
@@ -124,6 +126,16 @@ class Sync:
             with self._attempt(f"a setting of topic {name}"):  # the records are copied all the same
                 if (value := followed_value(key, values[key])) is not None:
                     configs.append(ConfigEntry(key, value))
+        self._warn_of_short_retention(name, {entry.key: entry.value or "" for entry in configs})
         request = MirrorTopic(self._name, name, topic.topic_id, len(topic.partitions), tuple(configs))
         if not is_followed(self._parts.cluster.image, request):
             await self._parts.controller.request(request, timeout_s=CONTROLLER_TIMEOUT_S)
+
+    def _warn_of_short_retention(self, topic: str, settings: dict[str, str]) -> None:
+        is_short = int(settings.get("delete.retention.ms", ABSENCE_MS_MIN)) < ABSENCE_MS_MIN
+        if is_short and "compact" in settings.get("cleanup.policy", "") and topic not in self._warned:
+            self._warned.add(topic)
+            logger.warning(
+                "mirror %s: topic %s has a delete.retention.ms below %d, so its copy may miss deletions and aborts unnoticed",
+                *(self._name, topic, ABSENCE_MS_MIN),
+            )

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumlog.partitions.mirroring import ABSENCE_IN_TRANSACTION_MS_MIN, ABSENCE_MS_MIN, HOLE_MAX, Copy, Diverged, Stopped
+from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, HOLE_MAX, Copy, Diverged, Stopped
 from quorumlog.partitions.schedules.entries import Entry, Kind, build_entry
 from quorumlog.wire.batches import CorruptBatch, read_header
 from quorumlog.wire.errors import ClusterError
@@ -155,13 +155,6 @@ def test_a_response_without_room_for_the_comparison_still_shows_the_lag():
 def test_records_of_an_old_format_stop_the_copy():
     with pytest.raises(Stopped, match=r"Kafka 0\.10"):
         Mirror().take(changed(plain(0, b"a"), magic=1), end=1)
-
-
-def test_a_hole_in_an_open_transaction_may_hide_its_abort_after_a_shorter_absence():
-    mirror = Mirror(COMPACTED)
-    mirror.take(at(0, transactional([b"aborted"], producer_id=7)))
-    with pytest.raises(Diverged):
-        mirror.take(at(2, transactional([b"next"], producer_id=7, sequence=1)), wall_ms=2000 + ABSENCE_IN_TRANSACTION_MS_MIN)
 
 
 @pytest.mark.parametrize(
