@@ -31,6 +31,7 @@ def kafka() -> Iterator[KafkaCluster]:
         leave_out(str(error))
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     "test",
     [

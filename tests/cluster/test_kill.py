@@ -67,6 +67,7 @@ class Crash:
         wait_in_sync(self._cluster.bootstrap_servers, TOPIC)
 
 
+@pytest.mark.nightly
 @pytest.mark.realdata
 @pytest.mark.timeout(240)
 def test_all_real_order_lines_survive_five_kills(real_events: str) -> None:
