@@ -51,11 +51,12 @@ class Batch:
         if self._add_plain(messages, headers):
             return
         records = [record for pair in zip(messages, headers, strict=True) if (record := self._decoded(*pair))]
-        try:
-            columns = self._fit(records)
-        except Misfit:
-            records = self._sift(records)
-            columns = self._fit(records)
+        while True:  # an empty list fits while its field has no column, and may not fit the one that a later record adds
+            try:
+                columns = self._fit(records)
+                break
+            except Misfit:
+                records = self._sift(records)
         if records:
             kept, their_headers, values = zip(*records, strict=True)
             last = [[one.schema for one in values], [one.value() is None for one in kept]]

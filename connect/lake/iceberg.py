@@ -18,7 +18,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from pyiceberg import exceptions
 from pyiceberg.catalog import Catalog, load_catalog
-from pyiceberg.table import Table
+from pyiceberg.io.pyarrow import parquet_file_to_data_file
+from pyiceberg.table import Table, Transaction
 
 from quorumlog.admin.errors import AdminError
 
@@ -46,6 +47,8 @@ class IcebergLake:
     def __init__(self, url: str, store: Store, uri: str | None, namespace: str, *, may_create: bool) -> None:
         if not re.fullmatch(r"[A-Za-z0-9_]+", namespace):
             raise LakeError(f"a namespace consists of letters, digits and _, unlike {namespace!r}")
+        if re.search(r"[?#%]", store.url):
+            raise LakeError(f"Iceberg names its files by URLs, so {store.url} must not contain ?, # or %")
         self._store, self._namespace = store, namespace
         uri = uri or _own_catalogue(store, may_create=may_create)
         properties = {"uri": uri, "py-io-impl": f"{StoreFiles.__module__}.{StoreFiles.__name__}", URL: url}
@@ -152,11 +155,25 @@ def _append(table: Table, rows: pa.Table, properties: dict[str, str]) -> bool:
         with table.transaction() as transaction:
             with transaction.update_schema() as update:
                 update.union_by_name(rows.schema)
-            transaction.append(rows)
+            _add_rows(transaction, table, rows)
             transaction.set_properties(properties)
     except exceptions.CommitFailedException:
         return False
     return True
+
+
+def _add_rows(transaction: Transaction, table: Table, rows: pa.Table) -> None:
+    """`Transaction.append` would store a null as an empty list or map if their items are objects."""
+    metadata = transaction.table_metadata
+    if not metadata.spec().is_unpartitioned():
+        raise LakeError(f"the table {'.'.join(table.name())} is partitioned, and a capture cannot write to such a table")
+    with transaction.update_snapshot().merge_append() as snapshot:
+        if len(rows):
+            with_ids = rows.to_struct_array().cast(pa.struct(metadata.schema().as_arrow()))
+            location = f"{metadata.location}/data/{snapshot.commit_uuid}.parquet"
+            with table.io.new_output(location).create() as file:
+                file.write(parquet_bytes(pa.Table.from_struct_array(with_ids)))
+            snapshot.append_data_file(parquet_file_to_data_file(table.io, metadata, location))
 
 
 def _state_of(table: Table) -> State | None:

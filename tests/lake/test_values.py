@@ -8,6 +8,7 @@ from datetime import UTC, date, datetime, time
 from decimal import Decimal
 
 import fastavro
+import pyarrow.parquet as pq
 import pytest
 from google.protobuf.json_format import ParseDict
 from google.protobuf.message_factory import GetMessageClass
@@ -262,3 +263,11 @@ def test_a_header_whose_name_is_not_utf_8(parquet):
 class NotUtf8(str):
     def encode(self, *_arguments):
         return b"\xff"
+
+
+def test_a_null_list_differs_from_an_empty_one_in_the_files(scene):
+    """pyiceberg's own reader does not keep them apart."""
+    scene.send({"lines": [{"n": 1}]}, {"lines": []}, {"lines": None})
+    scene.capture()
+    (file,) = scene.directory.rglob("*.parquet")
+    assert pq.read_table(file)["lines"].to_pylist() == [[{"n": 1}], [], None]
