@@ -1,5 +1,6 @@
 """What a new mirror would copy, and what it would delete in this cluster. Nothing here changes a cluster."""
 
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
@@ -151,12 +152,21 @@ def _refuse_mirrored(admin: Admin, source: Admin, existing: Sequence[str]) -> No
                 raise InvalidInput(f"topic {both[0]!r} belongs to mirror {mirror.name!r} of {where}: promote that mirror first")
 
 
+def _tombstones_from_ms(source: Admin, topic: str) -> int | None:
+    """The time from which a compacted topic has all its tombstones. A copy that ends earlier could keep deleted keys."""
+    settings = source.configs.of_topic(topic)
+    if "compact" not in settings.get("cleanup.policy", ""):
+        return None
+    return max(0, round(time.time() * 1000) - int(settings.get("delete.retention.ms", 0)))
+
+
 def _planned(
     admin: Admin, source: Admin, topic: Topic, own: Topic | None, marks: Mapping[TopicPartition, Watermarks], observer: Observer
 ) -> Planned:
     count, everything = len(topic.partitions), sum(marks[place].end - marks[place].start for place in topic.places())
     if own is None:
         return Planned(topic.name, count, everything, "create")
+    tombstones_from_ms = _tombstones_from_ms(source, topic.name)
     losses, copied, continues = [], 0, len(own.partitions) <= count
     with observer.progress(f"comparing {topic.name}", len(own.partitions)) as advance:
         for place, here in admin.topics.watermarks(own.places()).items():
@@ -168,6 +178,8 @@ def _planned(
             if common_end < here.end:
                 losses.append(Loss(place, common_end, here.end, "diverged"))
             continues &= diverged is None and (here.end == 0 or here.end >= there.start)
+            if tombstones_from_ms is not None and here.start < here.end < there.end:
+                continues &= admin.topics.offsets([place], tombstones_from_ms)[place] is not None
             copied += max(0, here.end - there.start)
             advance(1)
     if continues:

@@ -106,6 +106,18 @@ def test_a_failover_reports_the_loss_and_the_way_back_shows_it_before_it_truncat
         assert [value for _, value in values(old, topic)] == ["a", "b", "c", "d"]
 
 
+def test_a_compacted_copy_that_may_have_missed_tombstones_is_replaced(old, new):
+    producer = producer_of(old)
+    for topic, timestamp_ms in (("keyed-recent", 0), ("keyed-stale", 1000)):  # 0 means now
+        producer.produce(old.create_topic(topic, configs={"cleanup.policy": "compact"}), "value", "key", timestamp=timestamp_ms)
+    assert producer.flush(TIMEOUT_S) == 0
+    create(new, "keyed", old, "--topics", "keyed-.*")
+    wait_for(new, "keyed", high_watermark=1)
+    run(new, "mirror", "failover", "keyed")
+    plan = data(old, "mirror", "create", "back", "--source", new.bootstrap_servers, "--topics", "keyed-.*", "--dry-run")
+    assert [one["action"] for one in plan["topics"]] == ["continue", "replace"]
+
+
 def test_an_unrelated_topic_of_the_same_name_is_not_taken_over(old, new):
     write(old, old.create_topic("twin"), "x", "y", "z")
     write(new, new.create_topic("twin"), "mine")
