@@ -9,6 +9,7 @@ from quorumlog.admin import Admin, AdminError, NotFound, PartialFailure, TopicPa
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.patience import pause_after
 from quorumlog.admin.records import clients
+from quorumlog.admin.topics import Watermarks
 from quorumlog.connect.stopping import Stop
 
 from .batch import Batch
@@ -107,8 +108,10 @@ class Capture:
         state = stored or State(name, str(topic.id), offsets=[log.start for log in logs], epochs=[-1] * len(logs))
         added = len(logs) - len(state.offsets)
         position = Position(state.offsets + [0] * added, state.epochs + [-1] * added)
-        for number, (start, _) in enumerate(logs):
-            if (offset := position.offsets[number]) < start:
+        for number, (start, end) in enumerate(logs):
+            if (offset := position.offsets[number]) > end and offset > self._log_of(name, number).end:
+                raise LakeError(lost_text(name, number, offset, end))
+            if offset < start:
                 if (newer := table.read()) is not None and newer.number > state.number:
                     raise Conflict
                 if not self._options.skip_deleted:
@@ -184,12 +187,13 @@ class Capture:
         if error.code() in UNKNOWN:
             raise Unavailable(f"a node does not know {name}:{number}")
         offset = works[name].position.offsets[number]
-        ((start, end),) = self._admin.topics.watermarks([TopicPartition(name, number)]).values()
+        start, end = self._log_of(name, number)
         if start <= offset:
-            raise LakeError(
-                f"{name}:{number} does not continue at offset {offset}; it has {start} to {end}. The cluster has lost or "
-                "replaced records that were captured: capture the topic into another place"
-            )
+            raise LakeError(lost_text(name, number, offset, end))
+
+    def _log_of(self, name: str, number: int) -> Watermarks:
+        (log,) = self._admin.topics.watermarks([TopicPartition(name, number)]).values()
+        return log
 
     def _commit_all(self, works: dict[str, _Work]) -> None:
         """A conflict in one table does not keep the others from their commits."""
@@ -246,6 +250,13 @@ def same_topic(admin: Admin, name: str, state: State) -> Topic:
 
 def deleted_text(topic: str, number: int, offset: int, start: int) -> str:
     return f"{topic}:{number}: the cluster has deleted offsets {offset} to {start - 1} before they were captured"
+
+
+def lost_text(topic: str, number: int, offset: int, end: int) -> str:
+    return (
+        f"{topic}:{number} does not continue at offset {offset}; it ends at {end}. The cluster has lost or replaced records that "
+        "were captured: capture the topic into another place"
+    )
 
 
 def _changed(kind: Kind, wanted: Kind) -> str | None:

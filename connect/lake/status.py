@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from quorumlog.admin import Admin, AdminError
 
-from .capture import deleted_text, same_topic
+from .capture import deleted_text, lost_text, same_topic
 from .state import State
 
 
@@ -33,6 +33,8 @@ def status_of(admin: Admin, state: State) -> Status:
             lag += max(0, end - max(start, offset))
             if offset < start:
                 problem = problem or deleted_text(state.topic, number, offset, start)
+            elif offset > end:
+                problem = problem or lost_text(state.topic, number, offset, end)
     except AdminError as error:
         problem = str(error)
     return Status(

@@ -3,6 +3,7 @@
 import json
 import threading
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
@@ -11,7 +12,9 @@ from quorumlog.connect.lake.capture import Capture, Options
 from quorumlog.connect.lake.decoding import Decoder
 from quorumlog.connect.lake.errors import LakeError, StoreFailure
 from quorumlog.connect.lake.parquet import ParquetLake
+from quorumlog.connect.lake.state import read_state
 from quorumlog.connect.lake.store import Store
+from quorumlog.testing import Cluster
 from tests.lake.scene import Scene
 
 
@@ -149,3 +152,29 @@ def test_several_topics_in_one_run(parquet):
     other.send(*({"m": number} for number in range(60)))
     assert parquet.capture("--topic", other.topic)["rows"] == 110
     assert (parquet.column("n"), other.column("m")) == (list(range(50)), list(range(60)))
+
+
+def test_a_log_that_ends_before_the_stored_offset_stops_the_capture(parquet):
+    parquet.capture()
+    (file,) = parquet.directory.rglob("*.json")
+    file.write_text(replace(read_state(file.read_text(), ""), offsets=[5]).text())
+    assert "has lost or replaced records" in parquet.refusal()
+    assert "has lost or replaced records" in parquet.call("status").stderr
+
+
+@pytest.mark.slow
+@pytest.mark.nightly
+def test_a_capture_outlives_a_leader(tmp_path):
+    with Cluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        scene = Scene(cluster, tmp_path, "parquet")
+
+        def fail_over():
+            cluster.kill(leader := cluster.leader(scene.topic))
+            scene.send({"n": 2})
+            cluster.start(leader)
+
+        scene.send({"n": 1})
+        follow(scene, admin, [(1, fail_over), (2, lambda: scene.send({"n": 3})), (3, lambda: None)], commit_s=0)
+        scene.send({"n": 4})
+        scene.capture()
+    assert scene.column("n") == [1, 2, 3, 4]
