@@ -163,7 +163,7 @@ def _append(table: Table, rows: pa.Table, properties: dict[str, str]) -> bool:
 
 
 def _add_rows(transaction: Transaction, table: Table, rows: pa.Table) -> None:
-    """`Transaction.append` would store a null as an empty list or map if their items are objects."""
+    """The append of pyiceberg would store a null as an empty list or map if their items are objects."""
     metadata = transaction.table_metadata
     if not metadata.spec().is_unpartitioned():
         raise LakeError(f"the table {'.'.join(table.name())} is partitioned, and a capture cannot write to such a table")
