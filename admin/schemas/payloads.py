@@ -14,6 +14,7 @@ from decimal import Decimal
 from typing import Any, Protocol
 
 from quorumlog.admin.records import exact
+from quorumlog.admin.schemas.avro_depth import UNITS_MAX, DepthGuard
 from quorumlog.admin.schemas.avro_values import native, spelled
 from quorumlog.admin.schemas.earlier import read_version
 from quorumlog.admin.schemas.protobuf_values import value_of
@@ -28,7 +29,6 @@ from quorumlog.registry.subjects import beside
 from quorumlog.registry.validation.framing import read_indexes
 
 HEAD = struct.Struct(">bI")
-UNITS_MAX = 60_000_000  # for the check of one value: about a minute
 AROUND = "quorumlog_payload"
 Named = Mapping[str, str]  # texts of the schemas that another one uses, each after those that it uses itself
 
@@ -161,6 +161,7 @@ class AvroCodec:
         around = {"type": "record", "name": AROUND, "fields": [{"name": "value", "type": (own := json.loads(text))}]}
         self._is_bytes = (own.get("type") if isinstance(own, dict) else own) == "bytes"
         self._schema: Any = fastavro.parse_schema(around, named_schemas=self._names)
+        self._guard = DepthGuard(text, used, self._names)
 
     def decode(self, data: bytes) -> Any:
         import fastavro
@@ -168,6 +169,7 @@ class AvroCodec:
         if self._is_bytes:
             fastavro.schemaless_writer(made := io.BytesIO(), "bytes", data)
             data = made.getvalue()
+        self._guard.check(data)
         found: Any = fastavro.schemaless_reader(io.BytesIO(data), self._schema, None)
         return found["value"]
 
