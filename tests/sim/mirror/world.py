@@ -9,6 +9,7 @@ import random
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
+from quorumlog.partitions.mirroring import ABSENCE_MS_MIN
 from tests.fakes.loop import Process
 from tests.sim.clients.byte_reader import read_committed
 from tests.sim.clients.client import Client
@@ -29,6 +30,7 @@ from tests.sim.world import FINISH_WITHIN_S, IN_SYNC_WITHIN_S, START_WITHIN_S, W
 CAUGHT_UP_WITHIN_S = 60.0  # a request that a dead source never answers has to time out first
 LOOK_EVERY_S = 0.25
 LOCAL_BATCHES = 2
+RETENTION = "delete.retention.ms"
 
 
 class MirrorWorld(World):
@@ -46,6 +48,7 @@ class MirrorWorld(World):
         spare_transactions(self.watch)
         self._changes: list[asyncio.Task[None]] = []
         self._is_created = False
+        self._wall_starts = {machine.clock.wall_start_ms for machine in self.machines.values()}  # also after jumps
 
     def more_ports(self, node_id: int) -> dict[str, Any]:
         return {"dial": self._lines[node_id].dial}
@@ -104,7 +107,7 @@ class MirrorWorld(World):
             await asyncio.sleep(rng.uniform(0.0, 2 * LOOK_EVERY_S))
             status = await self._mirror_operator.status(rng.choice(sorted(self.machines)))
             for place, reason in _stops(status).items():
-                self.copied.check_stop(place, reason)
+                self._check_stop(place, reason)
             await self._group_offsets()
             if not self.copied.may_end and (places := self.copied.places()):
                 place, batch = rng.choice(places), Local(-1, -1, 1)
@@ -112,11 +115,23 @@ class MirrorWorld(World):
                 if await produce(self._producer, *place, batch) is not None and not self.copied.may_end:
                     raise Violation("mirror-takes-no-producer", f"{place} has acknowledged a record")
 
+    def _check_stop(self, place: Place, reason: str) -> None:
+        """A leader cannot tell a long lag from a wall clock that is so far ahead of an earlier leader's. It must stop then."""
+        if place[0] == KEYED and RETENTION in reason:
+            retention_ms = int(self.source.plan.workload.topic(KEYED).configs[RETENTION])
+            if max(self._wall_starts) - min(self._wall_starts) + 1000 * self.loop.now > max(retention_ms, ABSENCE_MS_MIN):
+                return
+        self.copied.check_stop(place, reason)
+
     async def _group_offsets(self) -> dict[Place, int] | None:
         offsets = await self._mirror_operator.group_offsets({PLAIN: [0, 1], KEYED: [0]})
         for place, offset in (offsets or {}).items():
             self.copied.check_group_offset(place, offset, self.source.group_offsets.get(place, -1))
         return offsets
+
+    def _strike(self, fault: Fault) -> None:
+        super()._strike(fault)
+        self._wall_starts |= {machine.clock.wall_start_ms for machine in self.machines.values()}
 
     def _make_fault(self, fault: Fault) -> tuple[str, End]:
         if fault.kind == PAUSE_MIRROR:
@@ -187,7 +202,7 @@ class MirrorWorld(World):
             for status in statuses if may_stop else ():
                 stops.update(_stops(status))
             for place, reason in stops.items():
-                self.copied.check_stop(place, reason)
+                self._check_stop(place, reason)
             missing = self.copied.behind(stops) or await self._offsets_behind(stops)
             return missing and f"{missing}; the nodes say {statuses}"
 
