@@ -8,7 +8,7 @@ import json
 import math
 import re
 from collections.abc import Callable, Iterable, Sequence
-from datetime import date, datetime, time
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from itertools import accumulate, chain, repeat
 from types import NoneType
@@ -17,7 +17,7 @@ from typing import Any
 import pyarrow as pa
 
 from .errors import Misfit
-from .kinds import DIGITS, Kind, column_names, fields_of
+from .kinds import DIGITS, Kind, check_cells, column_names, fields_of
 
 SHOWN_MAX = 60
 EXACT = decimal.Context(prec=DIGITS, traps=[decimal.Inexact, decimal.InvalidOperation, decimal.Overflow])
@@ -52,6 +52,7 @@ def type_of(kind: Kind, reserved: Iterable[str] = ()) -> pa.DataType:
 def columns_of(kind: Kind, records: Sequence[dict[str, Any]], path: str = "") -> list[pa.Array]:
     """An array for each field. Raises Misfit, also for a field that has a value and no column."""
     fields = fields_of(kind)
+    check_cells(len(records), len(fields))
     for name in set().union(*records) - fields.keys():
         if not all(_is_empty(one.get(name)) for one in records):
             raise Misfit(f"the field {path + name!r} has no column")
@@ -147,7 +148,7 @@ def _moment(wanted: Any, *, has_zone: bool = False) -> Callable[[Any], Any]:
             value = wanted.fromisoformat(value.upper())
         if type(value) is not wanted or (getattr(value, "tzinfo", None) is not None) != has_zone:
             raise TypeError
-        return value
+        return value.astimezone(UTC) if has_zone else value  # it fails outside the years 1 to 9999
 
     return convert
 
@@ -170,7 +171,7 @@ def json_text(value: Any) -> str:
         case float() if not math.isfinite(value):
             return json_text(json.dumps(value))
         case _:
-            return json.dumps(value, ensure_ascii=False)
+            return json.dumps(value, ensure_ascii=False, default=str)
 
 
 CONVERSIONS: dict[str, Callable[[Any], Any]] = {

@@ -7,6 +7,8 @@ from typing import Any
 
 import fastavro
 
+from quorumlog.admin.schemas.avro_depth import DepthGuard
+
 from .kinds import DEPTH_MAX, DIGITS, Kind, of_fields, of_items
 
 PLAIN: dict[str, Kind] = {
@@ -38,6 +40,7 @@ class AvroReader:
         around = {"type": "record", "name": "quorumlog_payload", "fields": [{"name": "value", "type": json.loads(text)}]}
         parsed: Any = fastavro.parse_schema(around, named_schemas=self._names)
         self._schema, own = parsed, parsed["fields"][0]["type"]
+        self._depth = DepthGuard(text, used, self._names)
         self._is_bytes = (own.get("type") if isinstance(own, dict) else own) == "bytes"
         kind = self._kind(own, ())
         self._is_record = isinstance(kind, dict) and "fields" in kind
@@ -48,6 +51,7 @@ class AvroReader:
         if self._is_bytes:  # Confluent's serializers write them without their length
             fastavro.schemaless_writer(made := io.BytesIO(), "bytes", data)
             data = made.getvalue()
+        self._depth.check(data)
         source = io.BytesIO(data)
         found: Any = fastavro.schemaless_reader(source, self._schema, None, True, True)
         if source.tell() != len(data):
@@ -75,13 +79,13 @@ class AvroReader:
 
 
 def _keep_values(schema: Any) -> None:
-    """Change a parsed schema so that fastavro neither rounds decimals nor rewrites UUIDs."""
+    """Change a parsed schema so that fastavro neither rounds decimals nor rewrites UUIDs and durations."""
     if isinstance(schema, list):
         for one in schema:
             _keep_values(one)
     elif isinstance(schema, dict):
         if schema.get("logicalType") == "decimal":
             schema["precision"] = UNROUNDED
-        elif schema.get("logicalType") == "uuid":
+        elif schema.get("logicalType") in ("uuid", "duration"):
             del schema["logicalType"]
         _keep_values([schema.get(name) for name in ("type", "fields", "items", "values")])

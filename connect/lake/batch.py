@@ -15,7 +15,7 @@ from .decoding import Decoded, Decoder
 from .errors import Misfit
 from .flat_json import flat_columns
 from .json_values import all_objects
-from .kinds import Kind, check_width, grown, merged
+from .kinds import Kind, check_width, column_names, fields_of, grown, merged
 
 TIME_MAX_MS = 253_402_300_799_999  # the end of the year 9999
 PART_BYTES = 4_096  # what the arrays of a part cost beside their values
@@ -41,7 +41,7 @@ class Batch:
     def __init__(self, kind: Kind, decoder: Decoder) -> None:
         self.kind, self._fixed, self._decoder = kind, kind, decoder
         self.size = 0
-        self._parts: list[tuple[pa.RecordBatch, pa.StructArray | None]] = []
+        self._parts: list[tuple[pa.RecordBatch, dict[str, pa.Array]]] = []
         self._rejected: list[pa.RecordBatch] = []
         self._misfits: list[tuple[Message, Any, str]] = []
 
@@ -50,17 +50,7 @@ class Batch:
         headers = all_headers_or_marks(messages)
         if self._add_plain(messages, headers):
             return
-        records = [record for pair in zip(messages, headers, strict=True) if (record := self._decoded(*pair))]
-        while True:  # an empty list fits while its field has no column, and may not fit the one that a later record adds
-            try:
-                columns = self._fit(records)
-                break
-            except Misfit:
-                records = self._sift(records)
-        if records:
-            kept, their_headers, values = zip(*records, strict=True)
-            last = [[one.schema for one in values], [one.value() is None for one in kept]]
-            self._keep(kept, their_headers, _times(kept), columns, last)
+        self._add_decoded([record for pair in zip(messages, headers, strict=True) if (record := self._decoded(*pair))])
         self._keep_misfits()
 
     def tables(self) -> tuple[pa.Table, pa.Table]:
@@ -69,8 +59,9 @@ class Batch:
         schema = pa.schema([*fields, *OF_RECORD])
         parts = []
         for own, values in self._parts:
-            values_now = pa.nulls(len(own), fields) if values is None else values.cast(fields)
-            parts.append(pa.record_batch([*values_now.flatten(), *own.columns], schema=schema))
+            nulls = pa.nulls(len(own), fields)  # its fields share one buffer
+            columns = [values[one.name].cast(one.type) if one.name in values else nulls.field(one.name) for one in fields]
+            parts.append(pa.record_batch([*columns, *own.columns], schema=schema))
         return pa.Table.from_batches(parts, schema), pa.Table.from_batches(self._rejected, OF_REJECTED)
 
     def _add_plain(self, messages: Sequence[Message], headers: list[Any]) -> bool:
@@ -89,6 +80,22 @@ class Batch:
                 return False
         self._keep(messages, headers, times, columns, [pa.nulls(len(values), pa.string()), pa.repeat(False, len(values))])
         return True
+
+    def _add_decoded(self, records: Sequence[_Record]) -> None:
+        if not records:
+            return
+        try:
+            columns = self._fit(records)
+        except Misfit:
+            fitting = self._sift(records)
+            # Records that fit one by one may not fit together: an empty list in a column that a later record adds, for instance.
+            half = len(fitting) // 2 if len(fitting) == len(records) else 0
+            self._add_decoded(fitting[:half])
+            self._add_decoded(fitting[half:])
+            return
+        messages, headers, values = zip(*records, strict=True)
+        last = [[one.schema for one in values], [one.value() is None for one in messages]]
+        self._keep(messages, headers, _times(messages), columns, last)
 
     def _decoded(self, message: Message, headers: Any) -> _Record | None:
         try:
@@ -140,7 +147,7 @@ class Batch:
         moments = pa.array(times if min(times) >= 0 else [one if one >= 0 else None for one in times], pa.timestamp("ms", "UTC"))
         own = [*_places(messages), moments.cast(OF_RECORD.field("_timestamp").type), list(map(Message.key, messages))]
         part = pa.record_batch([*own, _headers(headers), *last], schema=OF_RECORD)
-        values = pa.StructArray.from_arrays(columns, fields=list(type_of(self.kind, OF_RECORD.names))) if columns else None
+        values = dict(zip(column_names(fields_of(self.kind), OF_RECORD.names), columns, strict=True))
         self._parts.append((part, values))
         self.size += PART_BYTES + part.nbytes + sum(one.nbytes for one in columns)
 

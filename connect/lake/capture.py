@@ -229,7 +229,7 @@ class Capture:
         self._progress.commits += 1
         self._failures, self._progress.problem = 0, ""
         if len(rejected):
-            self._notify(f"{old.topic}: {len(rejected)} records were rejected, the first because {rejected['_reason'][0]}")
+            self._notify(f"{old.topic}: {len(rejected)} records were rejected; the table that ends with {REJECTED} says why")
 
 
 def same_topic(admin: Admin, name: str, state: State) -> Topic:

@@ -91,7 +91,7 @@ class Decoder:
         except AdminError as error:
             if isinstance(error, Refusal) and error.is_unknown:
                 raise unknown from None
-            may_pass = error.status >= 500 if isinstance(error, Refusal) else error.is_retriable
+            may_pass = error.status >= 500 or error.status in (408, 429) if isinstance(error, Refusal) else error.is_retriable
             raise (StoreFailure if may_pass else LakeError)(f"cannot read the schema {name}: {error}") from error
         try:
             return READERS[schema.type](schema.text, used)

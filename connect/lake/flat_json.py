@@ -30,14 +30,14 @@ def flat_columns(kind: Kind, values: Sequence[Any]) -> list[pa.Array] | None:
     # No JSON value contains `}`, a line feed and `{`. So no object spans two records, and the number of rows shows the rest.
     if not (text.startswith(b"{") and text.endswith(b"}") and text.count(b"\n") == text.count(b"}\n{") == len(values) - 1):
         return None
-    schema = pa.schema((name, type_of(one)) for name, one in fields.items())
     try:
+        schema = pa.schema((name, type_of(one)) for name, one in fields.items())
         rows = pyarrow.json.read_json(
             pa.BufferReader(text),
             pyarrow.json.ReadOptions(use_threads=False, block_size=len(text) + 1),
             pyarrow.json.ParseOptions(explicit_schema=schema, unexpected_field_behavior="error"),
         )
-    except pa.ArrowException:
+    except (pa.ArrowException, UnicodeEncodeError):
         return None
     if len(rows) != len(values) or not all(_are_plain_numbers(text, name, rows[name]) for name in decimals):
         return None

@@ -7,12 +7,16 @@ No catalogue commits two tables at once. Rejected records are therefore staged i
 next one, appends them to the second table, which stores the number of the last commit that it has.
 """
 
+import functools
 import re
+import threading
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
+from typing import ParamSpec, TypeVar
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -38,12 +42,38 @@ PROPERTIES = {
     "write.metadata.delete-after-commit.enabled": "true",
 }
 LOGIN = re.compile(r"(?<=://)[^/\s]*@")
-TIMEOUT_S = 60
+TIMEOUT_S = 60  # for a lock of SQLite
+CALL_S = 360.0  # longer than the upload of a file may take
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _limited(method: Callable[P, T]) -> Callable[P, T]:
+    """pyiceberg's requests have no timeout. A call that is given up may still commit, as any request without a response."""
+
+    @functools.wraps(method)
+    def called(*arguments: P.args, **named: P.kwargs) -> T:
+        result = Future[T]()
+
+        def work() -> None:
+            try:
+                result.set_result(method(*arguments, **named))
+            except BaseException as error:
+                result.set_exception(error)
+
+        (thread := threading.Thread(target=work, name="Iceberg", daemon=True)).start()
+        thread.join(CALL_S)
+        if not result.done():
+            raise StoreFailure(f"Iceberg's catalogue or its store does not respond within {CALL_S:g} s")
+        return result.result()
+
+    return called
 
 
 class IcebergLake:
     """Without `uri`, the catalogue is a file of SQLite in the directory. Only `may_create` makes one."""
 
+    @_limited
     def __init__(self, url: str, store: Store, uri: str | None, namespace: str, *, may_create: bool) -> None:
         if not re.fullmatch(r"[A-Za-z0-9_]+", namespace):
             raise LakeError(f"a namespace consists of letters, digits and _, unlike {namespace!r}")
@@ -62,6 +92,7 @@ class IcebergLake:
     def table(self, topic: str) -> "IcebergTable":
         return IcebergTable(self._catalogue, self._store, self._namespace, topic)
 
+    @_limited
     def topics(self) -> list[str]:
         with _translated():
             if not self._catalogue.namespace_exists(self._namespace):
@@ -78,6 +109,7 @@ class IcebergTable:
         self._name = table_name(topic)
         self._table: Table | None = None  # as of the commit that the next one follows
 
+    @_limited
     def read(self) -> State | None:
         with _translated():
             try:
@@ -85,6 +117,7 @@ class IcebergTable:
             except (exceptions.NoSuchTableError, exceptions.NoSuchNamespaceError):
                 return None
 
+    @_limited
     def recover(self) -> State | None:
         with _translated():
             self._table = self._open(self._name, OF_RECORD, "capture")
@@ -93,18 +126,20 @@ class IcebergTable:
                 self._publish_rejected(state)
             return state
 
+    @_limited
     def commit(self, state: State, rows: pa.Table, rejected: pa.Table) -> None:
         assert self._table is not None, "a commit before `recover`"
         if len(rejected):
-            key = f"{self._namespace}/{self._name}/staged/{state.number:012}-{uuid.uuid4().hex}.rejected"
+            key = f"{self._namespace}/{self._name}.staged/{state.number:012}-{uuid.uuid4().hex}.rejected"
             self._store.put(key, parquet_bytes(rejected))
             state = replace(state, staged={"rejected": key})
         with _translated():
             stored = _state_of(self._table)
             # The response to a commit may show a newer table than this commit has made.
             if (stored.number if stored else 0) != state.number - 1 or not _append(self._table, rows, {STATE: state.text()}):
-                for key in state.staged.values():
-                    self._store.delete(key)
+                newest = self.read()  # a request that was sent twice is refused, although it is in effect
+                if state.staged and newest and newest.number >= state.number and newest.staged != state.staged:
+                    self._store.delete(state.staged["rejected"])
                 raise Conflict
             self._publish_rejected(state)
 
@@ -115,7 +150,12 @@ class IcebergTable:
         table = self._open_rejected()
         if int(table.properties.get(APPLIED, 0)) < state.number:
             if data is None:
-                raise LakeError(f"{self._store.url}/{key} is missing: it has the rejected records of the last commit")
+                if table.current_snapshot() is None and APPLIED not in table.properties:
+                    return  # the table was dropped after it had got these records
+                raise LakeError(
+                    f"{self._store.url}/{key} is missing: it has the rejected records of the last commit. To continue without "
+                    f"them, set the property {APPLIED} of the table {'.'.join(table.name())} to {state.number}"
+                )
             if not _append(table, pq.read_table(pa.BufferReader(data)), {APPLIED: str(state.number)}):
                 raise Conflict
         self._store.delete(key)
@@ -173,7 +213,12 @@ def _add_rows(transaction: Transaction, table: Table, rows: pa.Table) -> None:
             location = f"{metadata.location}/data/{snapshot.commit_uuid}.parquet"
             with table.io.new_output(location).create() as file:
                 file.write(parquet_bytes(pa.Table.from_struct_array(with_ids)))
-            snapshot.append_data_file(parquet_file_to_data_file(table.io, metadata, location))
+            try:
+                added = parquet_file_to_data_file(table.io, metadata, location)
+            except (OverflowError, UnicodeEncodeError):  # pyiceberg cannot compute the bounds of some values
+                without_bounds = metadata.model_copy(update={"properties": {"write.metadata.metrics.default": "counts"}})
+                added = parquet_file_to_data_file(table.io, without_bounds, location)
+            snapshot.append_data_file(added)
 
 
 def _state_of(table: Table) -> State | None:

@@ -25,7 +25,9 @@ class StoreFiles(FileIO):
 
     def delete(self, location: str | InputFile | OutputFile) -> None:
         file = self.new_input(location if isinstance(location, str) else location.location)
-        file.store.delete(file.key)
+        # pyiceberg deletes the manifests of a refused commit. But a commit that was sent twice is refused, and is in effect.
+        if not file.key.endswith(".avro"):
+            file.store.delete(file.key)
 
 
 class _File(InputFile, OutputFile):

@@ -20,6 +20,7 @@ DIGITS = 38  # the most that Iceberg permits
 FRACTION = "decimal(18)"  # for numbers of JSON; it also holds each 64-bit integer
 SCALARS = ("boolean", "long", "double", "string", "binary", "date", "time", "timestamp", "timestamptz", "json")
 COLUMNS_MAX, DEPTH_MAX = 1_000, 20
+CELLS_MAX = 5_000_000  # a missing field takes memory, too
 LONGS = range(-(2**63), 2**63)
 OF_TYPE: dict[type, str] = {bool: "boolean", int: "long", float: "double", Decimal: FRACTION, str: "string", bytes: "binary"}
 NANOSECONDS = re.compile(r"(.*[.,]\d{6})(\d{1,3})(\D.*)?")
@@ -91,6 +92,7 @@ def grown(kind: Kind, values: Sequence[Any], fixed: Kind, depth: int = 0) -> Kin
     names = dict.fromkeys(chain(fields, *values))
     if len(names) > COLUMNS_MAX:
         raise _too_wide()
+    check_cells(len(values), len(names))
     return of_fields(
         {
             name: grown(fields.get(name), [one.get(name) for one in values], fields_of(fixed).get(name), depth + 1)
@@ -111,6 +113,12 @@ def check_width(kind: Kind) -> None:
     """Raises Misfit."""
     if _width(kind) > COLUMNS_MAX:
         raise _too_wide()
+
+
+def check_cells(objects: int, fields: int) -> None:
+    """Raises Misfit."""
+    if objects * fields > CELLS_MAX:
+        raise Misfit(f"{objects} objects with {fields} columns are too many for one record")
 
 
 def _width(kind: Kind) -> int:

@@ -51,7 +51,9 @@ class Store:
         try:
             self._call(self._objects.put(key, data, create_only=True))
         except ObjectExists:
-            return self.get(key) == data
+            if (found := self.get(key)) is None:  # S3 also refuses while another request, perhaps our own, is in progress
+                raise StoreFailure(f"{self.url}/{key} is being written by another request") from None
+            return found == data
         return True
 
     def delete(self, key: str) -> None:

@@ -1,6 +1,7 @@
 """Exactly once: a writer dies at each step of a commit, or another writer works before each step."""
 
 import itertools
+import threading
 from contextlib import closing, suppress
 from dataclasses import replace
 
@@ -10,7 +11,7 @@ from pyiceberg.catalog import load_catalog
 from pyiceberg.catalog.sql import SqlCatalog
 
 from quorumlog.connect.lake.batch import OF_RECORD, OF_REJECTED
-from quorumlog.connect.lake.errors import Conflict, LakeError
+from quorumlog.connect.lake.errors import Conflict, LakeError, StoreFailure
 from quorumlog.connect.lake.iceberg import IcebergLake
 from quorumlog.connect.lake.parquet import ParquetLake
 from quorumlog.connect.lake.state import State
@@ -119,3 +120,31 @@ def test_other_programs_may_maintain_an_iceberg_table(tmp_path):
     table.refresh().transaction().remove_properties("commit.retry.num-retries").commit_transaction()
     with pytest.raises(LakeError, match=r"commit\.retry\.num-retries"):
         write(tmp_path, "iceberg", 4)
+
+
+@pytest.mark.slow
+def test_a_commit_that_is_in_effect_and_reported_as_refused(tmp_path, monkeypatch):
+    def sent_twice(*arguments, real=SqlCatalog.commit_table):
+        real(*arguments)
+        return real(*arguments)
+
+    monkeypatch.setattr(SqlCatalog, "commit_table", sent_twice)
+    write(tmp_path, "iceberg", 2)
+    assert offsets(tmp_path, "iceberg") == [[0, 1]] * 2
+
+
+def test_a_catalogue_that_does_not_respond_is_given_up(tmp_path, monkeypatch):
+    released = threading.Event()
+    monkeypatch.setattr("quorumlog.connect.lake.iceberg.CALL_S", 0.01)
+    monkeypatch.setattr("quorumlog.connect.lake.iceberg.load_catalog", lambda *_names, **_properties: released.wait(60))
+    with pytest.raises(StoreFailure, match="does not respond"):
+        write(tmp_path, "iceberg", 1)
+    released.set()
+
+
+def test_an_undecided_create_is_no_conflict(tmp_path, monkeypatch):
+    with closing(Store(str(tmp_path))) as store:
+        assert store.create("commit", b"a") and store.create("commit", b"a") and not store.create("commit", b"b")
+        monkeypatch.setattr(Store, "get", lambda _store, _key: None)
+        with pytest.raises(StoreFailure, match="being written"):
+            store.create("commit", b"a")

@@ -265,6 +265,19 @@ class NotUtf8(str):
         return b"\xff"
 
 
+def test_extreme_values_do_not_stop_a_capture(scene):
+    text = "z" * 15 + "\ud7ffx"
+    scene.send({"\ud800": 1, "s": text}, *[{"s": "a"}] * 20)
+    scene.capture()
+    scene.send({"at": "0001-01-01T00:00:00+01:00"}, {"many": [{f"c{number}": 1 for number in range(900)}] + [{}] * 6_000})
+    scene.send(*avro(scene, {"span": logical("fixed", "duration", size=12) | {"name": "Span"}}, {"span": b"\1" * 12}))
+    links = {"type": "record", "name": "N", "fields": [{"name": "v", "type": "int"}, {"name": "next", "type": ["null", "N"]}]}
+    scene.send(registered(scene, json.dumps(links), "AVRO") + b"\2\2" * 100_000 + b"\2\0")
+    scene.capture("--column", "at=timestamptz")
+    assert (scene.column("s")[0], scene.column("span")[-1]) == (text, b"\1" * 12)
+    assert [row["_offset"] for row in scene.rejected()] == [21, 22, 24]
+
+
 def test_a_null_list_differs_from_an_empty_one_in_the_files(scene):
     """pyiceberg's own reader does not keep them apart."""
     scene.send({"lines": [{"n": 1}]}, {"lines": []}, {"lines": None})
