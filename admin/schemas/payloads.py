@@ -14,7 +14,7 @@ from decimal import Decimal
 from typing import Any, Protocol
 
 from quorumlog.admin.records import exact
-from quorumlog.admin.schemas.avro_depth import UNITS_MAX, DepthGuard
+from quorumlog.admin.schemas.avro_parsed import UNITS_MAX, ParsedAvro
 from quorumlog.admin.schemas.avro_values import native, spelled
 from quorumlog.admin.schemas.earlier import read_version
 from quorumlog.admin.schemas.protobuf_values import value_of
@@ -29,7 +29,6 @@ from quorumlog.registry.subjects import beside
 from quorumlog.registry.validation.framing import read_indexes
 
 HEAD = struct.Struct(">bI")
-AROUND = "quorumlog_payload"
 Named = Mapping[str, str]  # texts of the schemas that another one uses, each after those that it uses itself
 
 
@@ -152,35 +151,22 @@ class AvroCodec:
     """
 
     def __init__(self, text: str, used: Named) -> None:
-        import fastavro
-
-        self._names: dict[str, Any] = {}
-        for other in used.values():
-            fastavro.parse_schema(json.loads(other), named_schemas=self._names)
-        # A record with one field is encoded like this field, and only a record remembers the types of others.
-        around = {"type": "record", "name": AROUND, "fields": [{"name": "value", "type": (own := json.loads(text))}]}
-        self._is_bytes = (own.get("type") if isinstance(own, dict) else own) == "bytes"
-        self._schema: Any = fastavro.parse_schema(around, named_schemas=self._names)
-        self._guard = DepthGuard(text, used, self._names)
+        self._parsed = ParsedAvro(text, used)
 
     def decode(self, data: bytes) -> Any:
         import fastavro
 
-        if self._is_bytes:
-            fastavro.schemaless_writer(made := io.BytesIO(), "bytes", data)
-            data = made.getvalue()
-        self._guard.check(data)
-        found: Any = fastavro.schemaless_reader(io.BytesIO(data), self._schema, None)
+        found: Any = fastavro.schemaless_reader(io.BytesIO(self._parsed.readable(data)), self._parsed.schema, None)
         return found["value"]
 
     def encode(self, value: Any) -> bytes:
         import fastavro
 
-        made = io.BytesIO()
+        made, parsed = io.BytesIO(), self._parsed
         fastavro.schemaless_writer(
-            made, self._schema, native({"value": value}, self._schema, self._names), strict_allow_default=True
+            made, parsed.schema, native({"value": value}, parsed.schema, parsed.names), strict_allow_default=True
         )
-        if self._is_bytes:
+        if parsed.is_bytes:
             bare: Any = fastavro.schemaless_reader(io.BytesIO(made.getvalue()), "bytes", None)
             return bytes(bare)
         return made.getvalue()

@@ -1,13 +1,12 @@
 """Records with a schema of Avro."""
 
 import io
-import json
 from collections.abc import Mapping
 from typing import Any
 
 import fastavro
 
-from quorumlog.admin.schemas.avro_depth import DepthGuard
+from quorumlog.admin.schemas.avro_parsed import ParsedAvro
 
 from .kinds import DEPTH_MAX, DIGITS, Kind, of_fields, of_items
 
@@ -33,27 +32,16 @@ UNROUNDED = 1_000  # fastavro rounds a decimal to the precision of its schema
 
 class AvroReader:
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
-        self._names: dict[str, Any] = {}
-        for other in used.values():
-            fastavro.parse_schema(json.loads(other), named_schemas=self._names)
-        # A record with one field is encoded like this field, and only a record remembers the types of others.
-        around = {"type": "record", "name": "quorumlog_payload", "fields": [{"name": "value", "type": json.loads(text)}]}
-        parsed: Any = fastavro.parse_schema(around, named_schemas=self._names)
-        self._schema, own = parsed, parsed["fields"][0]["type"]
-        self._depth = DepthGuard(text, used, self._names)
-        self._is_bytes = (own.get("type") if isinstance(own, dict) else own) == "bytes"
-        kind = self._kind(own, ())
+        self._parsed = parsed = ParsedAvro(text, used)
+        kind = self._kind(parsed.schema["fields"][0]["type"], ())
         self._is_record = isinstance(kind, dict) and "fields" in kind
         self._columns = kind if self._is_record else of_fields({"value": kind})
-        _keep_values([parsed["fields"], *self._names.values()])
+        _keep_values([parsed.schema["fields"], *parsed.names.values()])
 
     def read(self, data: bytes) -> tuple[dict[str, Any], Kind]:
-        if self._is_bytes:  # Confluent's serializers write them without their length
-            fastavro.schemaless_writer(made := io.BytesIO(), "bytes", data)
-            data = made.getvalue()
-        self._depth.check(data)
+        data = self._parsed.readable(data)
         source = io.BytesIO(data)
-        found: Any = fastavro.schemaless_reader(source, self._schema, None, True, True)
+        found: Any = fastavro.schemaless_reader(source, self._parsed.schema, None, True, True)
         if source.tell() != len(data):
             raise ValueError(f"{len(data) - source.tell()} bytes follow the data")
         return found["value"] or {} if self._is_record else found, self._columns
@@ -63,7 +51,7 @@ class AvroReader:
             branches = [one for one in schema if one != "null"]
             return self._kind(branches[0], within) if len(branches) == 1 else "json"
         if isinstance(schema, str):
-            return PLAIN[schema] if schema in PLAIN else self._kind(self._names[schema], within)
+            return PLAIN[schema] if schema in PLAIN else self._kind(self._parsed.names[schema], within)
         form, logical = schema["type"], schema.get("logicalType")
         if logical == "decimal" and form in ("bytes", "fixed"):
             return f"decimal({schema.get('scale', 0)})" if schema["precision"] <= DIGITS else "json"
