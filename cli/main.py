@@ -52,6 +52,7 @@ COMMANDS = {
         "features",
         "Show and change the formats that the nodes use among themselves.",
     ),
+    "gateway": ("quorumlog.cli.gateway", "gateway", "Produce and consume over HTTP."),
     "groups": ("quorumlog.cli.groups", "groups", "List, describe and delete consumer groups, and reset their offsets."),
     "host": ("quorumlog.cli.machine.host", "host", "Run several nodes on this machine as one service."),
     "local": ("quorumlog.cli.machine.local", "local", "Run a cluster of node processes on this machine."),

@@ -122,7 +122,7 @@ def test_a_command(line: str, expected: str, directory: Path, environment: dict[
 
 
 def test_no_group_of_commands_is_left_out() -> None:
-    assert set(COMMANDS) - {line.split()[0] for line, _ in STEPS} == {"schema", "console"}
+    assert set(COMMANDS) - {line.split()[0] for line, _ in STEPS} == {"schema", "console", "gateway"}
 
 
 @pytest.mark.parametrize("file", ["order.avsc", "order.json", "order.proto"])

@@ -9,7 +9,8 @@ from fastapi import APIRouter
 from pydantic import TypeAdapter, ValidationError
 
 from quorumlog.admin import Unavailable
-from quorumlog.web.console import connections, recent, server
+from quorumlog.web import connections, recent
+from quorumlog.web.console import server
 from quorumlog.web.console.api import common
 from quorumlog.web.console.api.common import Int64, Viewing, streamed, streamed_bytes
 from quorumlog.web.console.viewers import Viewer

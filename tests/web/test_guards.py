@@ -13,7 +13,8 @@ import pytest
 from quorumlog.admin import InvalidInput, Security, Servers
 from quorumlog.local.certificates import listener_pair, make_certificates
 from quorumlog.local.secured import LIFE
-from quorumlog.web.console import Console, Settings, connections
+from quorumlog.web import connections
+from quorumlog.web.console import Console, Settings
 from quorumlog.web.console.server import STATIC
 from tests.web.conftest import Api
 

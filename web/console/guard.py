@@ -1,17 +1,12 @@
-"""What each request passes first. It keeps other sites out, also from a console on loopback that has no login.
+"""What each request passes first: other sites are kept out, and the size of a body is limited."""
 
-Host      A foreign site can point its own name at this address (DNS rebinding). It cannot do so with an IP address.
-Origin    A foreign page can make a browser send requests here (CSRF). The browser says so in Sec-Fetch-Site, or in Origin.
-          Another port of the same host is foreign, too, although SameSite cookies are sent to it.
-"""
-
-import ipaddress
 from collections.abc import Iterable
-from urllib.parse import urlsplit
 
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.requests import HTTPConnection
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from quorumlog.web.sites import foreign_name, is_from_other_site
 
 from .failures import Rejected
 from .viewers import Viewers
@@ -36,7 +31,7 @@ class Guard:
 
     def __init__(self, app: ASGIApp, host_names: Iterable[str], viewers: Viewers) -> None:
         self._app, self._viewers = app, viewers
-        self._host_names = {"localhost", *(name.lower().rstrip(".") for name in host_names)}
+        self._host_names = tuple(host_names)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         is_api, headers, app = scope["path"].startswith("/api/"), Headers(scope=scope), self._app
@@ -47,34 +42,15 @@ class Guard:
             await send(message)
 
         try:
-            self._check_host(headers.get("host", ""))
-            if is_api:  # a link from elsewhere may open the page
-                _check_origin(headers)
+            if (name := foreign_name(headers, self._host_names)) is not None:
+                raise Rejected(421, "refused", f"the console does not know the host name {name!r}: name it in --host-name")
+            if is_api and is_from_other_site(headers):  # a link from elsewhere may open the page
+                raise Rejected(403, "refused", "the console takes no requests from pages of other sites")
             if _checked_size(headers) > STRANGER_BYTES_MAX:
                 self._viewers.known(self._viewers.token_of(HTTPConnection(scope)))
         except Rejected as rejection:
             app = rejection.response()
         await app(scope, receive, send_with_headers)
-
-    def _check_host(self, host: str) -> None:
-        name = ""
-        try:
-            name = (urlsplit(f"//{host}").hostname or "").rstrip(".")
-            if name not in self._host_names:
-                ipaddress.ip_address(name)
-        except ValueError:
-            raise Rejected(421, "refused", f"the console does not know the host name {name!r}: name it in --host-name") from None
-
-
-def _check_origin(headers: Headers) -> None:
-    """A program that is no browser sends neither header."""
-    site, origin = headers.get("sec-fetch-site"), headers.get("origin")
-    if site is not None:
-        is_own = site in ("same-origin", "none")
-    else:
-        is_own = origin is None or origin.partition("://")[2].lower() == headers["host"].lower()
-    if not is_own:
-        raise Rejected(403, "refused", "the console takes no requests from pages of other sites")
 
 
 def _checked_size(headers: Headers) -> int:

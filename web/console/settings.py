@@ -1,72 +1,15 @@
-"""How a console is set up, and which combinations it refuses."""
+"""How a console is set up."""
 
-import ipaddress
-import re
 from dataclasses import dataclass
 
-from quorumlog.admin import InvalidInput, Servers
+from quorumlog.web.settings import Listening
 
-HOST, PORT = "127.0.0.1", 19080
+PORT = 19080
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
-    """If the cluster uses SASL, each person logs in, and the user and the password in `servers` are never used.
+class Settings(Listening):
+    """Raises InvalidInput if other machines could use the console without a login or without TLS."""
 
-    `host_names` are the names under which browsers reach the console, beside localhost and IP addresses.
-    Port 0 lets the system choose. Raises InvalidInput if other machines could use the console without a login or without TLS.
-    """
-
-    servers: Servers
-    host: str = HOST
     port: int = PORT
-    host_names: tuple[str, ...] = ()
-    certificate_file: str | None = None
-    key_file: str | None = None
     is_read_only: bool = False
-    allows_unprotected: bool = False
-
-    def __post_init__(self) -> None:
-        if self.key_file and not self.certificate_file:
-            raise InvalidInput("--tls-key needs --tls-cert")
-        if self.exposure and not self.allows_unprotected:
-            raise InvalidInput(
-                f"{self.host} is not a loopback address, and {self.exposure}. Listen on {HOST}; or use a SASL listener of the "
-                "cluster and --tls-cert; or accept this with --dangerously-allow-unprotected-access"
-            )
-        if self.needs_login and "@" in self.servers.registry:
-            raise InvalidInput("the registry's URL has a login, with which every person would act; remove it from the URL")
-        if self.needs_login and self.servers.registry_login and _is_in_the_clear(self.servers.registry):
-            raise InvalidInput("each person's password would go to the registry without TLS; name it with an https URL")
-        for name in self.host_names:
-            if not name or not name.isascii() or set(name) & set(":/* "):
-                raise InvalidInput(f"the host name is {name!r}; expected one name without a port, such as console.example.com")
-
-    @property
-    def needs_login(self) -> bool:
-        return self.servers.security.uses_sasl
-
-    @property
-    def uses_tls(self) -> bool:
-        return self.certificate_file is not None
-
-    @property
-    def exposure(self) -> str | None:
-        """What other machines could do or see. None if the console is protected."""
-        if _is_loopback(self.host):
-            return None
-        if not self.needs_login:
-            return "everybody who reaches it can use the cluster without a login"
-        return None if self.uses_tls else "passwords would cross the network without TLS"
-
-
-def _is_in_the_clear(urls: str) -> bool:
-    hosts = re.findall(r"http://(\[[^\]]*\]|[^:/,]*)", urls.lower())
-    return not all(_is_loopback(host.strip("[]")) for host in hosts)
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"

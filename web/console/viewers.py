@@ -3,16 +3,16 @@
 import secrets
 import threading
 import time
-from dataclasses import replace
 
 from starlette.requests import HTTPConnection
 
 from quorumlog.admin import Admin, AdminError, Servers
 from quorumlog.admin.diagnosis.events import Timeline
+from quorumlog.web.cluster import refusal_of_login
+from quorumlog.web.recent import Recent
 
 from .failures import Rejected
 from .history import History
-from .recent import Recent
 from .settings import Settings
 
 CLIENT_ID = "quorumlog-console"
@@ -78,7 +78,7 @@ class Viewers:
     """Owned by the console. Passwords stay in its memory; a browser gets only a random token. Raises Rejected."""
 
     def __init__(self, settings: Settings) -> None:
-        self._servers = settings.servers
+        self._settings = settings
         self._cookie = f"{'__Host-' if settings.uses_tls else ''}quorumlog"
         self._everybody = None if settings.needs_login else Viewer(settings.servers)
         self._sessions: dict[str, Viewer] = {}  # by token, the oldest first
@@ -96,8 +96,7 @@ class Viewers:
         """The token of a new session, if the cluster accepts these credentials. Raises AdminError if it does not respond."""
         if self._everybody is not None:
             raise Rejected(400, "invalid", "this cluster has no logins")
-        security = replace(self._servers.security, user=user, password=password)
-        servers = replace(self._servers, security=security, registry_login=self._servers.registry_login and f"{user}:{password}")
+        servers = self._settings.servers_of(user, password)
         if not self._logins.acquire(blocking=False):
             raise Rejected(429, "unavailable", "too many logins are in progress; try again")
         try:
@@ -158,9 +157,5 @@ def _admin(servers: Servers) -> Admin:
 
 def _verify(servers: Servers) -> None:
     with _admin(servers) as admin:
-        try:
-            admin.transport.contact()
-        except AdminError as error:
-            if error.is_retriable:
-                raise
-            raise Rejected(401, "login", f"the cluster refuses this login: {error}") from None
+        if (reason := refusal_of_login(admin)) is not None:
+            raise Rejected(401, "login", reason)

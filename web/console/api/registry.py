@@ -5,31 +5,19 @@ from typing import Annotated
 
 from fastapi import Depends
 
-from quorumlog.admin import Unsupported
-from quorumlog.admin.schemas.choice import NotNamed, registry_of
 from quorumlog.admin.schemas.registry import Registry, Unreachable
+from quorumlog.web.cluster import find_registry
 from quorumlog.web.console.viewers import Viewer
 
 from .common import Viewing
 
 KEY = "schema registry"
 FOUND_AGE_S = 30.0
-NONE = "this cluster has no schema registry of its own; start the console with `--registry URL` to name one"
 
 
 def registry_for(viewer: Viewer) -> Registry:
     """The one that the console was started with, or that the nodes name. Raises Unsupported if there is none."""
-    return viewer.recent(KEY, FOUND_AGE_S, lambda: _found(viewer))
-
-
-def _found(viewer: Viewer) -> Registry:
-    servers = viewer.servers
-    if not servers.registry:  # any node in service will do, also if those that the console was started with are down
-        servers = servers.at(broker.address for broker in viewer.admin.metadata(()).brokers.values())
-    try:
-        return registry_of(None, servers, may_guess=False)
-    except NotNamed:
-        raise Unsupported(NONE) from None
+    return viewer.recent(KEY, FOUND_AGE_S, lambda: find_registry(viewer.admin, "console"))
 
 
 def _registry(viewer: Viewing) -> Iterator[Registry]:

@@ -1,4 +1,4 @@
-"""A cache for what pages poll, so that the load on the nodes does not grow with the number of open tabs."""
+"""A cache for what clients poll, so that the load on the nodes does not grow with the number of their requests."""
 
 import threading
 import time
@@ -21,7 +21,7 @@ class _Entry:
 
 
 class Recent:
-    """Owned by a viewer. Several threads may use it; one of them reads, and the others get its result."""
+    """Owned by one person's session. Several threads may use it; one of them reads, and the others get its result."""
 
     def __init__(self) -> None:
         self._entries: dict[Hashable, _Entry] = {}  # the one that was used last is last

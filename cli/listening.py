@@ -1,0 +1,34 @@
+"""The options of the commands that serve HTTP. Except for --registry, they are the fields of `web.settings.Listening`."""
+
+from collections.abc import Callable
+from functools import reduce
+
+import click
+
+from quorumlog.cli.options import Command
+
+HOST = "127.0.0.1"
+CHECK_S = 0.2
+FILE = click.Path(exists=True, dir_okay=False)
+
+
+def listening_options(port: int) -> Callable[[Command], Command]:
+    options = [
+        click.option(
+            "--host", default=HOST, show_default=True, help="The address to listen on. Others than loopback need login and TLS."
+        ),
+        click.option(
+            "--port", type=click.IntRange(0, 65_535), default=port, show_default=True, help="With 0, the system chooses one."
+        ),
+        click.option("--host-name", "host_names", multiple=True, metavar="NAME", help="A name in this server's URL. Repeatable."),
+        click.option("--tls-cert", "certificate_file", type=FILE, help="Serve HTTPS with this certificate chain, in PEM."),
+        click.option("--tls-key", "key_file", type=FILE, help="Its key, if that is in another file."),
+        click.option("--registry", metavar="URL[,...]", help="The schema registry, if it is not that of the nodes."),
+        click.option(
+            "--dangerously-allow-unprotected-access",
+            "allows_unprotected",
+            is_flag=True,
+            help="Listen on the network although there is no login or no TLS.",
+        ),
+    ]
+    return lambda command: reduce(lambda made, option: option(made), reversed(options), command)

@@ -1,0 +1,28 @@
+"""What the console and the gateway find out about a cluster, with one person's credentials."""
+
+from quorumlog.admin import Admin, AdminError, Unsupported
+from quorumlog.admin.schemas.choice import NotNamed, registry_of
+from quorumlog.admin.schemas.registry import Registry
+
+
+def refusal_of_login(admin: Admin) -> str | None:
+    """Why the cluster refuses a new client; None if it does not. Raises AdminError if it does not respond."""
+    try:
+        admin.transport.contact()
+    except AdminError as error:
+        if error.is_retriable:
+            raise
+        return f"the cluster refuses this login: {error}"
+    return None
+
+
+def find_registry(admin: Admin, program: str) -> Registry:
+    """The one that the program was started with, or that the nodes name. Raises Unsupported if there is none."""
+    servers = admin.servers
+    if not servers.registry:  # any node in service will do, also if those that the program was started with are down
+        servers = servers.at(broker.address for broker in admin.metadata(()).brokers.values())
+    try:
+        return registry_of(None, servers, may_guess=False)
+    except NotNamed:
+        advice = f"start the {program} with `--registry URL` to name one"
+        raise Unsupported(f"this cluster has no schema registry of its own; {advice}") from None

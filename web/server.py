@@ -1,0 +1,88 @@
+"""The HTTP server beneath the console and the gateway."""
+
+import socket
+import ssl
+import threading
+import time
+from typing import Self
+
+import uvicorn
+from starlette.types import ASGIApp
+
+from quorumlog.admin import AdminError, InvalidInput
+from quorumlog.admin.connection import join_address
+
+from .connections import TimedProtocol
+from .settings import Listening
+
+CONNECTIONS_MAX = 512
+START_S = 10.0
+STOP_S = 2
+
+
+class Server:
+    """Serves on a thread of its own, inside a `with` statement. `name` is for messages. Raises InvalidInput."""
+
+    def __init__(self, name: str, app: ASGIApp, settings: Listening, connections_max: int = CONNECTIONS_MAX) -> None:
+        self._name = name
+        config = uvicorn.Config(
+            app,
+            http=TimedProtocol,
+            ssl_certfile=settings.certificate_file,
+            ssl_keyfile=settings.key_file,
+            ssl_keyfile_password="",  # otherwise OpenSSL would request one from the terminal
+            log_config=None,
+            access_log=False,
+            lifespan="off",
+            ws="none",
+            proxy_headers=False,
+            server_header=False,
+            limit_concurrency=connections_max,
+            timeout_graceful_shutdown=STOP_S,
+        )
+        _check_certificate(settings)
+        self._socket = _listen(name, settings.host, settings.port)
+        self._server = uvicorn.Server(config)
+        self._thread = threading.Thread(target=self._server.run, args=([self._socket],), name=name, daemon=True)
+        host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(settings.host, settings.host)
+        address = join_address(next(iter(settings.host_names), host), self._socket.getsockname()[1])
+        self.url = f"{'https' if settings.uses_tls else 'http'}://{address}/"
+
+    def __enter__(self) -> Self:
+        self._thread.start()
+        deadline = time.monotonic() + START_S
+        while not self._server.started:
+            if not self._thread.is_alive() or time.monotonic() > deadline:
+                self.__exit__()
+                raise AdminError(f"the {self._name} did not start at {self.url}")
+            time.sleep(0.01)
+        return self
+
+    def check(self) -> None:
+        """For the owner to call now and then. Raises AdminError if the server has ended."""
+        if not self._thread.is_alive():
+            raise AdminError(f"the {self._name}'s server has ended")
+
+    def __exit__(self, *_: object) -> None:
+        self._server.should_exit = True
+        self._thread.join(2 * STOP_S)
+        self._socket.close()
+
+
+def _check_certificate(settings: Listening) -> None:
+    if settings.certificate_file is None:
+        return
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(settings.certificate_file, settings.key_file, lambda: "")
+    except OSError as error:
+        files = " and ".join(filter(None, (settings.certificate_file, settings.key_file)))
+        needed = "needed are a certificate and its key, in PEM and without a password"
+        raise InvalidInput(f"cannot use {files}: {error.strerror or error}; {needed}") from error
+
+
+def _listen(name: str, host: str, port: int) -> socket.socket:
+    try:
+        return socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
+    except OSError as error:
+        reason = (error.strerror or str(error)).partition(" (")[0].lower()
+        raise InvalidInput(f"the {name} cannot listen on {join_address(host, port)}: {reason}") from error
