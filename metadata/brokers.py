@@ -10,7 +10,8 @@ from .configs.group import groups_with_share_settings
 from .configs.maintenance import without_node
 from .configs.topic import DELAY_ENABLE, MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, topics_with_delays
 from .draft import Draft
-from .features import DELAYS, FEATURE, HOSTS, MIRRORS, SHARE_GROUPS, SUPPORTED, TIERS
+from .features import DELAYS, FEATURE, HOSTS, MIRRORS, ORDERED_GROWTH, SHARE_GROUPS, SUPPORTED, TIERS
+from .growth import GROWTH, grown_topics
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
 from .remote_logs import tiered_topics
@@ -179,6 +180,8 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
         return (
             f"level {wanted} has no delayed records. Let those of {', '.join(delaying)} be delivered, and remove {DELAY_ENABLE}"
         )
+    if wanted < ORDERED_GROWTH and (grown := grown_topics(draft.image)):
+        return f"level {wanted} has no growth in order: remove {GROWTH} from {', '.join(grown[:10])}"
     if wanted < MIRRORS and draft.image.mirror_configs:
         return f"level {wanted} has no mirrors: end and delete {', '.join(sorted(draft.image.mirror_configs))}"
     hosts = [node_id for node_id, broker in sorted(draft.image.brokers.items()) if broker.host is not None]

@@ -11,6 +11,7 @@ from quorumlog.wire.ids import NO_TOPIC_ID, NodeId
 
 from .configs.alter import checked
 from .configs.broker import broker_value
+from .configs.growth import check_count, check_growth
 from .configs.protection import check_settings_are_safe, check_unprotected, holds_state
 from .configs.setting import setting_named
 from .configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, check_topic_config
@@ -187,6 +188,7 @@ def _create(
     for key, value in configs.items():
         draft.add(ConfigRecord(ResourceKind.TOPIC, new.name, key, value))
     check_topic_config(draft.image, new.name, draft.config.broker_defaults)
+    check_growth(None, draft.image, new.name, draft.config.broker_defaults)
     on_topic_settings(draft, None, new.name)
     check_settings_are_safe(None, draft.image, new.name, draft.config.broker_defaults)
     partitions.add(topic_id, 0, assignments)
@@ -293,6 +295,7 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
         )
     if (mirrored := draft.image.mirrored.get(new.name)) is not None:
         raise ClusterError(ErrorCode.policy_violation, f"topic {new.name} gets its partitions from mirror {mirrored.mirror}")
+    check_count(draft.image, new.name, new.count)
     if holds_state(new.name):
         danger = "with more partitions, the nodes would search for its records in the wrong ones"
         check_unprotected(draft.image, new.name, draft.config.broker_defaults, danger)

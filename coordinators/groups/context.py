@@ -11,6 +11,7 @@ from quorumlog.metadata.image import Image
 from ..journal import Journal
 from ..timers import Timers
 from .codec import Record
+from .holds import Holds
 
 
 class Group(Protocol):
@@ -77,5 +78,6 @@ class Context:
     journal: Journal[Record]
     record_bytes_max: int = 1_000_000
     """Key and value of one record together: what is larger cannot be logged, and must be refused before it is decided."""
+    holds: Holds = field(default_factory=Holds)
     timers: Timers = field(default_factory=Timers)
     groups: dict[str, Group] = field(default_factory=dict)

@@ -6,10 +6,12 @@ takes a group without members along (KIP-211).
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from struct import Struct
 from typing import Any, NamedTuple
 
+from quorumlog.metadata.growth import Step, grown_topics, steps_of
+from quorumlog.metadata.image import Image
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
@@ -247,6 +249,11 @@ class Offsets:
             topics = [self._fetched(message.group_id, committed, topic, unstable, request.version) for topic in message.topics]
         self._context.journal.reply(request.waiter, {"group_id": message.group_id, "topics": topics})
 
+    def position(self, group_id: str, topic: str, partition: int) -> int | None:
+        """The committed offset. Some clients commit -1 for none."""
+        stored = self._committed.get(group_id, {}).get(topic, {}).get(partition)
+        return None if stored is None or (offset := _committed(stored).offset) < 0 else offset
+
     def _all_of(
         self, group_id: str, committed: dict[str, Partitions], unstable: frozenset[Place], with_ids: bool
     ) -> Iterator[Body]:
@@ -327,6 +334,31 @@ class Offsets:
 
     # --- the cluster and time
 
+    def start_children(self, old: Image | None) -> None:
+        """Commit offset 0 in the new partitions of topics that have grown in order since `old`, for the groups that read them.
+
+        Otherwise a consumer with `auto.offset.reset=latest` would skip all that arrived while it waited.
+        """
+        image = self._context.image
+        for topic in grown_topics(image):
+            steps, earlier = steps_of(image, topic), () if old is None else steps_of(old, topic)
+            if old is None or steps != earlier or _count(old, topic) != _count(image, topic):
+                for step in steps:
+                    opened = replace(step, ends=None)
+                    self._start_children(topic, opened if opened in earlier else step)
+
+    def _start_children(self, topic: str, step: Step) -> None:
+        image = self._context.image
+        for group_id, group in sorted(self._context.groups.items()):
+            is_subscribed = step.ends is None and not group.is_empty and topic in (group.subscribed_topics() or ())
+            if group.type_name == SHARE or not (is_subscribed or topic in self._committed.get(group_id, ())):
+                continue
+            for child in range(step.before, min(step.after, _count(image, topic))):
+                offset = self.position(group_id, topic, parent := step.parent(child))
+                is_earlier = offset is not None and (step.ends is None or offset <= step.ends[parent])
+                if (is_subscribed or is_earlier) and not self._has(Place(group_id, topic, child)):
+                    self._context.journal.log(OffsetCommit(group_id, topic, child, CommittedOffset(0, -1, "", image.time_ms, -1)))
+
     def on_topics_deleted(self, topics: Collection[str]) -> None:
         self._drop_topics(topics)
 
@@ -399,6 +431,11 @@ class Offsets:
         if version < TOPIC_IDS_VERSION:
             return str(topic.name)
         return self._context.image.topic_names.get(topic.topic_id)
+
+
+def _count(image: Image, topic: str) -> int:
+    found = image.topics.get(topic)
+    return 0 if found is None else len(found.partitions)
 
 
 def _replaces(copied: CommittedOffset, held: CommittedOffset) -> bool:

@@ -24,9 +24,10 @@ from .codec import CorruptRecord, Record, decode_record, encode_record
 from .consumer.group import ConsumerGroup
 from .consumer.groups import ConsumerGroups
 from .context import Context
+from .holds import Holds
 from .offsets import CopiedOffset, Offsets, WantedGroup
 from .records import GroupMetadata, OffsetCommit
-from .share.group import SHARE
+from .share.group import SHARE, ShareGroup
 from .share.groups import ShareGroups
 from .share.positions import LETTERS, Positions
 from .share.records import Place, ShareGroupEpoch, ShareMember, SharePosition
@@ -40,7 +41,7 @@ class GroupShard:
 
     def __init__(self, image: Image, *, config_of: Callable[[str], GroupConfig], new_uuid: Callable[[], UUID]) -> None:
         self.journal = Journal(encode_record, self._replay, self._replay_pending)
-        self._context = context = Context(image, config_of, new_uuid, self.journal)
+        self._context = context = Context(image, config_of, new_uuid, self.journal, holds=Holds(self._position))
         self._offsets = Offsets(context)
         self._classic = ClassicGroups(context)
         self._consumer = ConsumerGroups(context, self._classic)
@@ -80,6 +81,7 @@ class GroupShard:
         self._consumer.on_loaded(now)
         self._share.on_loaded(now)
         self._offsets.on_loaded(now)
+        self._offsets.start_children(None)
         self._positions.on_loaded(now)
 
     def _replay(self, record: Record) -> None:
@@ -97,6 +99,13 @@ class GroupShard:
         if not isinstance(record, OffsetCommit):
             raise CorruptRecord(f"a record of the transaction of producer {producer_id} that is no offset: {record}")
         self._offsets.replay_pending(producer_id, record)
+
+    def _position(self, group_id: str, topic: str, partition: int) -> int | None:
+        """The first offset that a group of any type has not finished."""
+        group = self._context.groups.get(group_id)
+        if isinstance(group, ShareGroup):
+            return group.start_offset((self._context.image.topics[topic].topic_id, partition))
+        return self._offsets.position(group_id, topic, partition)
 
     def limit_records(self, bytes_max: int) -> None:
         """Of key and value of one record together, from here on."""
@@ -239,6 +248,7 @@ class GroupShard:
         if deleted:
             self._offsets.on_topics_deleted(deleted)
             self._positions.drop_deleted_topics()
+        self._offsets.start_children(old)
         self._consumer.on_image(old, image, now)
 
     def postpone(self, seconds: float) -> None:

@@ -11,6 +11,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..draft import Draft
 from ..elections import change_between, elect_missing
+from ..growth import GROWTH
 from ..image import CLUSTER_DEFAULT, Image
 from ..records import ConfigRecord, MirroredRecord, ResourceKind
 from ..remote_logs import on_topic_settings
@@ -21,6 +22,7 @@ from .broker import BROKER_SETTINGS, check_broker_config
 from .client_metrics import CLIENT_METRICS_SETTINGS, check_client_metrics
 from .dead_letters import check_dead_letter_topics
 from .group import GROUP_SETTINGS, check_group_config, check_has_share_groups
+from .growth import check_growth
 from .maintenance import NODE_LISTS
 from .mirror import MIRROR_SETTINGS, PAUSED, RUNNING, SECRETS, check_mirror_config, state_of, topics_of
 from .protection import check_settings_are_safe
@@ -82,6 +84,7 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
             draft.add(ConfigRecord(resource.kind, resource.name, change.key, value))
     _check_together(draft, before, resource)
     if resource.kind is ResourceKind.TOPIC:
+        check_growth(before, draft.image, resource.name, draft.config.broker_defaults)
         on_topic_settings(draft, before, resource.name)
         check_settings_are_safe(before, draft.image, resource.name, draft.config.broker_defaults)
     if resource.kind is ResourceKind.MIRROR:
@@ -91,10 +94,10 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
 
 
 def _taken_back(resource: ResourceChanges, held: Mapping[str, str]) -> Iterator[ConfigChange]:
-    """What a replacement does not name; all brokers' least in-sync set stays, which nobody may remove."""
+    """What a replacement does not name; all brokers' least in-sync set stays, which nobody may remove, and a topic's growth."""
     named = {change.key for change in resource.changes}
     for key in sorted(held):
-        if key not in named and not (resource.kind is ResourceKind.BROKER and key == MIN_INSYNC_REPLICAS):
+        if key not in named and key != GROWTH and not (resource.kind is ResourceKind.BROKER and key == MIN_INSYNC_REPLICAS):
             yield ConfigChange(key, ConfigOperation.DELETE, None)
 
 

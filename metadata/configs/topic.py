@@ -8,6 +8,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
 from ..features import DELAYS, FEATURE
+from ..growth import GROWTH, GROWTH_WAIT, PATTERN, WAIT_MS
 from ..image import Image
 from ..internal_topics import INTERNAL_TOPICS, SCHEMAS_TOPIC
 from .setting import (
@@ -381,6 +382,22 @@ TOPIC_SETTINGS = table_of(
             DELAY_WAITING_MAX,
             2_000_000,
             "Maximum number of delayed records that wait in one partition. A batch that would exceed it is refused.",
+            "",
+        ),
+        Setting(
+            GROWTH,
+            SettingType.STRING,
+            "",
+            "How the topic has grown in order; `quorumlog topics grow --keep-order` sets it. Without it, no group waits for a "
+            "partition.",
+            "",
+            pattern=PATTERN,
+            form="steps such as 2>4:310,295;4>12",
+        ),
+        _long(
+            GROWTH_WAIT,
+            WAIT_MS,
+            "After a growth in order: how long a group without a committed offset in an old partition waits for the new ones.",
             "",
         ),
         Setting(

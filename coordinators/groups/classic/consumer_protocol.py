@@ -77,11 +77,11 @@ def is_awaited(metadata: bytes, assignment: bytes) -> bool:
     return any(set(indexes) - set(assigned.get(topic, ())) for topic, indexes in owned.items())
 
 
-def write_assignment(partitions: Mapping[str, tuple[int, ...]], version: int) -> bytes:
+def write_assignment(partitions: Mapping[str, tuple[int, ...]], version: int, user_data: bytes = b"") -> bytes:
     parts = [INT16.pack(min(version, VERSION_MAX)), INT32.pack(len(partitions))]
     for topic, indexes in partitions.items():
         parts += [text(topic, flexible=False), INT32.pack(len(indexes)), Struct(f">{len(indexes)}i").pack(*indexes)]
-    return b"".join((*parts, NULL_BYTES))
+    return b"".join((*parts, INT32.pack(len(user_data)) + user_data if user_data else NULL_BYTES))
 
 
 def _version(cursor: Cursor) -> int:

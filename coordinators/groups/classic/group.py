@@ -51,6 +51,7 @@ class ClassicGroup:
         self.new_member_added = False  # since the initial delay began, or was last extended
         self.initial_delay_ms = 0
         self.initial_remaining_ms = 0
+        self.withheld: dict[str, frozenset[int]] = {}  # by topic: new partitions that this generation did not get
         self._topics: frozenset[str] | None = None
         self._supporters: Counter[str] = Counter()  # members by protocol
         self._joined_count = 0

@@ -53,6 +53,7 @@ class ClassicGroups:
         """Of members that were loaded, or have come from the protocol of consumer groups."""
         for member in group.members.values():
             begin_session(self._context.timers, group, member, now)
+        self._rebalancer.withholding.on_loaded(group, now)
 
     def rebalance(self, group: ClassicGroup, now: float, wall_ms: int) -> None:
         """Of a group that is Stable, for a reason from outside."""
@@ -110,6 +111,8 @@ class ClassicGroups:
             self._rebalancer.expire_join(group, times)
         elif kind == "sync":
             self._rebalancer.expire_sync(group, times)
+        elif kind == "hold":
+            self._rebalancer.expire_hold(group, times)
         else:
             self._rebalancer.expire_session(group, member_id[0], times)
 

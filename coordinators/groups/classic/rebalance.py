@@ -15,6 +15,7 @@ from .group import ClassicGroup, State
 from .member import ClassicMember
 from .replies import join_error, joined, sync_error, synced
 from .timers import begin_session, join_key, session_key, sync_key
+from .withholding import Withholding
 
 NOBODY_JOINED_WAIT_MIN_MS = 1_000
 
@@ -33,6 +34,7 @@ class Rebalancer:
         self._context = context
         self._timers = context.timers
         self._journal = context.journal
+        self.withholding = Withholding(context)
 
     # --- joining
 
@@ -113,7 +115,9 @@ class Rebalancer:
 
     def assign(self, group: ClassicGroup, assignments: dict[str, bytes], times: Times) -> None:
         """The leader has decided: log it, and answer the waiting members. Later requests are answered at once."""
-        record = GroupMetadata(group.group_id, group.saved(times.wall_ms, assignments))
+        record = GroupMetadata(
+            group.group_id, group.saved(times.wall_ms, self.withholding.permitted(group, assignments, times.now))
+        )
         if not self.fits(record):
             self._interrupt_syncs(group, times, ErrorCode.unknown_server_error)
             self.prepare(group, times)
@@ -144,6 +148,11 @@ class Rebalancer:
         for member in late:
             self.remove(group, member)
         self.prepare(group, times)
+
+    def expire_hold(self, group: ClassicGroup, times: Times) -> None:
+        """A rebalance that is under way decides anew what is withheld."""
+        if group.state is State.STABLE and self.withholding.is_any_due(group, times.now):
+            self.prepare(group, times)
 
     def _interrupt_syncs(self, group: ClassicGroup, times: Times, code: ErrorCode) -> None:
         for member in group.members.values():

@@ -19,6 +19,10 @@ def sync_key(group_id: str) -> Key:
     return ("classic", "sync", group_id)
 
 
+def hold_key(group_id: str) -> Key:
+    return ("classic", "hold", group_id)
+
+
 def begin_session(timers: Timers, group: ClassicGroup, member: ClassicMember, now: float) -> None:
     """The member sent a request, or could not send one so far. Committing offsets counts, but while a sync is awaited."""
     timeout_ms = NEW_MEMBER_JOIN_TIMEOUT_MS if member.is_new else member.session_timeout_ms
@@ -29,5 +33,6 @@ def cancel_all(timers: Timers, group: ClassicGroup) -> None:
     """The group is no more."""
     timers.cancel(join_key(group.group_id))
     timers.cancel(sync_key(group.group_id))
+    timers.cancel(hold_key(group.group_id))
     for member_id in (*group.members, *sorted(group.pending_joins)):
         timers.cancel(session_key(group.group_id, member_id))

@@ -23,6 +23,7 @@ from .group import ConsumerGroup, Member
 from .members import Members
 from .migration import Migration, by_id, by_name
 from .records import UNRELEASED_PARTITIONS, UNREVOKED_PARTITIONS, ClassicMember, ClassicProtocol, Partitions, Subscription
+from .update import availability
 
 
 class ClassicMembers:
@@ -159,7 +160,7 @@ class ClassicMembers:
         self._members.begin_session(group, member, now)
         self._members.follow(group, forced=False)
         code = ErrorCode.none
-        if _has_a_step(group, member):
+        if _has_a_step(self._context, group, member, now):
             code = ErrorCode.rebalance_in_progress
             self._members.begin_if_absent("join", group, member, now)
         self._journal.reply(request.waiter, {"error_code": code})
@@ -236,11 +237,11 @@ def _shares_protocol(group: ConsumerGroup, names: list[str]) -> bool:
     return any(all(name in each for each in supported) for name in names)
 
 
-def _has_a_step(group: ConsumerGroup, member: Member) -> bool:
+def _has_a_step(context: Context, group: ConsumerGroup, member: Member, now: float) -> bool:
     position = member.position
     if position.epoch < group.target_epoch or position.state == UNREVOKED_PARTITIONS:
         return True
-    return position.state == UNRELEASED_PARTITIONS and not _waits(group, member)
+    return position.state == UNRELEASED_PARTITIONS and not _waits(group, member) and _gains(context, group, member, now)
 
 
 def _waits(group: ConsumerGroup, member: Member) -> bool:
@@ -251,6 +252,14 @@ def _waits(group: ConsumerGroup, member: Member) -> bool:
         for topic_id, partitions in target.items()
         for partition in partitions
     )
+
+
+def _gains(context: Context, group: ConsumerGroup, member: Member, now: float) -> bool:
+    """Would it get a partition if it joined again, or does it lack none? It would not if all that it lacks are withheld."""
+    is_free, assigned = availability(context, group, member.member_id, now), member.position.assigned
+    target = group.targets.get(member.member_id, {})
+    lacking = [(topic_id, one) for topic_id, all_ in target.items() for one in all_ if one not in assigned.get(topic_id, ())]
+    return not lacking or any(is_free(*one) for one in lacking)
 
 
 def _subscription_of(request: Request[requests.JoinGroup]) -> ClassicSubscription:

@@ -60,7 +60,7 @@ class Members:
 
     def reconcile(self, group: ConsumerGroup, member: Member, owned: Owned, now: float) -> None:
         before = member.position
-        after = self._updates.reconcile(group, member, owned)
+        after = self._updates.reconcile(group, member, owned, now)
         if after is not before and not member.is_classic:
             if after.state == UNREVOKED_PARTITIONS:
                 self._begin_revocation(group, member, now)

@@ -4,6 +4,7 @@ subscribe -> refresh_patterns -> advance_epoch -> assign -> reconcile
 """
 
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
 from uuid import UUID
@@ -109,7 +110,7 @@ class GroupUpdates:
         requested = Counter(member.subscription.assignor for member in group.members.values())
         return max(configured or ASSIGNORS, key=lambda name: requested[name])
 
-    def reconcile(self, group: ConsumerGroup, member: Member, owned: Owned) -> Position:
+    def reconcile(self, group: ConsumerGroup, member: Member, owned: Owned, now: float) -> Position:
         """Its next position, logged if it is another one."""
         member_id = member.member_id
         position = next_position(
@@ -117,11 +118,25 @@ class GroupUpdates:
             target_epoch=group.target_epoch,
             target=group.targets.get(member_id, {}),
             owned=owned,
-            is_free=lambda topic_id, partition: group.owner(topic_id, partition) in (None, member_id),
+            is_free=availability(self._context, group, member_id, now),
         )
         if position is not member.position:
             self._log(CurrentAssignment(group.group_id, member_id, position))
         return position
+
+
+def availability(context: Context, group: ConsumerGroup, member_id: str, now: float) -> Callable[[UUID, int], bool]:
+    """Whether the member can get a partition now: no other one owns it, and it does not wait for its parent."""
+    withheld: dict[UUID, frozenset[int]] = {}
+
+    def is_free(topic_id: UUID, partition: int) -> bool:
+        if topic_id not in withheld:
+            topic = context.image.topic_names.get(topic_id, "")
+            withheld[topic_id] = context.holds.withheld(context.image, group.group_id, group.members, topic, now)
+        owner = group.owner(topic_id, partition)
+        return owner == member_id or (owner is None and partition not in withheld[topic_id])
+
+    return is_free
 
 
 def _candidates(group: ConsumerGroup, image: Image) -> tuple[list[Candidate], dict[UUID, int]]:

@@ -15,13 +15,16 @@ NAME = "simple"
 
 
 def assign(
-    subscriptions: Mapping[str, Collection[UUID]], partition_counts: Mapping[UUID, int], held: Mapping[str, Collection[Place]]
+    subscriptions: Mapping[str, Collection[UUID]],
+    partition_counts: Mapping[UUID, int],
+    held: Mapping[str, Collection[Place]],
+    withheld: Collection[Place] = (),
 ) -> dict[str, list[Place]]:
-    """The sorted partitions of each member. `held` is the assignment so far."""
+    """The sorted partitions of each member. `held` is the assignment so far. No member gets what is `withheld`."""
     by_subscribers: defaultdict[tuple[str, ...], list[Place]] = defaultdict(list)
     for topic_id, count in sorted(partition_counts.items()):
         if members := tuple(sorted(member for member, topics in subscriptions.items() if topic_id in topics)):
-            by_subscribers[members] += [(topic_id, index) for index in range(count)]
+            by_subscribers[members] += [(topic_id, index) for index in range(count) if (topic_id, index) not in withheld]
     assigned: dict[str, list[Place]] = {member: [] for member in subscriptions}
     for members, places in by_subscribers.items():
         for place, readers in _spread(members, places, held).items():

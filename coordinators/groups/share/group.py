@@ -24,6 +24,7 @@ class ShareGroup:
         self.members: dict[str, pb.Member] = {}
         self.positions: dict[Place, pb.Position] = {}
         self.assigned_topics: dict[UUID, int] | None = None  # their partition counts at the last assignment; not logged
+        self.withheld: frozenset[Place] = frozenset()  # from the last assignment; not logged
 
     def replay(self, record: ShareRecord) -> None:
         match record:
@@ -37,6 +38,11 @@ class ShareGroup:
                 self.members[record.member_id] = member
             case ShareGroupEpoch(value=pb.Group() as group):
                 self.epoch = group.epoch
+
+    def start_offset(self, place: Place) -> int | None:
+        """All records before it are finished. None if the group has not read the partition."""
+        position = self.positions.get(place)
+        return position.progress.start_offset if position is not None and position.HasField("progress") else None
 
     @property
     def state_name(self) -> str:

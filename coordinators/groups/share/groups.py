@@ -6,11 +6,13 @@ A partition needs no revocation, because several members may read it: the leader
 new assignment with its next heartbeat. Codes, and the order in which a request is checked, are Apache Kafka's.
 """
 
+from collections.abc import Iterable
 from itertools import groupby
 from operator import itemgetter
 from typing import NoReturn
 from uuid import UUID
 
+from quorumlog.metadata.image import Topic
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -62,7 +64,7 @@ class ShareGroups:
         known = group.members.get(message.member_id)
         self._check_member(group, known, message)
         if message.member_epoch == LEAVE_EPOCH:
-            self._remove(group, message.member_id)
+            self._remove(group, message.member_id, now)
             self._context.journal.reply(
                 request.waiter,
                 {"member_id": message.member_id, "member_epoch": LEAVE_EPOCH, "heartbeat_interval_ms": 0, "assignment": None},
@@ -72,7 +74,7 @@ class ShareGroups:
         if member != known:
             self._log(ShareMember(group.group_id, message.member_id, member))
         group = share_group(self._context, group.group_id)
-        self._assign(group, forced=known is None or known.topic_names != member.topic_names)
+        self._assign(group, now, forced=known is None or known.topic_names != member.topic_names)
         self._begin_session(group, message.member_id, now)
         self._context.journal.reply(request.waiter, self._answer(group, message))
 
@@ -92,25 +94,38 @@ class ShareGroups:
             reason = f"The member has epoch {epoch}, and the coordinator knows {known.epoch}. The member must rejoin."
             raise ClusterError(ErrorCode.fenced_member_epoch, reason)
 
-    def _assign(self, group: ShareGroup, *, forced: bool) -> None:
+    def _assign(self, group: ShareGroup, now: float, *, forced: bool) -> None:
         """Begin a new epoch if the members have changed (`forced`), or the topics that they read."""
         topics = self._context.image.topics
         read = [topics[name] for name in group.subscribed_topics() if name in topics]
         counts = {topic.topic_id: len(topic.partitions) for topic in read}
-        if not forced and counts == group.assigned_topics:
+        withheld = self._withheld(group, read, now)
+        if not forced and (counts, withheld) == (group.assigned_topics, group.withheld):
             return
-        group.assigned_topics = counts
+        group.assigned_topics, group.withheld = counts, withheld
         subscriptions = {
             member_id: {topics[name].topic_id for name in member.topic_names if name in topics}
             for member_id, member in group.members.items()
         }
         held = {member_id: places_of(member) for member_id, member in group.members.items()}
-        changed = {one: places for one, places in assignor.assign(subscriptions, counts, held).items() if places != held[one]}
+        assigned = assignor.assign(subscriptions, counts, held, withheld)
+        changed = {one: places for one, places in assigned.items() if places != held[one]}
         if forced or changed:
             # First: if only a part of the records is committed, members must still be sent what has changed.
             self._log(ShareGroupEpoch(group.group_id, pb.Group(epoch=group.epoch + 1)))
         for member_id, places in sorted(changed.items()):
             self._log(ShareMember(group.group_id, member_id, _with_assignment(group.members[member_id], places)))
+
+    def _withheld(self, group: ShareGroup, topics: Iterable[Topic], now: float) -> frozenset[Place]:
+        """New partitions that wait for their parents. Without order by key, a share group has no order to keep."""
+        context = self._context
+        if context.config_of(group.group_id).share.share_ordering != "key":
+            return frozenset()
+        return frozenset(
+            (topic.topic_id, index)
+            for topic in topics
+            for index in context.holds.withheld(context.image, group.group_id, group.members, topic.name, now)
+        )
 
     def _answer(self, group: ShareGroup, message: requests.ShareGroupHeartbeat) -> Body:
         member = group.members[message.member_id]
@@ -139,12 +154,12 @@ class ShareGroups:
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
         """A member has been silent for too long."""
         _, group_id, member_id = map(str, key)
-        self._remove(share_group(self._context, group_id), member_id)
+        self._remove(share_group(self._context, group_id), member_id, now)
 
-    def _remove(self, group: ShareGroup, member_id: str) -> None:
+    def _remove(self, group: ShareGroup, member_id: str, now: float) -> None:
         self._context.timers.cancel((SHARE, group.group_id, member_id))
         self._log(ShareMember(group.group_id, member_id, None))
-        self._assign(group, forced=True)
+        self._assign(group, now, forced=True)
 
     # --- describing
 

@@ -121,9 +121,9 @@ GROUPS: tuple[Mutant, ...] = (
         needs="A group of KIP-848 of two members, of which the first was alone.",
         edits=(
             edit(
-                "quorumlog.coordinators.groups.consumer.update:GroupUpdates.reconcile",
-                "0a7f93898a71",
-                ("group.owner(topic_id, partition) in (None, member_id)", "True"),
+                "quorumlog.coordinators.groups.consumer.update:availability",
+                "aa925292d7e8",
+                ("owner is None and ", ""),
             ),
         ),
         seeds=40,

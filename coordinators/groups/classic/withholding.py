@@ -1,0 +1,80 @@
+"""The holds of a growing topic (`holds.py`) in a classic group, whose leader assigns all partitions that it knows.
+
+The coordinator takes the withheld ones out of the assignments, and begins a rebalance when one of them is due.
+"""
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from quorumlog.metadata.growth import steps_of
+from quorumlog.wire.cursor import DecodeError
+
+from ..context import Context
+from .consumer_protocol import PROTOCOL_TYPE, read_assignment, version_of, write_assignment
+from .group import ClassicGroup
+from .timers import hold_key
+
+CHECK_S = 1.0  # parents that are finished within this time cause one rebalance together
+STREAMS_PROTOCOL = "stream"  # Kafka Streams stops if its partitions do not match the tasks in its own data
+
+
+class Withholding:
+    """Owned by the shard's Rebalancer."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def permitted(self, group: ClassicGroup, assignments: Mapping[str, bytes], now: float) -> dict[str, bytes]:
+        """The leader's assignments without the withheld partitions."""
+        withheld = {topic: self._withheld(group, topic, now) for topic in self._grown_topics(group)}
+        self._watch(group, withheld, now)
+        if not group.withheld:
+            return dict(assignments)
+        return {member_id: _without(assignment, group.withheld) for member_id, assignment in assignments.items()}
+
+    def on_loaded(self, group: ClassicGroup, now: float) -> None:
+        """No record says what was withheld. It may be any child that no member has."""
+        image = self._context.image
+        lacking = {
+            topic: frozenset(
+                one for step in steps_of(image, topic) for one in step.children if image.partition(topic, one) is not None
+            )
+            for topic in self._grown_topics(group)
+        }
+        for member in group.members.values() if lacking else ():
+            with suppress(DecodeError):
+                assigned = read_assignment(member.assignment).partitions
+                lacking = {topic: children.difference(assigned.get(topic, ())) for topic, children in lacking.items()}
+        self._watch(group, lacking, now)
+
+    def is_any_due(self, group: ClassicGroup, now: float) -> bool:
+        """When the timer has expired. It is set again if none is."""
+        if any(not children <= self._withheld(group, topic, now) for topic, children in group.withheld.items()):
+            return True
+        self._watch(group, group.withheld, now)
+        return False
+
+    def _watch(self, group: ClassicGroup, withheld: Mapping[str, frozenset[int]], now: float) -> None:
+        group.withheld = {topic: children for topic, children in withheld.items() if children}
+        if group.withheld:
+            self._context.timers.set(hold_key(group.group_id), now + CHECK_S)
+
+    def _grown_topics(self, group: ClassicGroup) -> list[str]:
+        if group.protocol_type != PROTOCOL_TYPE or group.protocol == STREAMS_PROTOCOL:
+            return []
+        return sorted(topic for topic in group.subscribed_topics() or () if steps_of(self._context.image, topic))
+
+    def _withheld(self, group: ClassicGroup, topic: str, now: float) -> frozenset[int]:
+        return self._context.holds.withheld(self._context.image, group.group_id, group.members, topic, now)
+
+
+def _without(assignment: bytes, withheld: Mapping[str, frozenset[int]]) -> bytes:
+    """An assignment in an unknown format stays as it is."""
+    try:
+        found = read_assignment(assignment)
+    except DecodeError:
+        return assignment
+    kept = {topic: tuple(one for one in all_ if one not in withheld.get(topic, ())) for topic, all_ in found.partitions.items()}
+    if kept == found.partitions:
+        return assignment
+    return write_assignment({topic: some for topic, some in kept.items() if some}, version_of(assignment), found.user_data)

@@ -1,0 +1,52 @@
+"""Keeps the new partitions of a topic from a group until it has finished their parents. See `metadata/growth.py`.
+
+The group's stored offsets decide, so a new coordinator comes to the same result. Only the wait for a first commit is in memory.
+"""
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from functools import partial
+
+from quorumlog.metadata.growth import GROWTH_WAIT, WAIT_MS, steps_of, waiting_children
+from quorumlog.metadata.image import Image
+from quorumlog.wire.ids import Offset
+
+PositionOf = Callable[[str, str, int], Offset | None]  # by group, topic and partition
+WAITS_MAX = 10_000
+
+
+@dataclass(frozen=True, slots=True)
+class _Wait:
+    since: float
+    members: frozenset[str]  # a group with none of them has begun again
+
+
+class Holds:
+    """Owned by the shard's Context.
+
+    A parent without a committed offset may be unread. But the group may also have begun at its end, or never commit, and would
+    then wait for ever. So it waits only for the topic's `quorumlog.growth.wait.ms`, from when no offset shows it to be behind.
+    """
+
+    def __init__(self, position_of: PositionOf = lambda *_: None) -> None:
+        self._position_of = position_of
+        self._waits: dict[tuple[str, str], _Wait] = {}  # by group and topic; the one that was used last comes last
+
+    def withheld(self, image: Image, group_id: str, members: Collection[str], topic: str, now: float) -> frozenset[int]:
+        """The partitions of a topic that no member may get now."""
+        if not (steps := steps_of(image, topic)):
+            return frozenset()
+        position = partial(self._position_of, group_id, topic)
+        certain, possible = (waiting_children(steps, position, waits_for_commits=one) for one in (False, True))
+        wait = self._waits.pop((group_id, topic), None)
+        if certain == possible:
+            return certain
+        since = now if wait is None or wait.members.isdisjoint(members) else wait.since
+        is_over = now - since >= int(image.topic_configs[topic].get(GROWTH_WAIT, WAIT_MS)) / 1000
+        self._remember(group_id, topic, _Wait(now if certain and not is_over else since, frozenset(members)))
+        return certain if is_over else possible
+
+    def _remember(self, group_id: str, topic: str, wait: _Wait) -> None:
+        self._waits[group_id, topic] = wait
+        if len(self._waits) > WAITS_MAX:
+            del self._waits[next(iter(self._waits))]

@@ -1,0 +1,89 @@
+"""Topics that grow in order. If N partitions become a multiple of N, each new one, a *child*, takes keys from one *parent*: the
+partition with its number modulo N. A group reads a child only when it has finished what the parent had before.
+
+A topic keeps its steps in one setting, which `quorumlog topics grow --keep-order` writes:
+
+    2>4:310,295;4>12
+
+It grew from 2 to 4 partitions, and the parents' earlier records end at these offsets. Its growth to 12 is *open*: producers may
+still choose among 4 partitions, so the ends are not known yet.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+
+from quorumlog.wire.ids import Offset
+
+from .image import Image
+
+GROWTH, GROWTH_WAIT = "quorumlog.growth", "quorumlog.growth.wait.ms"
+WAIT_MS = 30_000
+STEP = r"[1-9][0-9]{0,8}>[1-9][0-9]{0,8}(:[0-9]{1,18}(,[0-9]{1,18})*)?"
+PATTERN = rf"({STEP}(;{STEP})*)?"
+
+Positions = Callable[[int], Offset | None]
+"""The next offset that a group reads in a partition; None if it has committed none."""
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One growth. `ends` has an offset for each parent, or is None while the step is open."""
+
+    before: int
+    after: int
+    ends: tuple[Offset, ...] | None = None
+
+    @property
+    def children(self) -> range:
+        return range(self.before, self.after)
+
+    def parent(self, child: int) -> int:
+        return child % self.before
+
+    def __str__(self) -> str:
+        return f"{self.before}>{self.after}" + ("" if self.ends is None else f":{','.join(map(str, self.ends))}")
+
+
+@lru_cache(maxsize=1024)
+def parse_steps(text: str) -> tuple[Step, ...]:
+    """Of a text that matches PATTERN."""
+    steps = []
+    for part in filter(None, text.split(";")):
+        counts, _, ends = part.partition(":")
+        before, after = map(int, counts.split(">"))
+        steps.append(Step(before, after, tuple(map(int, ends.split(","))) if ends else None))
+    return tuple(steps)
+
+
+def steps_text(steps: Iterable[Step]) -> str:
+    return ";".join(map(str, steps))
+
+
+def steps_of(image: Image, topic: str) -> tuple[Step, ...]:
+    own = image.topic_configs.get(topic)
+    return () if own is None else parse_steps(own.get(GROWTH, ""))
+
+
+def grown_topics(image: Image) -> list[str]:
+    return sorted(name for name, own in image.topic_configs.items() if own.get(GROWTH))
+
+
+def waiting_children(steps: Sequence[Step], position: Positions, *, waits_for_commits: bool = True) -> frozenset[int]:
+    """The children that a group must not read yet. `waits_for_commits`: a parent without a position counts as unread.
+
+    A child that the group has begun is its own. Otherwise it could lose one whose parent's offset has expired.
+    """
+    waiting: set[int] = set()
+    for step in steps:
+        for child in step.children:
+            parent = step.parent(child)
+            if step.ends is None or parent in waiting:
+                is_due = False
+            elif (offset := position(parent)) is None:
+                is_due = not step.ends[parent] or not waits_for_commits
+            else:
+                is_due = offset >= step.ends[parent]
+            if not is_due and not position(child):
+                waiting.add(child)
+    return frozenset(waiting)
