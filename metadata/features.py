@@ -37,5 +37,6 @@ TIERS = 3  # of version 0.3: the metadata log contains the bucket and the remote
 DELAYS = 3  # also of version 0.3: logs have entries of delayed records
 MIRRORS = 3  # their settings and topics in the metadata log, and the batch that resets the producers of a log
 ORDERED_GROWTH = 3  # coordinators keep new partitions from groups
+SUBSCRIPTIONS = 3  # their settings in the metadata log
 SUPPORTED = Levels(FIRST, SERVICES)
 OF_UNSTATED = Levels(FIRST, FIRST)

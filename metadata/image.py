@@ -207,6 +207,7 @@ class Image:
     remotes: Map[UUID, Map[int, RemoteLog]] = field(default_factory=Map)  # by topic id and partition
     mirror_configs: Map[str, Map[str, str]] = field(default_factory=Map, repr=False)  # by the mirror's name; with secrets
     mirrored: Map[str, Mirrored] = field(default_factory=Map)  # by topic
+    subscription_configs: Map[str, Map[str, str]] = field(default_factory=Map, repr=False)  # by group id; with secrets
 
     def mirror_of(self, topic: str, partition: int) -> str | None:
         """The mirror that alone may append to this partition."""

@@ -25,6 +25,7 @@ class ResourceKind(StrEnum):
     GROUP = "group"
     CLIENT_METRICS = "client-metrics"
     MIRROR = "mirror"
+    SUBSCRIPTION = "subscription"
 
 
 @dataclass(frozen=True, slots=True)

@@ -271,6 +271,8 @@ def _change_config(image: Image, record: ConfigRecord) -> Image:
             return replace(image, client_metrics_configs=_with_config(image.client_metrics_configs, record))
         case ResourceKind.MIRROR:
             return replace(image, mirror_configs=_with_config(image.mirror_configs, record))
+        case ResourceKind.SUBSCRIPTION:
+            return replace(image, subscription_configs=_with_config(image.subscription_configs, record))
         case _:
             assert_never(record.kind)
 

@@ -28,6 +28,7 @@ from .mirror import MIRROR_SETTINGS, PAUSED, RUNNING, SECRETS, check_mirror_conf
 from .protection import check_settings_are_safe
 from .setting import Setting, SettingType, layers, setting_named, split_list
 from .share import SHARE_GROUP_SETTINGS
+from .subscription import SIGNING_SECRETS, SUBSCRIPTION_SETTINGS, check_subscription_config
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
 from .unknown import unknown_setting
 
@@ -51,7 +52,8 @@ def checked(setting: Setting, value: str | None) -> str:
     """A value as it is kept. Raises INVALID_CONFIG."""
     if value is None:
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} needs a value")
-    parsed = value if setting.name in SECRETS else setting.parse(value)  # a secret keeps its blanks, and no refusal quotes it
+    is_secret = setting.name in SECRETS or setting.name in SIGNING_SECRETS
+    parsed = value if is_secret else setting.parse(value)  # a secret keeps its blanks, and no refusal quotes it
     if (size := len(value.encode(errors="replace"))) > TEXT_BYTES_MAX:  # a list that has grown: no response could contain it
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} would have {size} bytes; allowed are {TEXT_BYTES_MAX}")
     return parsed if isinstance(parsed, str) else value.strip()
@@ -103,6 +105,7 @@ def _taken_back(resource: ResourceChanges, held: Mapping[str, str]) -> Iterator[
 
 def _check_together(draft: Draft, before: Image, resource: ResourceChanges) -> None:
     """What holds between the settings of one resource. Raises INVALID_CONFIG."""
+    given = [change.key for change in resource.changes if change.operation is ConfigOperation.SET]
     match resource.kind:
         case ResourceKind.GROUP:
             check_group_config(draft.image.group_configs.get(resource.name, {}), draft.config.broker_defaults)
@@ -113,8 +116,9 @@ def _check_together(draft: Draft, before: Image, resource: ResourceChanges) -> N
         case ResourceKind.CLIENT_METRICS:
             check_client_metrics(draft.image.client_metrics_configs.get(resource.name, {}))
         case ResourceKind.MIRROR:
-            given = [change.key for change in resource.changes if change.operation is ConfigOperation.SET]
             check_mirror_config(before, draft.image, resource.name, given)
+        case ResourceKind.SUBSCRIPTION:
+            check_subscription_config(before, draft.image, resource.name, given)
         case _:
             assert_never(resource.kind)
 
@@ -158,6 +162,8 @@ def _table_and_values(image: Image, resource: ResourceChanges) -> tuple[Mapping[
             return CLIENT_METRICS_SETTINGS, image.client_metrics_configs.get(name, {})
         case ResourceKind.MIRROR:
             return MIRROR_SETTINGS, image.mirror_configs.get(name, {})
+        case ResourceKind.SUBSCRIPTION:
+            return SUBSCRIPTION_SETTINGS, image.subscription_configs.get(name, {})
         case _:
             assert_never(resource.kind)
 

@@ -14,7 +14,7 @@ from .shared.config_resources import alter
 
 
 async def handle_alter_configs(services: ControllerServices, call: Call[requests.AlterConfigs]) -> responses.AlterConfigs:
-    return await alter(services, call.message.resources, _changes, validate_only=call.message.validate_only)
+    return await alter(services, call.client, call.message.resources, _changes, validate_only=call.message.validate_only)
 
 
 def _changes(resource: requests.AlterConfigsResource, kind: ResourceKind) -> ResourceChanges:

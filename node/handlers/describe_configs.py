@@ -19,7 +19,7 @@ from ..kafka.permissions import DESCRIBE_CONFIGS, OF_CONFIGS, needs
 from ..kafka.request_parts import parts
 from ..kafka.services import Services
 from .shared.balance_state import balance_state, requests_balance
-from .shared.config_resources import BROKER, CLIENT_METRICS, GROUP, MIRROR, TOPIC, no_settings
+from .shared.config_resources import BROKER, CLIENT_METRICS, GROUP, MIRROR, SUBSCRIPTION, TOPIC, no_settings
 from .shared.events import events
 from .shared.mirror_state import mirror_state
 from .shared.node_facts import node_facts
@@ -28,6 +28,7 @@ from .shared.probations import probations
 from .shared.replica_states import replica_states
 from .shared.share_deliveries import requests_deliveries, share_deliveries
 from .shared.store_state import store_state
+from .shared.subscriptions import describe_subscription
 from .shared.waiting_records import waiting_records
 
 
@@ -95,6 +96,8 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
         return describe_client_metrics(image, name, names=names)
     if resource.resource_type == MIRROR:
         return [*describe_mirror_config(image, name, names=names), *mirror_state(services.mirrors, name, names or ())]
+    if resource.resource_type == SUBSCRIPTION:
+        return describe_subscription(services, client, resource)
     raise no_settings(resource.resource_type)
 
 

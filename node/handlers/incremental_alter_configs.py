@@ -17,7 +17,7 @@ from .shared.config_resources import alter
 async def handle_incremental_alter_configs(
     services: ControllerServices, call: Call[requests.IncrementalAlterConfigs]
 ) -> responses.IncrementalAlterConfigs:
-    return await alter(services, call.message.resources, _changes, validate_only=call.message.validate_only)
+    return await alter(services, call.client, call.message.resources, _changes, validate_only=call.message.validate_only)
 
 
 def _changes(resource: requests.IncrementalAlterConfigsResource, kind: ResourceKind) -> ResourceChanges:

@@ -66,7 +66,15 @@ DESCRIBE_CONFIGS, ALTER_CONFIGS = Operation.DESCRIBE_CONFIGS, Operation.ALTER_CO
 
 OF_CONFIGS = Choice(
     "resource_type",
-    {2: TOPIC, 4: ResourceType.CLUSTER, 8: ResourceType.CLUSTER, 16: ResourceType.CLUSTER, 32: GROUP, 100: ResourceType.CLUSTER},
+    {
+        2: TOPIC,
+        4: ResourceType.CLUSTER,
+        8: ResourceType.CLUSTER,
+        16: ResourceType.CLUSTER,
+        32: GROUP,
+        100: ResourceType.CLUSTER,
+        102: GROUP,
+    },
 )
 READ_GROUP = needs(READ, GROUP, "group_id")
 WRITE_TRANSACTION = needs(WRITE, TRANSACTION, "transactional_id")

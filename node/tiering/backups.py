@@ -17,6 +17,7 @@ from quorumlog.host.objects import NoSuchObject, ObjectStoreError
 from quorumlog.host.ports import Buffer, Clock
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.mirror import with_ended_mirrors
+from quorumlog.metadata.configs.subscription import with_paused_subscriptions
 from quorumlog.metadata.configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC
@@ -181,7 +182,8 @@ class Backups:
 
     async def _save_image(self, image: Image) -> None:
         key = MetadataKey(image.index, self._clock.wall_ms())
-        data = await self._replicas.cold_reads.run(lambda: sealed([dump_image(with_ended_mirrors(image))], METADATA_MAGIC))
+        without_secrets = with_paused_subscriptions(with_ended_mirrors(image))
+        data = await self._replicas.cold_reads.run(lambda: sealed([dump_image(without_secrets)], METADATA_MAGIC))
         await self._bucket.store.put(str(key), data)
         self._saved_image, self._saved_key, self._is_tidy = image, key, False
 
@@ -318,4 +320,9 @@ def _configured(image: Image) -> tuple[int, ...]:
     """
     parts = image.topic_names, image.topic_configs, image.broker_configs, image.group_configs, image.access
     uploaded = sum(map(len, image.remotes.values()))
-    return (*map(id, parts), uploaded, sum(len(topic.partitions) for topic in image.topics.values()))
+    return (
+        *map(id, parts),
+        id(image.subscription_configs),
+        uploaded,
+        sum(len(topic.partitions) for topic in image.topics.values()),
+    )

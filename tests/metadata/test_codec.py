@@ -95,4 +95,5 @@ def test_unknown_request_is_refused() -> None:
 
 def test_kinds_are_written_as_words() -> None:
     """The resource kind compares with, and is stored as, its plain word."""
-    assert [str(kind) for kind in ResourceKind] == ["topic", "broker", "group", "client-metrics", "mirror"] == list(ResourceKind)
+    words = ["topic", "broker", "group", "client-metrics", "mirror", "subscription"]
+    assert [str(kind) for kind in ResourceKind] == words == list(ResourceKind)

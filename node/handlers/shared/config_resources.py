@@ -6,21 +6,25 @@ from typing import TypeVar
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.requests import AlterConfigs, AlterConfigsReply, ResourceChanges
 from quorumlog.metadata.topics import check_name
+from quorumlog.security.client import Client
 from quorumlog.wire import requests, responses
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...kafka.services import ControllerServices
 from .decisions import decided, text_weight
+from .subscriptions import check_may_subscribe
 from .timeouts import UNSTATED_S
 
 TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32
 MIRROR = 100  # ours, far from Kafka's numbers
+SUBSCRIPTION = 102
 KINDS = {
     TOPIC: ResourceKind.TOPIC,
     BROKER: ResourceKind.BROKER,
     CLIENT_METRICS: ResourceKind.CLIENT_METRICS,
     GROUP: ResourceKind.GROUP,
     MIRROR: ResourceKind.MIRROR,
+    SUBSCRIPTION: ResourceKind.SUBSCRIPTION,
 }
 TYPES = {kind: number for number, kind in KINDS.items()}
 
@@ -39,6 +43,7 @@ def no_settings(resource_type: int) -> ClusterError:
 
 async def alter(
     services: ControllerServices,
+    client: Client,
     resources: Sequence[Resource],
     changes_of: Callable[[Resource, ResourceKind], ResourceChanges],
     *,
@@ -54,7 +59,10 @@ async def alter(
                 raise no_settings(resource.resource_type)
             if kind is ResourceKind.TOPIC:
                 _check_topic_name(resource.resource_name)
-            understood.append(changes_of(resource, kind))
+            changes = changes_of(resource, kind)
+            if kind is ResourceKind.SUBSCRIPTION:
+                check_may_subscribe(services, client, changes)
+            understood.append(changes)
         except ClusterError as error:
             results.append(_response(resource.resource_type, resource.resource_name, error.code, error.message))
     return {"responses": [*results, *await _submit(services, understood, validate_only)]}

@@ -1,0 +1,147 @@
+"""The settings of a push subscription: its topic, its URL and its secrets. A subscription exists as long as it has settings.
+
+It has the name and the permissions of its share group. The nodes only store it; gateways deliver (docs/push.md).
+"""
+
+import re
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
+from urllib.parse import parse_qsl, urlsplit
+
+from immutables import Map
+
+from quorumlog.wire.errors import ClusterError, ErrorCode
+
+from ..features import FEATURE, SUBSCRIPTIONS
+from ..image import Image
+from ..internal_topics import is_internal
+from .setting import ConfigDescription, Setting, SettingSource, SettingType, selected, table_of
+
+RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
+ID, TOPIC, TOPIC_ID, URL, FILTER, STATE, FAILURE = "id", "topic", "topic.id", "url", "filter", "state", "last.failure"
+SECRET, OLD_SECRET = "signing.secret", "signing.old.secret"
+SIGNING_SECRETS = (SECRET, OLD_SECRET)
+SUBSCRIPTIONS_MAX = 1_000
+NAME = re.compile(r"[a-zA-Z0-9._-]{1,200}")
+SECRET_FORM = re.compile(r"whsec_([A-Za-z0-9+/]{4}){8,21}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
+HOST = re.compile(r"([a-z0-9_-]{1,63}\.)*[a-z0-9_-]{1,63}\.?|[0-9a-f:.]+")
+
+
+def _text(name: str, documentation: str, pattern: str, form: str, default: str = "") -> Setting:
+    return Setting(name, SettingType.STRING, default, documentation, "", pattern=pattern, form=form)
+
+
+def _number(name: str, default: int, documentation: str, least: int, most: int) -> Setting:
+    return Setting(name, SettingType.LONG, str(default), documentation, "", least=least, most=most)
+
+
+SUBSCRIPTION_SETTINGS = table_of(
+    [
+        _text(ID, "Chosen by its creator, so that a second creation is refused.", r"[0-9a-f]{32}", "32 hexadecimal digits"),
+        _text(TOPIC, "The topic that is pushed.", r"[a-zA-Z0-9._-]{1,249}", "the name of a topic"),
+        _text(TOPIC_ID, "Its id. A later topic of the same name is not pushed.", r"[0-9a-f-]{36}", "a UUID"),
+        _text(URL, "Where the records are posted.", r"https?://[!-~]{1,2000}", "an http or https URL in ASCII, without blanks"),
+        _text(FILTER, "The headers that a record needs.", r"[!-~]{0,2000}", "NAME=VALUE&..., as the query of a URL"),
+        _text(
+            "content.type",
+            "The Content-Type of records that have none.",
+            r"[!-~]{1,100}/[ -~]{1,150}",
+            "a media type such as application/json",
+            "application/octet-stream",
+        ),
+        _number("timeout.ms", 15_000, "Maximum time of a request.", 100, 600_000),
+        _number("concurrency.max", 32, "Maximum number of open requests of each gateway.", 1, 256),
+        _text(SECRET, "Signs each request. It is shown only on request, with ALTER_CONFIGS.", "", ""),
+        _text(OLD_SECRET, "The secret before a rotation. It signs, too.", "", ""),
+        _number("signing.old.until.ms", 0, "When the old secret stops signing, in Unix milliseconds.", 0, 2**53),
+        Setting(STATE, SettingType.STRING, PAUSED, "disabled: by the receiver.", "", choices=(RUNNING, PAUSED, DISABLED)),
+        _text(FAILURE, "What a gateway has reported last.", r"[0-9]{1,15} [ -~]{1,500}", "Unix milliseconds and a text"),
+    ]
+)
+
+
+def check_subscription_config(before: Image, image: Image, name: str, keys: Collection[str]) -> None:
+    """`keys` are those that the request sets. Raises INVALID_CONFIG."""
+    if (given := image.subscription_configs.get(name)) is None:
+        return
+    if image.level < SUBSCRIPTIONS:
+        raise _invalid(name, f"subscriptions need level {SUBSCRIPTIONS} of {FEATURE}: run `quorumlog features upgrade`")
+    if not NAME.fullmatch(name):
+        raise _invalid(name, "a name has 1 to 200 of a-z A-Z 0-9 . _ -")
+    if len(image.subscription_configs) > SUBSCRIPTIONS_MAX:
+        raise _invalid(name, f"a cluster can have {SUBSCRIPTIONS_MAX} subscriptions")
+    if missing := [key for key in (ID, TOPIC, TOPIC_ID, URL) if key not in given]:
+        raise _invalid(name, f"it does not exist, or lacks {missing[0]}")
+    if not all(SECRET_FORM.fullmatch(given[key]) for key in SIGNING_SECRETS if key in given):
+        raise _invalid(name, "a secret is whsec_ and 24 to 64 bytes in base64")
+    if given.get(STATE) == RUNNING and SECRET not in given:
+        raise _invalid(name, "it has no secret: run `quorumlog subscriptions rotate`")
+    if is_internal(given[TOPIC]):
+        raise _invalid(name, f"{given[TOPIC]} is internal")
+    _check_url(name, given[URL])
+    _check_filter(name, given.get(FILTER, ""))
+    _check_change(name, before.subscription_configs.get(name, {}), given, keys)
+
+
+def _check_url(name: str, url: str) -> None:
+    try:
+        parts = urlsplit(url)
+        is_complete = HOST.fullmatch(parts.hostname or "") and parts.port != 0
+    except ValueError:
+        is_complete = None
+    if not is_complete:
+        raise _invalid(name, "its URL needs a host, and a port from 1 to 65535 or none")
+    if "@" in parts.netloc or "#" in url:
+        raise _invalid(name, "its URL must have no user, password or fragment")
+
+
+def _check_filter(name: str, query: str) -> None:
+    try:
+        parse_qsl(query, keep_blank_values=True, strict_parsing=True, errors="strict")
+    except ValueError:
+        raise _invalid(name, f"its {FILTER} is not NAME=VALUE&... in UTF-8") from None
+
+
+def _check_change(name: str, old: Mapping[str, str], new: Mapping[str, str], keys: Collection[str]) -> None:
+    if old and (old[ID], old[TOPIC]) != (new[ID], new[TOPIC]):
+        raise _invalid(name, f"it exists already; its {ID} and its {TOPIC} cannot change")
+    # The node that takes a request checks the permission READ for the topic that it names, whatever that node's image has.
+    harmless = {FAILURE} if new.get(STATE) == RUNNING else {FAILURE, STATE}
+    if TOPIC not in keys and any(old.get(key) != new.get(key) for key in SUBSCRIPTION_SETTINGS.keys() - harmless):
+        raise _invalid(name, f"this change must give {TOPIC} again")
+
+
+def _invalid(name: str, reason: str) -> ClusterError:
+    return ClusterError(ErrorCode.invalid_config, f"subscription {name[:200]!r}: {reason}")
+
+
+def with_paused_subscriptions(image: Image) -> Image:
+    """For a back-up, which must have no secret. A restored cluster must not call the receivers of its origin unasked."""
+    paused = {
+        name: Map({key: value for key, value in given.set(STATE, PAUSED).items() if key not in SIGNING_SECRETS})
+        for name, given in image.subscription_configs.items()
+    }
+    return replace(image, subscription_configs=Map(paused))
+
+
+def describe_subscription_config(
+    image: Image, name: str, *, names: Iterable[str] | None, shows_secrets: bool
+) -> list[ConfigDescription]:
+    """The entries of DescribeConfigs: none for a subscription that does not exist."""
+    given = image.subscription_configs.get(name)
+    return [] if given is None else [_described(one, given, shows_secrets) for one in selected(SUBSCRIPTION_SETTINGS, names)]
+
+
+def _described(setting: Setting, given: Mapping[str, str], shows_secrets: bool) -> ConfigDescription:
+    is_hidden, is_given = setting.name in SIGNING_SECRETS and not shows_secrets, setting.name in given
+    return ConfigDescription(
+        name=setting.name,
+        value=None if is_hidden else given.get(setting.name, setting.default),
+        source=SettingSource.GROUP if is_given else SettingSource.DEFAULT,
+        is_default=not is_given,
+        read_only=False,
+        sensitive=is_hidden,
+        synonyms=(),
+        type=setting.type,
+        documentation=setting.documentation,
+    )
