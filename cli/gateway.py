@@ -4,23 +4,36 @@ import contextlib
 import logging
 import time
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from quorumlog.admin import Servers
+from quorumlog.admin.settings.choice import Source, choose
 from quorumlog.cli.listening import CHECK_S, listening_options
 from quorumlog.cli.options import connection_option_without_login
 from quorumlog.cli.progress import notify
 from quorumlog.cli.stopping import StopRequested, StopSignals
+
+if TYPE_CHECKING:
+    from quorumlog.web.gateway.push import Pusher
 
 PORT = 19082
 
 
 @click.command()
 @listening_options(PORT)
+@click.option(
+    "--push-allow",
+    multiple=True,
+    metavar="NETWORK[:PORT]",
+    help="Deliver push subscriptions, only to these addresses: 10.2.0.0/16, 127.0.0.1:8080, public:443. Repeatable.",
+)
+@click.option("--push-config", metavar="FILE", help="Client properties with the user that reads the subscribed topics.")
 @connection_option_without_login
-def gateway(registry: str | None, bootstrap_servers: Servers, **listening: Any) -> None:
+def gateway(
+    registry: str | None, push_allow: tuple[str, ...], push_config: str | None, bootstrap_servers: Servers, **listening: Any
+) -> None:
     """Produce and consume over HTTP, until Ctrl-C: REST Proxy v2, CloudEvents and server-sent events.
 
     If the cluster needs SASL, each request has its caller's user and password, as HTTP Basic authentication.
@@ -28,6 +41,7 @@ def gateway(registry: str | None, bootstrap_servers: Servers, **listening: Any) 
     \b
     quorumlog gateway
     quorumlog gateway --host 0.0.0.0 --tls-cert gateway.pem --command-config client.properties
+    quorumlog gateway --push-allow public:443
     """
     with StopSignals() as signals, contextlib.suppress(StopRequested), contextlib.ExitStack() as stack:
         from quorumlog.web.gateway.server import Gateway  # --help need not load the server
@@ -37,6 +51,8 @@ def gateway(registry: str | None, bootstrap_servers: Servers, **listening: Any) 
         settings = Listening(replace(bootstrap_servers, registry=registry or bootstrap_servers.registry), **listening)
         running = stack.enter_context(Gateway(settings))
         checks = [signals.check, running.check]
+        if push_allow or push_config:
+            checks.append(stack.enter_context(_pusher(bootstrap_servers, push_allow, push_config)).check)
         if settings.exposure:
             notify(f"warning: the gateway listens on {settings.host}, and {settings.exposure}")
         click.echo(f"the gateway of {bootstrap_servers} is at {running.url}")
@@ -44,3 +60,16 @@ def gateway(registry: str | None, bootstrap_servers: Servers, **listening: Any) 
             for check in checks:
                 check()
             time.sleep(CHECK_S)
+
+
+def _pusher(servers: Servers, allowed: tuple[str, ...], config: str | None) -> "Pusher":
+    """Its user is not that of any request: it may read the secrets of subscriptions."""
+    from quorumlog.web.gateway.push import AllowList, Pusher
+
+    if not allowed:
+        raise click.UsageError("--push-config needs --push-allow")
+    if config is not None:
+        servers = choose(servers.addresses, are_given=True, source=Source(config, is_option=True))
+    elif servers.security.uses_sasl:
+        raise click.UsageError("with SASL, --push-allow needs --push-config FILE, with the user that reads the topics")
+    return Pusher(servers, AllowList(allowed))

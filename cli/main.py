@@ -71,6 +71,7 @@ COMMANDS = {
     "quotas": ("quorumlog.cli.access.quotas", "quotas", "Show and change how much users, clients and addresses may use."),
     "schema": ("quorumlog.cli.schema.commands", "schema", "Register, compare and check schemas."),
     "stray": ("quorumlog.cli.stray", "stray", "Show the logs that a node has moved aside, and restore their records."),
+    "subscriptions": ("quorumlog.cli.subscriptions", "subscriptions", "Push topics to URLs, as signed webhooks."),
     "support-bundle": (
         "quorumlog.cli.support_bundle",
         "support_bundle",

@@ -1,0 +1,187 @@
+"""What a user does with a subscription. Each function raises AdminError."""
+
+import contextlib
+import secrets
+import time
+from base64 import b64encode
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from urllib.parse import urlencode
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import AdminError, InvalidInput
+from quorumlog.admin.metadata import Topic
+from quorumlog.admin.records.positions import LATEST, Goal
+from quorumlog.admin.resets import offsets_of, plan_reset
+from quorumlog.admin.shares import SHARE
+
+from .stored import (
+    OLD_SECRET,
+    OLD_UNTIL,
+    PAUSED,
+    RUNNING,
+    SECRET,
+    find_subscription,
+    read_secrets,
+    read_subscription,
+    resource_of,
+    subscription_names,
+)
+
+DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
+SECRET_BYTES = 32
+LEAVING_S = 70.0  # a gateway that was killed stays a member until its session ends
+POLL_S = 0.2
+Values = Mapping[str, str | float | None]
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """Where and how records are posted. None leaves a setting as it is, or at its default."""
+
+    url: str | None = None
+    filter: Sequence[tuple[str, str]] | None = None
+    content_type: str | None = None
+    timeout_ms: int | None = None
+    concurrency_max: int | None = None
+
+    def settings(self) -> Values:
+        given = {
+            "url": self.url,
+            "filter": None if self.filter is None else urlencode(self.filter, safe="*"),
+            "content.type": self.content_type,
+            "timeout.ms": self.timeout_ms,
+            "concurrency.max": self.concurrency_max,
+        }
+        return {name: value for name, value in given.items() if value is not None}
+
+
+@dataclass(frozen=True, slots=True)
+class Wish:
+    """A new subscription. Without `start`, a group that exists continues, and a new one begins at the end."""
+
+    name: str
+    topic: str
+    endpoint: Endpoint
+    start: Goal | None = None
+    is_ordered: bool = False
+    attempts: int = 10
+    backoff_ms: int = 5_000
+    backoff_max_ms: int = 3_600_000
+    dead_letters: str | None = None
+    secret: str | None = field(default=None, repr=False)
+
+    @property
+    def dead_letter_topic(self) -> str:
+        return self.dead_letters or f"dlq.{self.name}"
+
+    def group_settings(self) -> Values:
+        return {
+            "share.isolation.level": "read_committed",
+            "share.renew.acknowledge.enable": "true",
+            "share.ordering": "key" if self.is_ordered else "none",
+            "share.delivery.count.limit": self.attempts,
+            "share.backoff.ms": self.backoff_ms,
+            "share.backoff.max.ms": self.backoff_max_ms,
+            "errors.deadletterqueue.copy.record.enable": "true",
+        }
+
+
+def create(admin: Admin, wish: Wish) -> str:
+    """Returns the secret. The subscription is stored first, and paused: that takes its name, and checks the permissions."""
+    _check_name_is_free(admin, wish.name)
+    topic, secret = admin.topics.describe(wish.topic), wish.secret or _new_secret()
+    admin.configs.alter(Resource.group(wish.name), wish.group_settings(), validate_only=True)
+    settings = {"id": secrets.token_hex(16), **_bound_to(topic), **wish.endpoint.settings(), SECRET: secret, "state": PAUSED}
+    admin.configs.alter(resource_of(wish.name), settings)
+    try:
+        _prepare_group(admin, wish, topic)
+        resume(admin, wish.name)
+    except BaseException:
+        with contextlib.suppress(AdminError):
+            _clear(admin, resource_of(wish.name))
+        raise
+    return secret
+
+
+def alter(admin: Admin, name: str, endpoint: Endpoint) -> None:
+    """The position, the state and the secret stay."""
+    admin.configs.alter(resource_of(name), {"topic": read_subscription(admin, name).topic, **endpoint.settings()})
+
+
+def pause(admin: Admin, name: str) -> None:
+    """The gateways notice it within seconds, and finish their open requests."""
+    read_subscription(admin, name)
+    admin.configs.alter(resource_of(name), {"state": PAUSED})
+
+
+def resume(admin: Admin, name: str) -> None:
+    """Also if it is disabled, or if its topic was created again."""
+    topic = admin.topics.describe(read_subscription(admin, name).topic)
+    admin.configs.alter(resource_of(name), {**_bound_to(topic), "state": RUNNING, "last.failure": None})
+
+
+def rotate(admin: Admin, name: str, *, overlap_ms: int, secret: str | None = None) -> str:
+    """Returns the new secret. The present one signs, too, for `overlap_ms`."""
+    topic, secret = read_subscription(admin, name).topic, secret or _new_secret()
+    held, errors = read_secrets(admin, [name])
+    if errors:
+        raise errors[name]
+    old = held[name].current if name in held and overlap_ms else None
+    if old == secret:
+        raise InvalidInput(f"subscription {name!r} has this secret already")
+    until_ms = old and round(time.time() * 1000) + overlap_ms
+    admin.configs.alter(resource_of(name), {"topic": topic, SECRET: secret, OLD_SECRET: old, OLD_UNTIL: until_ms})
+    return secret
+
+
+def delete(admin: Admin, name: str) -> None:
+    """With its group, but not its dead letters. The subscription goes last, so that a deletion that fails can be repeated."""
+    pause(admin, name)
+    deadline = time.monotonic() + LEAVING_S
+    while (group := admin.groups.find(name)) is not None and group.members and time.monotonic() < deadline:
+        time.sleep(POLL_S)
+    if group is not None:
+        admin.groups.delete(name)
+    _clear(admin, Resource.group(name))
+    _clear(admin, resource_of(name))
+
+
+def _check_name_is_free(admin: Admin, name: str) -> None:
+    try:
+        subscription_names(admin)  # it explains a cluster without subscriptions
+    except AdminError as error:
+        if not error.is_not_permitted:
+            raise
+    if find_subscription(admin, name) is not None:
+        raise InvalidInput(f"subscription {name!r} exists already")
+    if (group := admin.groups.find(name)) is not None and (group.type != SHARE or group.members):
+        raise InvalidInput(f"a subscription has the name of its share group, and group {name!r} is used by others")
+
+
+def _prepare_group(admin: Admin, wish: Wish, topic: Topic) -> None:
+    """The position is stored now, so that the records count that are written before a gateway runs."""
+    places, held = topic.places(), offsets_of(admin, wish.name)
+    is_continued = wish.start is None and not held.keys().isdisjoint(places)
+    offsets = {} if is_continued else plan_reset(admin, wish.start or LATEST, places, held, round(time.time() * 1000))
+    letters = wish.dead_letter_topic
+    if wish.dead_letters is None:
+        admin.topics.create(letters, partitions=1, configs={"errors.deadletterqueue.group.enable": "true"}, exist_ok=True)
+    # A partition without a position, as in a topic that was created again, is read from its start.
+    settings = {**wish.group_settings(), DEAD_LETTER_TOPIC: letters, "share.auto.offset.reset": "earliest"}
+    admin.configs.alter(Resource.group(wish.name), settings)
+    if offsets:
+        admin.shares.reset(wish.name, offsets)
+
+
+def _bound_to(topic: Topic) -> Values:
+    return {"topic": topic.name, "topic.id": str(topic.id)}
+
+
+def _clear(admin: Admin, resource: Resource) -> None:
+    admin.configs.alter(resource, dict.fromkeys(admin.configs.describe(resource)))
+
+
+def _new_secret() -> str:
+    return f"whsec_{b64encode(secrets.token_bytes(SECRET_BYTES)).decode()}"

@@ -1,0 +1,183 @@
+"""A member of a share group that acknowledges each record when it is done, and renews the locks of the others.
+
+librdkafka's member can do neither: it takes no record before it has acknowledged all, so one slow request would stop the rest.
+"""
+
+from bisect import bisect_left
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import IntEnum
+from itertools import groupby
+from typing import NamedTuple
+from uuid import UUID, uuid4
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.connection import Connection
+from quorumlog.admin.errors import AdminError, Refused, checked, error_in
+from quorumlog.admin.transport import CONNECT_TIMEOUT_S, REQUEST_TIMEOUT_S
+from quorumlog.wire.batches import BatchError, iterate_headers
+from quorumlog.wire.client.conversation import Request
+from quorumlog.wire.codec import Struct
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.records.record import Record, records_at
+
+__all__ = ["Acknowledgment", "Answer", "Locked", "Member", "Place", "Record", "Session"]
+
+CLIENT_ID = "quorumlog-push"
+JOIN_EPOCH, LEAVE_EPOCH = 0, -1
+RECORD_LIMIT = 1  # the mode in which a node locks no more records than are requested
+WITH_RENEWAL = range(2, 3)
+FETCH_BYTES_MAX = 1 << 20
+DECOMPRESSED_BYTES_MAX = 256 << 20
+
+
+class Acknowledgment(IntEnum):
+    GAP = 0
+    ACCEPT = 1
+    RELEASE = 2
+    REJECT = 3
+    RENEW = 4
+
+
+class Place(NamedTuple):
+    partition: int
+    offset: int
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Locked:
+    """A record that the member holds. `attempt` counts from 1."""
+
+    place: Place
+    attempt: int
+    record: Record
+
+    @property
+    def size(self) -> int:
+        record = self.record
+        return len(record.key or b"") + len(record.value or b"") + sum(len(key) + len(one or b"") for key, one in record.headers)
+
+
+@dataclass(slots=True)
+class Answer:
+    """`settled` are locked offsets without a readable record. The locks in the partitions of `errors` may have ended."""
+
+    lock_s: float
+    locked: list[Locked] = field(default_factory=list)
+    settled: dict[Place, Acknowledgment] = field(default_factory=dict)
+    errors: dict[int, Refused] = field(default_factory=dict)
+
+
+class Member:
+    """Lives from the first heartbeat until it leaves.
+
+    It ignores its assignment, and reads all partitions. So nothing waits for the end of the session of a member that was killed.
+    """
+
+    def __init__(self, admin: Admin, group: str, topic: str) -> None:
+        self.admin, self.group, self.id = admin, group, str(uuid4())
+        self._topic = topic
+        self._epoch = JOIN_EPOCH
+
+    def heartbeat(self) -> float:
+        """One attempt. Returns the seconds until the next. Raises AdminError."""
+        try:
+            response = self._send(self._epoch)
+        except Refused as error:
+            if error.code not in (ErrorCode.unknown_member_id, ErrorCode.fenced_member_epoch, ErrorCode.group_id_not_found):
+                raise
+            response = self._send(JOIN_EPOCH)
+        self._epoch = response.member_epoch
+        return float(response.heartbeat_interval_ms / 1000)
+
+    def leave(self) -> None:
+        """One attempt. Raises AdminError."""
+        self._send(LEAVE_EPOCH)
+
+    def _send(self, epoch: int) -> Struct:
+        transport = self.admin.transport
+        if isinstance(node := transport.coordinators([self.group])[self.group], AdminError):
+            raise node
+        body = {"group_id": self.group, "member_id": self.id, "member_epoch": epoch, "subscribed_topic_names": [self._topic]}
+        return checked(transport.send(ApiKey.SHARE_GROUP_HEARTBEAT, body, node=node), f"group {self.group!r}")
+
+
+class Session:
+    """A member's connection to one leader. Used by one thread at a time. Its locks end when it is closed."""
+
+    def __init__(self, member: Member, address: str, topic_id: UUID) -> None:
+        """Raises AdminError."""
+        self._member, self._topic_id = member, topic_id
+        self._connection = Connection(address, member.admin.servers.security, CLIENT_ID, CONNECT_TIMEOUT_S)
+        self._partitions: frozenset[int] = frozenset()
+        self._epoch = 0
+
+    @property
+    def is_usable(self) -> bool:
+        """False when its login is about to expire."""
+        return self._connection.is_usable
+
+    def exchange(
+        self, partitions: Collection[int], acknowledgments: Mapping[Place, Acknowledgment], *, records_max: int, wait_s: float
+    ) -> Answer:
+        """Acknowledge, and lock more records, unless locks are renewed. After an AdminError, the session must be closed."""
+        renews = Acknowledgment.RENEW in acknowledgments.values()
+        batches = {number: list(_batches(number, acknowledgments)) for number in {place.partition for place in acknowledgments}}
+        named = batches.keys() | (set(partitions) - self._partitions)
+        forgotten = sorted((self._partitions | named) - set(partitions))
+        items = [{"partition_index": one, "acknowledgement_batches": batches.get(one, ())} for one in sorted(named)]
+        demand = {"max_wait_ms": round(wait_s * 1000), "min_bytes": 1, "max_bytes": FETCH_BYTES_MAX, "max_records": records_max}
+        body = {
+            "group_id": self._member.group,
+            "member_id": self._member.id,
+            "share_session_epoch": self._epoch,
+            **(dict.fromkeys(demand, 0) if renews else demand),
+            "batch_size": records_max,
+            "share_acquire_mode": RECORD_LIMIT,
+            "is_renew_ack": renews,
+            "topics": [{"topic_id": self._topic_id, "partitions": items}] if items else [],
+            "forgotten_topics_data": [{"topic_id": self._topic_id, "partitions": forgotten}] if forgotten else [],
+        }
+        response = self._connection.send(Request(ApiKey.SHARE_FETCH, body, WITH_RENEWAL), wait_s + 2 * REQUEST_TIMEOUT_S)
+        checked(response, f"group {self._member.group!r}")
+        self._partitions, self._epoch = frozenset(partitions), self._epoch % (2**31 - 1) + 1
+        return _answer(response)
+
+    def close(self) -> None:
+        self._connection.close()
+
+
+def _batches(partition: int, acknowledgments: Mapping[Place, Acknowledgment]) -> Iterator[dict[str, object]]:
+    """One for each run of adjacent offsets with the same acknowledgment."""
+    ordered = sorted((place.offset, kind) for place, kind in acknowledgments.items() if place.partition == partition)
+    for (_, kind), run in groupby(enumerate(ordered), lambda item: (item[1][0] - item[0], item[1][1])):
+        offsets = [offset for _, (offset, _) in run]
+        yield {"first_offset": offsets[0], "last_offset": offsets[-1], "acknowledge_types": [int(kind)]}
+
+
+def _answer(response: Struct) -> Answer:
+    answer = Answer(response.acquisition_lock_timeout_ms / 1000)
+    for one in (partition for topic in response.responses for partition in topic.partitions):
+        subject = f"partition {one.partition_index}"
+        refused = Refused(one.acknowledge_error_code, one.acknowledge_error_message, subject)
+        if error := error_in(one, subject) or (refused if one.acknowledge_error_code else None):
+            answer.errors[one.partition_index] = error
+        _add_records(answer, one.partition_index, one.records or b"", one.acquired_records)
+    return answer
+
+
+def _add_records(answer: Answer, partition: int, data: bytes, acquired: Sequence[Struct]) -> None:
+    attempts = {offset: one.delivery_count for one in acquired for offset in range(one.first_offset, one.last_offset + 1)}
+    offsets = sorted(attempts)
+    for position, header in iterate_headers(data):
+        inside = offsets[bisect_left(offsets, header.base_offset) : bisect_left(offsets, header.next_offset)]
+        batch, absence = memoryview(data)[position:], Acknowledgment.GAP
+        try:
+            for record in (
+                () if header.is_control else records_at(batch, header, attempts, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
+            ):
+                answer.locked.append(Locked(Place(partition, record.offset), attempts.pop(record.offset), record))
+        except BatchError:
+            absence = Acknowledgment.REJECT
+        answer.settled |= {Place(partition, offset): absence for offset in inside if attempts.pop(offset, None) is not None}
+    answer.settled |= {Place(partition, offset): Acknowledgment.GAP for offset in attempts}

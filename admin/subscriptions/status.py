@@ -1,0 +1,65 @@
+"""How far a subscription is: its settings, and what its share group knows."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.transport import in_parallel
+
+from .control import DEAD_LETTER_TOPIC
+from .stored import Failure, Subscription
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """`backlog` counts unfinished records, and is None if a leader does not respond. `failed` have become dead letters."""
+
+    name: str
+    topic: str
+    url: str
+    state: str
+    filter: Sequence[str]
+    content_type: str
+    timeout_ms: int
+    concurrency_max: int
+    is_ordered: bool
+    attempts: int
+    dead_letters: str | None
+    gateways: int
+    backlog: int | None
+    in_flight: int
+    backing_off: int
+    failed: int
+    last_failure: Failure | None
+
+
+def statuses_of(admin: Admin, subscriptions: Sequence[Subscription]) -> list[Status]:
+    return in_parallel(lambda one: status_of(admin, one), subscriptions)
+
+
+def status_of(admin: Admin, subscription: Subscription) -> Status:
+    name = subscription.name
+    settings = {key: one.value or "" for key, one in admin.configs.describe(Resource.group(name)).items()}
+    group = admin.groups.find(name)
+    lags = [one.lag for place, one in admin.shares.starts([name])[name].items() if place.topic == subscription.topic]
+    deliveries = [one for one in admin.shares.deliveries(name) if one.topic == subscription.topic] if group else []
+    return Status(
+        name=name,
+        topic=subscription.topic,
+        url=subscription.url,
+        state=subscription.state,
+        filter=[f"{header}={value}" for header, value in subscription.filter],
+        content_type=subscription.content_type,
+        timeout_ms=subscription.timeout_ms,
+        concurrency_max=subscription.concurrency_max,
+        is_ordered=settings["share.ordering"] == "key",
+        attempts=int(settings["share.delivery.count.limit"]),
+        dead_letters=settings[DEAD_LETTER_TOPIC] or None,
+        gateways=len(group.members) if group else 0,
+        backlog=sum(lag or 0 for lag in lags) if lags and None not in lags else None,
+        in_flight=sum(one.in_flight for one in deliveries),
+        backing_off=sum(one.backing_off for one in deliveries),
+        failed=sum(one.failed for one in deliveries),
+        last_failure=subscription.last_failure,
+    )

@@ -1,0 +1,137 @@
+"""A subscription as the cluster stores it: the settings of a resource that has the name of its share group."""
+
+import time
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from urllib.parse import parse_qsl
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Kind, Resource, Settings
+from quorumlog.admin.errors import AdminError, NotFound, Refused, Unsupported, partly
+from quorumlog.admin.shares import SHARE
+from quorumlog.admin.suggest import unknown
+from quorumlog.wire.codes import ErrorCode
+
+RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
+SECRET, OLD_SECRET, OLD_UNTIL = "signing.secret", "signing.old.secret", "signing.old.until.ms"
+FAILURE_CHARACTERS_MAX = 500
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    at_ms: int
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Subscription:
+    """`filter` has pairs of a header's name and a value that it may have."""
+
+    name: str
+    id: str
+    topic: str
+    topic_id: str
+    url: str
+    state: str
+    filter: tuple[tuple[str, str], ...]
+    content_type: str
+    timeout_ms: int
+    concurrency_max: int
+    last_failure: Failure | None
+
+
+@dataclass(frozen=True, slots=True)
+class Secrets:
+    """After a rotation, the old secret signs, too, for a time."""
+
+    current: str = field(repr=False)
+    old: str = field(default="", repr=False)
+    old_until_ms: int = 0
+
+    def valid_at(self, now_s: float) -> list[str]:
+        return [self.current, self.old] if self.old and now_s * 1000 < self.old_until_ms else [self.current]
+
+
+def resource_of(name: str) -> Resource:
+    return Resource(Kind.SUBSCRIPTION, name)
+
+
+def subscription_names(admin: Admin) -> list[str]:
+    """Of all subscriptions. Needs DESCRIBE_CONFIGS for the cluster."""
+    try:
+        return [one.name for one in admin.configs.resources(Kind.SUBSCRIPTION)]
+    except AdminError as error:
+        if isinstance(error, Unsupported) or error.code is ErrorCode.unsupported_version:
+            raise Unsupported("this cluster has no push subscriptions: they need quorumlog 0.3") from None
+        raise
+
+
+def visible_subscriptions(admin: Admin) -> list[Subscription]:
+    """Those that the user may describe, in the order of their names."""
+    try:
+        names = subscription_names(admin)
+    except Refused as error:
+        if not error.is_not_permitted:
+            raise
+        names = [one.id for one in admin.groups.all().values() if one.type == SHARE]
+    found, errors = read_subscriptions(admin, names)
+    if failed := [error for error in errors.values() if not error.is_not_permitted]:
+        raise failed[0]
+    return list(found.values())
+
+
+def read_subscriptions(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Subscription], dict[str, AdminError]]:
+    """Those that exist, and the errors of those that cannot be read."""
+    described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names)))
+    found = {one.name: _subscription(one.name, _values(settings)) for one, settings in described.items() if settings}
+    return found, {one.name: error for one, error in errors.items()}
+
+
+def find_subscription(admin: Admin, name: str) -> Subscription | None:
+    found, errors = read_subscriptions(admin, [name])
+    if errors:
+        raise errors[name]
+    return found.get(name)
+
+
+def read_subscription(admin: Admin, name: str) -> Subscription:
+    """Raises NotFound, with a similar name if there is one."""
+    if (found := find_subscription(admin, name)) is None:
+        raise NotFound(unknown("subscription", name, [one.name for one in visible_subscriptions(admin)]))
+    return found
+
+
+def read_secrets(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Secrets], dict[str, AdminError]]:
+    """As `read_subscriptions`. Needs ALTER_CONFIGS and READ for the groups."""
+    described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names), (SECRET, OLD_SECRET, OLD_UNTIL)))
+    values = {one.name: _values(settings) for one, settings in described.items()}
+    found = {name: Secrets(one[SECRET], one[OLD_SECRET], int(one[OLD_UNTIL])) for name, one in values.items() if one.get(SECRET)}
+    return found, {one.name: error for one, error in errors.items()}
+
+
+def report_failure(admin: Admin, name: str, reason: str, *, disables: bool = False) -> None:
+    """For a gateway. Each report is a write to the metadata."""
+    text = reason.encode("unicode_escape").decode()[:FAILURE_CHARACTERS_MAX]
+    state = {"state": DISABLED} if disables else {}
+    admin.configs.alter(resource_of(name), {"last.failure": f"{round(time.time() * 1000)} {text}", **state})
+
+
+def _values(settings: Settings) -> dict[str, str]:
+    return {name: one.value or "" for name, one in settings.items()}
+
+
+def _subscription(name: str, values: Mapping[str, str]) -> Subscription:
+    at_ms, _, reason = values["last.failure"].partition(" ")
+    return Subscription(
+        name=name,
+        id=values["id"],
+        topic=values["topic"],
+        topic_id=values["topic.id"],
+        url=values["url"],
+        state=values["state"],
+        filter=tuple(parse_qsl(values["filter"], keep_blank_values=True)),
+        content_type=values["content.type"],
+        timeout_ms=int(values["timeout.ms"]),
+        concurrency_max=int(values["concurrency.max"]),
+        last_failure=Failure(int(at_ms), reason) if at_ms else None,
+    )

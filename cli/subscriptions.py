@@ -1,0 +1,256 @@
+"""`quorumlog subscriptions`: topics that gateways deliver to URLs."""
+
+import time
+from pathlib import Path
+from typing import Any
+
+import click
+
+from quorumlog.admin import Servers
+from quorumlog.admin.plain import plain
+from quorumlog.admin.records.positions import Goal, goal
+from quorumlog.admin.subscriptions import control
+from quorumlog.admin.subscriptions.status import Status, status_of, statuses_of
+from quorumlog.admin.subscriptions.stored import RUNNING, read_subscription, visible_subscriptions
+from quorumlog.admin.text import read_text
+from quorumlog.admin.units import age, duration_ms
+from quorumlog.cli.options import Command, admin_of, assignment, bootstrap_option, may_remove, parsed, removal_options
+from quorumlog.cli.output import output_option, print_data, print_rows, say, watch_option
+from quorumlog.cli.progress import notify
+
+name_argument = click.argument("name")
+duration = parsed(duration_ms)
+secret_option = click.option(
+    "--secret-file",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="A file with the secret: whsec_ and 24 to 64 bytes in base64.  [default: a random one]",
+)
+
+
+def endpoint_options(command: Command) -> Command:
+    options = [
+        click.option(
+            "--filter",
+            "conditions",
+            type=assignment,
+            multiple=True,
+            metavar="HEADER=VALUE",
+            help="Push only records with this header. A final * matches any rest. Repeatable.",
+        ),
+        click.option("--content-type", metavar="TYPE", help="Of records without one.  [default: application/octet-stream]"),
+        click.option(
+            "--request-timeout", "timeout_ms", type=duration, metavar="DURATION", help="Of each request.  [default: 15s]"
+        ),
+        click.option(
+            "--concurrency",
+            "concurrency_max",
+            type=click.IntRange(1, 256),
+            help="Maximum number of open requests of each gateway.  [default: 32]",
+        ),
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+@click.group()
+def subscriptions() -> None:
+    """Push topics to URLs, as signed webhooks.
+
+    The cluster stores the subscriptions. Each `quorumlog gateway --push-allow ...` takes a share of the work.
+    """
+
+
+@subscriptions.command()
+@name_argument
+@click.option("--topic", required=True, help="The topic to push.")
+@click.option("--url", required=True, help="Where each record is posted.")
+@click.option(
+    "--from", "start", type=parsed(goal), metavar="POSITION", help="earliest, an age such as 2h, or a time.  [default: latest]"
+)
+@click.option("--ordered", "is_ordered", is_flag=True, help="Push a record only when the earlier ones with its key are finished.")
+@endpoint_options
+@click.option(
+    "--attempts", type=click.IntRange(2, 25), default=10, show_default=True, help="After these, a record is a dead letter."
+)
+@click.option(
+    "--backoff", type=duration, default="5s", show_default=True, metavar="DURATION", help="Before the second attempt. It doubles."
+)
+@click.option("--backoff-max", type=duration, default="1h", show_default=True, metavar="DURATION", help="The longest back-off.")
+@click.option("--dead-letters", metavar="TOPIC", help="An existing topic for them.  [default: dlq.NAME, which is created]")
+@secret_option
+@bootstrap_option
+@output_option
+def create(
+    name: str,
+    topic: str,
+    start: Goal | None,
+    is_ordered: bool,
+    conditions: tuple[tuple[str, str], ...],
+    attempts: int,
+    backoff: int,
+    backoff_max: int,
+    dead_letters: str | None,
+    secret_file: Path | None,
+    bootstrap_servers: Servers,
+    output: str,
+    **endpoint: Any,
+) -> None:
+    """Create a subscription and its share group NAME, and print the secret that signs its requests.
+
+    Example: quorumlog subscriptions create billing --topic orders --url https://billing.example.com/orders
+    """
+    wish = control.Wish(
+        name,
+        topic,
+        control.Endpoint(filter=conditions, **endpoint),
+        start=start,
+        is_ordered=is_ordered,
+        attempts=attempts,
+        backoff_ms=backoff,
+        backoff_max_ms=backoff_max,
+        dead_letters=dead_letters,
+        secret=_secret_in(secret_file),
+    )
+    _print_secret(name, "created", control.create(admin_of(bootstrap_servers), wish), output)
+
+
+@subscriptions.command("list")
+@bootstrap_option
+@output_option
+@watch_option
+def list_(bootstrap_servers: Servers, output: str) -> None:
+    """List the subscriptions, with their states and backlogs. Example: quorumlog subscriptions list"""
+    admin = admin_of(bootstrap_servers)
+    rows = plain(statuses_of(admin, visible_subscriptions(admin)))
+    print_rows(rows, output, ("name", "topic", "state", "gateways", "backlog", "failed", "url"))
+
+
+@subscriptions.command()
+@name_argument
+@bootstrap_option
+@output_option
+@watch_option
+def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
+    """Show the state, the backlog and the last failure. Example: quorumlog subscriptions describe billing"""
+    admin = admin_of(bootstrap_servers)
+    status = status_of(admin, read_subscription(admin, name))
+    if output != "table":
+        print_data(output, plain(status))
+    else:
+        say(*(f"{title + ':':<14}{text}" for title, text in _lines(status).items()))
+
+
+@subscriptions.command()
+@name_argument
+@click.option("--url", help="Where each record is posted.")
+@endpoint_options
+@click.option("--no-filter", is_flag=True, help="Push all records.")
+@bootstrap_option
+@output_option
+def alter(
+    name: str, conditions: tuple[tuple[str, str], ...], no_filter: bool, bootstrap_servers: Servers, output: str, **given: Any
+) -> None:
+    """Change the URL, the filter or the limits. Example: quorumlog subscriptions alter billing --concurrency 4"""
+    if conditions and no_filter:
+        raise click.UsageError("give either --filter or --no-filter")
+    endpoint = control.Endpoint(filter=conditions if conditions or no_filter else None, **given)
+    if not endpoint.settings():
+        raise click.UsageError("give a setting to change, such as --url")
+    control.alter(admin_of(bootstrap_servers), name, endpoint)
+    _print_result(name, "altered", output)
+
+
+@subscriptions.command()
+@name_argument
+@bootstrap_option
+@output_option
+def pause(name: str, bootstrap_servers: Servers, output: str) -> None:
+    """Stop pushing. The records wait in their topic. Example: quorumlog subscriptions pause billing"""
+    control.pause(admin_of(bootstrap_servers), name)
+    _print_result(name, "paused", output)
+
+
+@subscriptions.command()
+@name_argument
+@bootstrap_option
+@output_option
+def resume(name: str, bootstrap_servers: Servers, output: str) -> None:
+    """Continue a subscription that is paused or disabled. Example: quorumlog subscriptions resume billing"""
+    control.resume(admin_of(bootstrap_servers), name)
+    _print_result(name, "resumed", output)
+
+
+@subscriptions.command()
+@name_argument
+@click.option(
+    "--overlap", type=duration, default="1d", show_default=True, metavar="DURATION", help="How long the old secret signs, too."
+)
+@secret_option
+@bootstrap_option
+@output_option
+def rotate(name: str, overlap: int, secret_file: Path | None, bootstrap_servers: Servers, output: str) -> None:
+    """Replace the secret, and print the new one. Example: quorumlog subscriptions rotate billing --overlap 2h"""
+    secret = control.rotate(admin_of(bootstrap_servers), name, overlap_ms=overlap, secret=_secret_in(secret_file))
+    _print_secret(name, "rotated the secret of", secret, output)
+
+
+@subscriptions.command()
+@name_argument
+@removal_options
+@bootstrap_option
+@output_option
+def delete(name: str, dry_run: bool, yes: bool, bootstrap_servers: Servers, output: str) -> None:
+    """Delete a subscription and its group. Its dead letters stay. Example: quorumlog subscriptions delete billing"""
+    admin = admin_of(bootstrap_servers)
+    status = status_of(admin, read_subscription(admin, name))
+    if dry_run and output != "table":
+        print_data(output, {"name": name, "result": "would be deleted", "backlog": status.backlog})
+    elif may_remove(f"subscription {name}, with a backlog of {_backlog(status)}", dry_run=dry_run, yes=yes):
+        if status.gateways:
+            notify("waiting for the gateways to leave the group; for one that was killed, that takes up to a minute")
+        control.delete(admin, name)
+        _print_result(name, "deleted", output)
+
+
+def _secret_in(file: Path | None) -> str | None:
+    if file is None:
+        return None
+    if not (secret := read_text(file).strip()):
+        raise click.BadParameter(f"{file} is empty", param_hint="--secret-file")
+    return secret
+
+
+def _backlog(status: Status) -> str:
+    return "unknown size" if status.backlog is None else f"{status.backlog:,} records"
+
+
+def _lines(status: Status) -> dict[str, str]:
+    failure = status.last_failure
+    is_waiting = status.state == RUNNING and not status.gateways
+    return {
+        "subscription": status.name,
+        "state": status.state + (", but no gateway with --push-allow reaches the URL" if is_waiting else ""),
+        "topic": status.topic + (", in order by key" if status.is_ordered else ""),
+        "filter": " ".join(status.filter) or "none",
+        "url": status.url,
+        "gateways": f"{status.gateways}, each with up to {status.concurrency_max} requests",
+        "backlog": f"{_backlog(status)}; {status.in_flight:,} in flight, {status.backing_off:,} backing off",
+        "failed": f"{status.failed:,} after {status.attempts} attempts; they go to {status.dead_letters or 'no topic'}",
+        "last failure": f"{age(max(0, time.time() - failure.at_ms / 1000))} ago: {failure.reason}" if failure else "none",
+    }
+
+
+def _print_secret(name: str, result: str, secret: str, output: str) -> None:
+    if output != "table":
+        print_data(output, {"name": name, "secret": secret})
+    else:
+        notify(f"{result} subscription {name}; give this secret to the receiver")
+        say(secret)
+
+
+def _print_result(name: str, result: str, output: str) -> None:
+    if output != "table":
+        print_data(output, {"name": name, "result": result})
+    else:
+        say(f"{result} subscription {name}")

@@ -1,0 +1,12 @@
+"""Delivers push subscriptions to their URLs. docs/push.md is the guide.
+
+Pusher (which subscriptions run) -> Delivery (one of them) -> Feed (locked records from one node)
+                                                           -> message_of -> Receiver.post -> Flow (how many at once)
+
+`allow`, `flow` and `message` compute, without I/O. Change here: what a receiver gets, and when.
+"""
+
+from .allow import AllowList
+from .pusher import Pusher
+
+__all__ = ["AllowList", "Pusher"]

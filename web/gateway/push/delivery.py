@@ -1,0 +1,225 @@
+"""The delivery of one subscription by one gateway.
+
+run: probe the receiver -> join the group -> a Feed for each leader -> on_locked -> _dispatch -> _post -> Feed.settle
+
+The nodes count the attempts, and keep the back-off, the order and the dead letters. While the receiver cannot be reached,
+the gateway stays out of the group. So an outage uses up no attempts, and a gateway that can reach it gets the records.
+"""
+
+import asyncio
+import contextlib
+import time
+from collections import deque
+from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import TypeVar
+
+from quorumlog.admin import Admin, AdminError, NotFound
+from quorumlog.admin.metadata import read_metadata
+from quorumlog.admin.subscriptions.member import Acknowledgment, Locked, Member, Session
+from quorumlog.admin.subscriptions.stored import Secrets, Subscription
+
+from .feed import Feed
+from .flow import OVERLOADED, PAUSE_MAX_S, Flow, retry_after_s
+from .message import HEADER_BYTES_MAX, is_wanted, message_of
+from .receiver import NoResponse, Receiver, Response, Unreachable
+from .reports import Reports
+
+T = TypeVar("T")
+
+GONE = 410
+RETRY_S = 0.5
+UNREACHABLE_S = 30.0  # after this time, the records go back to the group
+DRAIN_S = 5.0  # for the open requests, when the delivery stops
+THREADS_MAX = 256  # one for each leader, and one more
+
+
+class Delivery:
+    """The `Pusher` awaits `run`, replaces `subscription` and `secrets` when they change, and calls `stop`."""
+
+    def __init__(self, admin: Admin, subscription: Subscription, secrets: Secrets, receiver: Receiver, reports: Reports) -> None:
+        self.subscription, self.secrets = subscription, secrets
+        self._admin, self._receiver, self._reports = admin, receiver, reports
+        self._threads = ThreadPoolExecutor(THREADS_MAX, "push")
+        self._flow = Flow(subscription.concurrency_max)
+        self._loop = asyncio.get_running_loop()
+        self._feeds: dict[str, Feed] = {}  # by the address of the node
+        self._queue: deque[tuple[Feed, Locked]] = deque()
+        self._posts: set[asyncio.Task[None]] = set()
+        self._timer: asyncio.TimerHandle | None = None
+        self._tasks: asyncio.TaskGroup | None = None  # while it takes records
+        self._unreachable_since: float | None = None
+        self._needs_attention = asyncio.Event()
+        self._is_stopped = False
+
+    def stop(self) -> None:
+        self._is_stopped = True
+        self._needs_attention.set()
+
+    async def run(self) -> None:
+        pause_s = RETRY_S
+        try:
+            while not self._is_stopped:
+                try:
+                    await self._receiver.probe()
+                except Unreachable as error:
+                    self._reports.on_failure(str(error))
+                    await self._wait(pause_s)
+                    pause_s = min(PAUSE_MAX_S, 2 * pause_s)
+                else:
+                    pause_s, self._unreachable_since, self._flow = RETRY_S, None, Flow(self.subscription.concurrency_max)
+                    await self._take_part()
+        finally:
+            self._receiver.close()
+            self._threads.shutdown(wait=False)
+
+    # --- the group
+
+    async def _take_part(self) -> None:
+        member = Member(self._admin, self.subscription.name, self.subscription.topic)
+        async with asyncio.TaskGroup() as self._tasks:
+            while not self._is_stopped and not self._is_cut_off:
+                try:
+                    await self._follow_leaders(member, self._tasks)
+                    interval_s = await self.in_thread(member.heartbeat)
+                except AdminError as error:
+                    self.on_cluster_error(error)
+                else:
+                    await self._wait(interval_s)
+                if not self._is_stopped:
+                    await asyncio.sleep(RETRY_S)
+            await self._drain()
+        with contextlib.suppress(AdminError):
+            await self.in_thread(member.leave)
+
+    @property
+    def _is_cut_off(self) -> bool:
+        return self._unreachable_since is not None and self._loop.time() - self._unreachable_since > UNREACHABLE_S
+
+    async def _follow_leaders(self, member: Member, tasks: asyncio.TaskGroup) -> None:
+        name = self.subscription.topic
+        metadata = await self.in_thread(partial(read_metadata, self._admin.transport, [name]))
+        if (topic := metadata.topics.get(name)) is None:
+            self._reports.on_failure(str(metadata.errors[name]))
+            raise metadata.errors[name]
+        if str(topic.id) != self.subscription.topic_id:
+            raise NotFound(f"topic {name!r} was deleted and created again; `quorumlog subscriptions resume` pushes the new one")
+        led: dict[str, list[int]] = {}
+        for place, leader in topic.leaders().items():
+            if leader in metadata.brokers:
+                led.setdefault(metadata.brokers[leader].address, []).append(place.partition)
+        for address in led.keys() - self._feeds.keys():
+            self._feeds[address] = Feed(self, partial(Session, member, address, topic.id))
+            tasks.create_task(self._feeds[address].run())
+        for address, feed in self._feeds.items():
+            feed.partitions = led.get(address, ())
+
+    async def _drain(self) -> None:
+        self._tasks = None
+        if self._posts:
+            for late in (await asyncio.wait(self._posts, timeout=DRAIN_S))[1]:
+                late.cancel()
+        while self._feeds:
+            self._feeds.popitem()[1].close()
+        self._queue.clear()
+
+    async def _wait(self, seconds: float) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._needs_attention.wait()
+        self._needs_attention.clear()
+
+    # --- for the feeds
+
+    def in_thread(self, work: Callable[[], T]) -> Awaitable[T]:
+        return self._loop.run_in_executor(self._threads, work)
+
+    def demand(self, feed: Feed) -> int:
+        """Nothing until half of the feed's stock is used: a node sends a whole batch for each part of it."""
+        stock = 0 if self._tasks is None or self._unreachable_since else self._flow.stock(self._loop.time())
+        return stock - feed.waiting if feed.waiting <= stock // 2 else 0
+
+    def on_locked(self, feed: Feed, records: list[Locked]) -> None:
+        for locked in records:
+            if is_wanted(locked.record, self.subscription.filter):
+                self._queue.append((feed, locked))
+                feed.waiting += 1
+            else:
+                self._finish(feed, locked)
+        self._dispatch()
+
+    def on_cluster_error(self, error: AdminError) -> None:
+        """Errors that pass, as in a fail-over, are not reported."""
+        self._needs_attention.set()
+        if not error.is_retriable:
+            self._reports.on_failure(str(error))
+
+    # --- the requests
+
+    def _dispatch(self) -> None:
+        if self._tasks is None or self._is_stopped:
+            return
+        self._flow.limit_max = self.subscription.concurrency_max
+        while self._queue and self._flow.room(len(self._posts), self._loop.time()):
+            feed, locked = self._queue.popleft()
+            feed.waiting -= 1
+            if feed.holds(locked):
+                self._posts.add(task := self._tasks.create_task(self._post(feed, locked)))
+                task.add_done_callback(self._on_posted)
+        if self._queue and not self._posts:
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer = self._loop.call_at(self._flow.paused_until, self._dispatch)
+
+    def _on_posted(self, task: asyncio.Task[None]) -> None:
+        self._posts.remove(task)
+        self._dispatch()
+
+    async def _post(self, feed: Feed, locked: Locked) -> None:
+        began_at, wall_s = self._loop.time(), time.time()
+        message = message_of(self.subscription, locked, self.secrets.valid_at(wall_s), wall_s)
+        if message.header_bytes > HEADER_BYTES_MAX:
+            self._fail(locked, f"its key and headers need {message.header_bytes} bytes; allowed are {HEADER_BYTES_MAX}")
+            feed.settle(locked, Acknowledgment.REJECT)
+            return
+        try:
+            response = await self._receiver.post(message, self.subscription.timeout_ms / 1000)
+        except Unreachable as error:
+            self._unreachable_since = self._unreachable_since or began_at
+            self._flow.on_overload(began_at=began_at, now=self._loop.time())
+            self._reports.on_failure(str(error))
+            self._queue.appendleft((feed, locked))
+            feed.waiting += 1
+        except NoResponse as error:
+            self._unreachable_since = None
+            self._flow.on_overload(began_at=began_at, now=self._loop.time())
+            self._fail(locked, str(error))
+            feed.settle(locked, Acknowledgment.RELEASE)
+        else:
+            self._unreachable_since = None
+            self._on_response(feed, locked, response, began_at)
+
+    def _on_response(self, feed: Feed, locked: Locked, response: Response, began_at: float) -> None:
+        status = response.status
+        if 200 <= status < 300:
+            self._flow.on_success()
+            self._finish(feed, locked)
+        elif status == GONE:
+            self._reports.on_gone("the receiver responded with status 410, which disables the subscription")
+            self.stop()
+        else:
+            wait_s = retry_after_s(response.retry_after, time.time())
+            if status in OVERLOADED:
+                self._flow.on_overload(began_at=began_at, now=self._loop.time(), retry_after_s=wait_s)
+            self._fail(locked, f"status {status}{'; redirects are not followed' if status < 400 else ''}")
+            # It stays locked meanwhile, so that no other gateway sends it too early.
+            self._loop.call_later(wait_s, feed.settle, locked, Acknowledgment.RELEASE)
+
+    def _finish(self, feed: Feed, locked: Locked) -> None:
+        self._flow.on_finished(self._loop.time())
+        feed.settle(locked, Acknowledgment.ACCEPT)
+
+    def _fail(self, locked: Locked, reason: str) -> None:
+        partition, offset = locked.place
+        self._reports.on_failure(f"partition {partition}, offset {offset}, attempt {locked.attempt}: {reason}")

@@ -1,0 +1,84 @@
+"""A record as a request: signed as Standard Webhooks, and by the bindings of CloudEvents if it is one.
+
+No byte of a record reaches a header unless it is percent-encoded, or has matched a pattern of printable ASCII.
+"""
+
+import hashlib
+import hmac
+import re
+from base64 import b64decode, b64encode
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+from urllib.parse import quote
+
+from quorumlog.admin.subscriptions.member import Locked, Record
+from quorumlog.admin.subscriptions.stored import Subscription
+
+HEADER_BYTES_MAX = 64 * 1024
+UNESCAPED = "".join(chr(code) for code in range(0x21, 0x7F) if chr(code) not in '"%')  # as CloudEvents' binding for HTTP says
+ATTRIBUTE = re.compile(r"ce_([a-z0-9]+)")
+MEDIA_TYPE = re.compile(rb"[!-~]{1,100}/[ -~]{0,400}[!-~]")
+TRACE_PARENT = re.compile(rb"[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}")
+Header = tuple[str, str]
+
+
+class Message(NamedTuple):
+    headers: Sequence[Header]
+    body: bytes
+
+    @property
+    def header_bytes(self) -> int:
+        return sum(len(name) + len(value) + 4 for name, value in self.headers)
+
+
+def is_wanted(record: Record, conditions: Sequence[tuple[str, str]]) -> bool:
+    """Each name needs a header with one of its values. A value that ends in * is a prefix."""
+    met = {name for name, wanted in conditions for key, value in record.headers if key == name and _matches(value, wanted)}
+    return all(name in met for name, _ in conditions)
+
+
+def message_of(subscription: Subscription, locked: Locked, secrets: Sequence[str], wall_s: float) -> Message:
+    record, (partition, offset) = locked.record, locked.place
+    # With the timestamp: after an unclean election, another record can have the same offset.
+    origin = f"{subscription.name} {subscription.topic_id} {partition} {offset} {record.timestamp}"
+    message_id, body = f"msg_{hashlib.sha256(origin.encode()).hexdigest()[:32]}", record.value or b""
+    signed = f"{message_id}.{int(wall_s)}.".encode() + body
+    headers = [
+        ("webhook-id", message_id),
+        ("webhook-timestamp", str(int(wall_s))),
+        ("webhook-signature", " ".join(_signature(secret, signed) for secret in secrets)),
+        ("quorumlog-subscription", subscription.name),
+        ("quorumlog-topic", subscription.topic),
+        ("quorumlog-partition", str(partition)),
+        ("quorumlog-offset", str(offset)),
+        ("quorumlog-timestamp", str(record.timestamp)),
+        ("quorumlog-attempt", str(locked.attempt)),
+        *([] if record.key is None else [("quorumlog-key", quote(record.key, UNESCAPED))]),
+        *([("quorumlog-tombstone", "true")] if record.value is None else []),
+        *_headers_of(record, subscription.content_type),
+    ]
+    return Message(headers, body)
+
+
+def _headers_of(record: Record, content_type: str) -> Iterator[Header]:
+    is_event = any(name == "ce_specversion" for name, _ in record.headers)
+    single = {} if is_event else {"content-type": content_type}  # there it is an attribute, which must not be invented
+    for name, given in record.headers:
+        value = given or b""
+        if is_event and (attribute := ATTRIBUTE.fullmatch(name)):
+            single |= {} if given is None else {f"ce-{attribute[1]}": quote(value, UNESCAPED)}
+        elif (name.lower() == "content-type" and MEDIA_TYPE.fullmatch(value)) or (
+            name == "traceparent" and TRACE_PARENT.fullmatch(value)
+        ):
+            single[name.lower()] = value.decode()
+        else:
+            yield f"quorumlog-header-{quote(name, '', errors='replace')}", quote(value, UNESCAPED)
+    yield from single.items()
+
+
+def _matches(value: bytes | None, wanted: str) -> bool:
+    return (value or b"").startswith(wanted[:-1].encode()) if wanted.endswith("*") else value == wanted.encode()
+
+
+def _signature(secret: str, signed: bytes) -> str:
+    return f"v1,{b64encode(hmac.digest(b64decode(secret.removeprefix('whsec_')), signed, 'sha256')).decode()}"

@@ -1,0 +1,142 @@
+"""Keeps a `Delivery` running for each subscription of the cluster that is running."""
+
+import asyncio
+import contextlib
+import logging
+import threading
+from collections.abc import Mapping
+from concurrent.futures import Future
+from typing import NamedTuple, Self
+
+import uvloop
+
+from quorumlog.admin import Admin, AdminError, Servers
+from quorumlog.admin.subscriptions.member import CLIENT_ID
+from quorumlog.admin.subscriptions.stored import (
+    RUNNING,
+    Secrets,
+    Subscription,
+    read_secrets,
+    read_subscriptions,
+    report_failure,
+    subscription_names,
+)
+
+from .allow import AllowList
+from .delivery import Delivery
+from .receiver import Receiver, Resolver, resolve_by_system
+from .reports import Reports
+
+POLL_S = 1.0
+REQUEST_S = 5.0
+STOP_S = 15.0
+log = logging.getLogger(__name__)
+Wanted = Mapping[str, tuple[Subscription, Secrets]]
+
+
+class Running(NamedTuple):
+    delivery: Delivery
+    reports: Reports
+    task: asyncio.Task[None]
+
+
+class Pusher:
+    """A context manager with a thread of its own. `servers` has the credentials with which it reads all subscribed topics."""
+
+    def __init__(
+        self, servers: Servers | str, allow_list: AllowList, *, resolve: Resolver = resolve_by_system, poll_s: float = POLL_S
+    ) -> None:
+        self._admin = Admin(servers, client_id=CLIENT_ID, timeout_s=REQUEST_S)
+        self._allowed, self._resolve, self._poll_s = allow_list, resolve, poll_s
+        self._running: dict[str, Running] = {}
+        self._complaints: set[str] = set()
+        self._stopping = threading.Event()
+        self._ended: Future[None] = Future()
+        self._thread = threading.Thread(target=self._main, name="pusher", daemon=True)
+
+    def __enter__(self) -> Self:
+        """Raises AdminError if the cluster refuses the gateway. One that is unavailable is waited for."""
+        try:
+            subscription_names(self._admin)
+        except AdminError as error:
+            if not error.is_retriable:
+                self._admin.close()
+                raise
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """Open requests get a few seconds to finish."""
+        self._stopping.set()
+        self._thread.join(STOP_S)
+        self._admin.close()
+
+    def check(self) -> None:
+        """Raises the error that has ended the thread, if there is one."""
+        if self._ended.done():
+            self._ended.result()
+
+    def _main(self) -> None:
+        try:
+            self._ended.set_result(uvloop.run(self._run()))
+        except BaseException as error:
+            self._ended.set_exception(error)
+
+    async def _run(self) -> None:
+        while not self._stopping.is_set():
+            await self._store_reports()
+            if (wanted := await asyncio.to_thread(self._read)) is not None:
+                self._adjust(wanted)
+            await asyncio.to_thread(self._stopping.wait, self._poll_s)
+        self._adjust({})
+        await asyncio.gather(*(one.task for one in self._running.values()))
+        await self._store_reports()
+
+    def _read(self) -> Wanted | None:
+        """None if the cluster does not respond. The deliveries go on then."""
+        try:
+            found, errors = read_subscriptions(self._admin, subscription_names(self._admin))
+            secrets, more = read_secrets(self._admin, [name for name, one in found.items() if one.state == RUNNING])
+        except AdminError as error:
+            self._complain({f"the subscriptions cannot be read: {error}"})
+            return None
+        errors |= more
+        self._complain({f"subscription {name} cannot be read: {error}" for name, error in errors.items()})
+        if any(error.is_retriable for error in errors.values()):
+            return None
+        return {name: (found[name], one) for name, one in secrets.items()}
+
+    def _complain(self, complaints: set[str]) -> None:
+        for new in sorted(complaints - self._complaints):
+            log.warning("%s", new)
+        self._complaints = complaints
+
+    def _adjust(self, wanted: Wanted) -> None:
+        for name, (delivery, _, _) in self._running.items():
+            if name in wanted and _identity(wanted[name][0]) == _identity(delivery.subscription):
+                delivery.subscription, delivery.secrets = wanted[name]
+            else:
+                delivery.stop()
+        for name in wanted.keys() - self._running.keys():
+            subscription, secrets = wanted[name]
+            receiver, reports = Receiver(subscription.url, self._allowed, self._resolve), Reports()
+            delivery = Delivery(self._admin, subscription, secrets, receiver, reports)
+            self._running[name] = Running(delivery, reports, asyncio.create_task(delivery.run()))
+
+    async def _store_reports(self) -> None:
+        """Also forgets the deliveries that have ended. One that has got 410 does not begin again before that is stored."""
+        for name, (_, reports, task) in list(self._running.items()):
+            has_ended = task.done()
+            if (report := reports.take(asyncio.get_running_loop().time())) is not None:
+                log.warning("subscription %s: %s", name, report.reason)
+                with contextlib.suppress(AdminError):  # the failure will be repeated, or is over
+                    await asyncio.to_thread(report_failure, self._admin, name, report.reason, disables=report.disables)
+            if has_ended:
+                del self._running[name]
+                if (error := task.exception()) is not None:  # a bug that one subscription meets must not stop the others
+                    log.error("the delivery of subscription %s has failed, and begins again", name, exc_info=error)
+
+
+def _identity(subscription: Subscription) -> tuple[str, ...]:
+    """What cannot change while a delivery runs."""
+    return subscription.id, subscription.topic_id, subscription.url

@@ -1,0 +1,184 @@
+"""The connections to one URL. Each goes to an address that was checked just before, and to nothing else.
+
+There is no proxy and no redirect. Of a response, only the status and Retry-After are used: its text is shown to nobody.
+"""
+
+import asyncio
+import contextlib
+import os
+import socket
+import ssl
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import cache
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+import h11
+
+from .allow import AllowList
+from .message import Message
+
+Resolver = Callable[[str], Sequence[str]]  # the addresses of a host; raises OSError
+
+CONNECT_S = 5.0  # for the name, and for each address
+ADDRESSES_MAX = 4
+RESPONSE_BYTES_MAX = 64 * 1024
+BODY_S = 0.5  # after the status; a slower body costs its connection
+IDLE_S = 30.0
+
+
+class Unreachable(Exception):
+    """Nothing was sent."""
+
+
+class NoResponse(Exception):
+    """The receiver may have got the request."""
+
+
+class Response(NamedTuple):
+    status: int
+    retry_after: str
+
+
+def resolve_by_system(host: str) -> list[str]:
+    return [str(found[4][0]) for found in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
+
+
+@dataclass(slots=True)
+class Line:
+    """One connection. `received` counts the bytes of the present response."""
+
+    reader: asyncio.StreamReader
+    writer: asyncio.StreamWriter
+    http: h11.Connection
+    received: int = 0
+    idle_since: float = 0.0
+
+    async def next_event(self) -> object:
+        while (event := self.http.next_event()) is h11.NEED_DATA:
+            if self.received >= RESPONSE_BYTES_MAX:
+                raise NoResponse(f"the head of the response has more than {RESPONSE_BYTES_MAX} bytes")
+            data = await self.reader.read(RESPONSE_BYTES_MAX - self.received)
+            if not data and not self.received:
+                raise ConnectionResetError
+            self.received += len(data)
+            self.http.receive_data(data)
+        return event
+
+    def close(self) -> None:
+        self.writer.transport.abort()
+
+
+class Receiver:
+    """Owned and closed by a `Delivery`."""
+
+    def __init__(self, url: str, allowed: AllowList, resolve: Resolver) -> None:
+        parts = urlsplit(url)
+        self._uses_tls = parts.scheme == "https"
+        self._host, self._port = parts.hostname or "", parts.port or (443 if self._uses_tls else 80)
+        self._authority, self._target = parts.netloc, (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
+        self._allowed, self._resolve = allowed, resolve
+        self._lookups = ThreadPoolExecutor(2, "push-resolver")  # its own, so that a name that hangs delays no other
+        self._idle: list[Line] = []
+
+    async def probe(self) -> None:
+        """Connect, and keep the connection for the first request. Raises Unreachable."""
+        self._keep(self._take() or await self._connect())
+
+    async def post(self, message: Message, timeout_s: float) -> Response:
+        """Raises Unreachable and NoResponse."""
+        try:
+            if (line := self._take()) is not None:
+                try:
+                    return await self._exchange(line, message, timeout_s)
+                except ConnectionError:  # the receiver may have closed an idle connection just now
+                    if line.received:
+                        raise
+            return await self._exchange(await self._connect(), message, timeout_s)
+        except TimeoutError:
+            raise NoResponse(f"no response within {timeout_s:g} s") from None
+        except OSError:
+            raise NoResponse("the connection ended before the response") from None
+        except h11.RemoteProtocolError:
+            raise NoResponse("the response is not HTTP/1.1") from None
+
+    def close(self) -> None:
+        self._lookups.shutdown(wait=False, cancel_futures=True)
+        while self._idle:
+            self._idle.pop().close()
+
+    async def _exchange(self, line: Line, message: Message, timeout_s: float) -> Response:
+        own = [("host", self._authority), ("user-agent", "quorumlog"), ("content-length", str(len(message.body)))]
+        events = h11.Request(method="POST", target=self._target, headers=[*own, *message.headers]), h11.Data(message.body)
+        with contextlib.ExitStack() as unless_kept:
+            unless_kept.callback(line.close)
+            line.received = 0
+            line.writer.write(b"".join(line.http.send(event) or b"" for event in (*events, h11.EndOfMessage())))
+            async with asyncio.timeout(timeout_s):
+                while not isinstance(head := await line.next_event(), h11.Response):
+                    pass  # 100 Continue and the like
+            if await _is_reusable(line):
+                unless_kept.pop_all()
+                self._keep(line)
+        return Response(head.status_code, dict(head.headers).get(b"retry-after", b"").decode("latin-1"))
+
+    async def _connect(self) -> Line:
+        try:
+            async with asyncio.timeout(CONNECT_S):
+                resolved = await asyncio.get_running_loop().run_in_executor(self._lookups, self._resolve, self._host)
+        except (OSError, UnicodeError):
+            raise Unreachable(f"the name {self._host} cannot be resolved") from None
+        permitted = dict.fromkeys(filter(None, (self._allowed.permitted(one, self._port) for one in resolved)))
+        reason = "it has no address that --push-allow of the gateway permits"
+        tls, name = (_tls_context(), self._host.rstrip(".")) if self._uses_tls else (None, None)
+        for address in list(permitted)[:ADDRESSES_MAX]:
+            try:
+                async with asyncio.timeout(CONNECT_S):
+                    streams = await asyncio.open_connection(str(address), self._port, ssl=tls, server_hostname=name)
+                return Line(*streams, h11.Connection(h11.CLIENT, RESPONSE_BYTES_MAX))
+            except OSError as error:
+                reason = _reason(error)
+        raise Unreachable(f"no connection to {self._authority}: {reason}")
+
+    def _keep(self, line: Line) -> None:
+        line.idle_since = asyncio.get_running_loop().time()
+        self._idle.append(line)
+
+    def _take(self) -> Line | None:
+        while self._idle:
+            line = self._idle.pop()
+            is_fresh = asyncio.get_running_loop().time() - line.idle_since < IDLE_S
+            if is_fresh and not line.reader.at_eof() and not line.writer.is_closing():
+                return line
+            line.close()
+        return None
+
+
+async def _is_reusable(line: Line) -> bool:
+    """Reads the body. The status counts, whatever happens to it."""
+    try:
+        async with asyncio.timeout(BODY_S):
+            while isinstance(await line.next_event(), h11.Data):
+                pass
+        line.http.start_next_cycle()
+    except (OSError, NoResponse, h11.ProtocolError):
+        return False
+    return not line.http.trailing_data[0] and not line.writer.transport.get_write_buffer_size()
+
+
+@cache
+def _tls_context() -> ssl.SSLContext:
+    return ssl.create_default_context()
+
+
+def _reason(error: OSError) -> str:
+    match error:
+        case ssl.SSLCertVerificationError():
+            return f"its certificate is not trusted: {error.verify_message}"
+        case ssl.SSLError():
+            return f"TLS has failed: {error.reason}"
+        case TimeoutError():
+            return f"no answer within {CONNECT_S:g} s"
+    return os.strerror(error.errno).lower() if error.errno else "it closed the connection"  # the message has the address

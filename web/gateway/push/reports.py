@@ -1,0 +1,35 @@
+"""The failures of one subscription that wait to be stored. Each report is a write to the metadata, so most are left out."""
+
+from typing import NamedTuple
+
+INTERVAL_MIN_S, INTERVAL_MAX_S = 2.0, 300.0
+
+
+class Report(NamedTuple):
+    reason: str
+    disables: bool
+
+
+class Reports:
+    """The first failure is due at once. While failures go on, the time between two reports doubles."""
+
+    def __init__(self) -> None:
+        self._newest: Report | None = None
+        self._due_at = float("-inf")
+        self._interval_s = INTERVAL_MIN_S
+
+    def on_failure(self, reason: str) -> None:
+        if self._newest is None or not self._newest.disables:
+            self._newest = Report(reason, disables=False)
+
+    def on_gone(self, reason: str) -> None:
+        self._newest = Report(reason, disables=True)
+
+    def take(self, now: float) -> Report | None:
+        if self._newest is None or (now < self._due_at and not self._newest.disables):
+            return None
+        is_new_trouble = now > self._due_at + INTERVAL_MAX_S
+        self._interval_s = INTERVAL_MIN_S if is_new_trouble else min(INTERVAL_MAX_S, 2 * self._interval_s)
+        self._due_at = now + self._interval_s
+        report, self._newest = self._newest, None
+        return report
