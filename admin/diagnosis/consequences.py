@@ -61,9 +61,13 @@ def of_more_partitions(settings: Values) -> list[str]:
     ]
     if _has_policy(settings, "compact"):
         found.append("The topic is compacted. The last record of a key stays in its old partition, even if the key is deleted.")
-    if _number(settings, "quorumlog.dedup.window.ms"):
-        found.append("Each partition deduplicates by itself. A duplicate that goes to another partition is stored.")
-    return found
+    return found + of_deduplication(settings)
+
+
+def of_deduplication(settings: Values) -> list[str]:
+    """What more partitions do to it."""
+    warning = "Each partition deduplicates by itself. A duplicate that goes to another partition is stored."
+    return [warning] if _number(settings, "quorumlog.dedup.window.ms") else []
 
 
 def _of_safety(replicas: int, settings: Values) -> Iterator[str]:

@@ -13,6 +13,7 @@ from typing import Any
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError
+from quorumlog.admin.growth.readers import withheld
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.records.positions import Shift, spans
 from quorumlog.admin.records.reading import Reader
@@ -21,7 +22,7 @@ from quorumlog.admin.topics import LATEST
 from quorumlog.wire.ids import TopicPartition
 
 from .groups import Description, Owner, Position, describe_with_logs, known_offsets, lag_of, look_ahead, unread_offsets
-from .groups_findings import Reason, TimedGroup, TimedOwner, TimedPosition, reasons
+from .groups_findings import Reason, TimedGroup, TimedOwner, TimedPosition, growth_reasons, reasons
 from .shares import share_reasons
 
 TOPIC = "__consumer_offsets"
@@ -60,7 +61,11 @@ def explain_group(admin: Admin, group: str) -> Explanation:
     partitions = tuple(map(timed, found.partitions))
     members = tuple(_with_sums(member, [one for one in partitions if one.member == member.member]) for member in found.members)
     report = Description(group, found.state, found.type, found.assignor, found.coordinator, found.lag, members, partitions)
-    why = share_reasons(report, admin.shares.deliveries(group)) if found.type == SHARE else reasons(report)
+    waiting = withheld(admin, partitions) if members else {}
+    if found.type == SHARE:
+        why = [*growth_reasons(report, waiting), *share_reasons(report, admin.shares.deliveries(group))]
+    else:
+        why = reasons(report, waiting)
     return Explanation([one.text for one in why], report, why)
 
 

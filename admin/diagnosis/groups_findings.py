@@ -1,6 +1,6 @@
 """Why a group lags, as sentences. Each one names what it is about and what to do."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -47,6 +47,7 @@ Kind = Literal[
     "ahead",
     "rebalance",
     "not_owned",
+    "growth",
     "transaction",
     "stuck",
     "idle_members",
@@ -77,13 +78,16 @@ def findings(group: TimedGroup) -> list[str]:
     return [one.text for one in reasons(group)]
 
 
-def reasons(group: TimedGroup) -> list[Reason]:
-    """The same findings, each with what it is about."""
+def reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool] | None = None) -> list[Reason]:
+    """The same findings, each with what it is about. `withheld` is as in `growth_reasons`."""
     members, partitions = group.members, group.partitions
     found = [*lost_records(group), *_ahead(partitions)]
     only_gaps = bool(group.lag) and all(row.is_drained for row in partitions if row.lag)
     if members:
-        found += [*_rebalance(group), *_not_owned(partitions), *_blocked(partitions), *_stuck(partitions), *_idle(members)]
+        growth = growth_reasons(group, withheld or {})  # it explains a changing assignment and idle members
+        found += growth or _rebalance(group)
+        found += _not_owned([row for row in partitions if row.place not in (withheld or {})])
+        found += [*_blocked(partitions), *_stuck(partitions), *([] if growth else _idle(members))]
         found += [] if only_gaps else _slowest(group)
     if only_gaps:
         text = f"No record waits. The lag of {group.lag} counts markers of transactions, or aborted or deleted records."
@@ -100,6 +104,18 @@ def reasons(group: TimedGroup) -> list[Reason]:
 def lost_records(group: TimedGroup) -> list[Reason]:
     """Records that no group of any type can read."""
     return [*_no_leader(group.partitions), *_deleted(group.partitions)]
+
+
+def growth_reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool]) -> list[Reason]:
+    """`withheld` has the new partitions that the group cannot get yet, and whether their topic is still growing."""
+    rows = [row for row in group.partitions if row.place in withheld]
+    if growing := [row for row in rows if withheld[row.place]]:
+        text = (
+            f"No group gets {_named(growing)} until `quorumlog topics grow --keep-order` ends. If it has stopped, run it again."
+        )
+        return _about("growth", text, growing)
+    text = f"The group gets {_named(rows)} when it has committed the earlier records of their keys in the old partitions."
+    return _about("growth", text, rows)
 
 
 def _about(kind: Kind, text: str, rows: Sequence[TimedPosition]) -> list[Reason]:

@@ -13,6 +13,12 @@ from .reading import Reader, place_of
 
 def last_records(reader: Reader, logs: Mapping[TopicPartition, Span], count: int) -> list[Message]:
     """At most so many of all partitions together, in the order of their times."""
+    found = last_of_each(reader, logs, count)
+    return sorted((one for some in found.values() for one in some), key=lambda one: one.timestamp()[1])[-count:]
+
+
+def last_of_each(reader: Reader, logs: Mapping[TopicPartition, Span], count: int) -> dict[TopicPartition, list[Message]]:
+    """At most so many of each partition, in order."""
     found: dict[TopicPartition, list[Message]] = {place: [] for place in logs}
     unread, window = dict(logs), 2 * count
     while unread := {place: log for place, log in unread.items() if log.count and len(found[place]) < count}:
@@ -24,4 +30,4 @@ def last_records(reader: Reader, logs: Mapping[TopicPartition, Span], count: int
             found[place][:0] = earlier[place]
             unread[place] = Span(unread[place].start, span.start)
         window *= 8
-    return sorted((one for some in found.values() for one in some), key=lambda one: one.timestamp()[1])[-count:]
+    return found

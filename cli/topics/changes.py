@@ -38,6 +38,8 @@ def alter(name: str, settings: tuple[tuple[str, str], ...], deleted: tuple[str, 
 def add_partitions(name: str, count: int, bootstrap_servers: Servers) -> None:
     """Increase the number of partitions of topic NAME. Afterwards, a key may belong to another partition.
 
+    `quorumlog topics grow --keep-order` keeps the order of each key.
+
     \b
     quorumlog topics partitions orders 12
     """

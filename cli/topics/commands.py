@@ -13,6 +13,7 @@ from quorumlog.cli.options import admin_of, assignment, bootstrap_option, may_re
 from quorumlog.cli.output import output_option, print_data, print_rows, say, watch_option
 from quorumlog.cli.progress import notify
 from quorumlog.cli.topics.changes import add_partitions, alter, compact, delete_records
+from quorumlog.cli.topics.grow import grow
 from quorumlog.cli.topics.moves import elect, move, moves
 
 Result = TypeVar("Result")
@@ -24,7 +25,7 @@ def topics() -> None:
     """Create, list, describe, change, delete and move topics."""
 
 
-for command in (move, moves, elect, alter, add_partitions, delete_records, compact):
+for command in (move, moves, elect, alter, add_partitions, grow, delete_records, compact):
     topics.add_command(command)
 
 

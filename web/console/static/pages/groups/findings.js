@@ -15,6 +15,7 @@ const KINDS = {
   deleted: ["bad", "Deleted before they were read", retention],
   ahead: ["bad", "Ahead of the log"],
   rebalance: ["warn", "Rebalancing"],
+  growth: ["warn", "New partitions wait"],
   not_owned: ["warn", "Partitions without an owner"],
   transaction: ["warn", "An open transaction", () => ["Show the transactions", href("transactions")]],
   stuck: ["bad", "A member is stuck", record],

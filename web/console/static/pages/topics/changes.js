@@ -1,5 +1,5 @@
 // Create a topic, add partitions, delete a topic.
-import { ApiError, get, send } from "../../lib/api.js";
+import { ApiError, get, send, useData } from "../../lib/api.js";
 import { count, some } from "../../lib/format.js";
 import { go } from "../../lib/route.js";
 import { html } from "../../lib/ui.js";
@@ -63,10 +63,12 @@ export function CreateTopic() {
 }
 
 export function AddPartitions({ name, partitions }) {
-  const request = (path) => (values) => send("POST", path, { count: Number(values.count) }, { name });
+  const request = (path) => (values) =>
+    send("POST", `topic/${values.ordered ? "growth" : "partitions"}${path}`, { count: Number(values.count) }, { name });
   const form = (bind) => html`
     <${Field} label="Partitions afterwards" type="number" required min=${partitions + 1} hint=${`Now: ${count(partitions)}`}
       ...${bind("count")} />
+    <${Field} label="Keep the order of each key" type="checkbox" ...${bind("ordered")} />
   `;
   const shown = (result) => html`
     <div class="before-after">
@@ -77,8 +79,25 @@ export function AddPartitions({ name, partitions }) {
   `;
   return html`
     <${Action} label="Add partitions" initial=${{ count: partitions + 1 }} form=${form} shown=${shown}
-      preview=${request("topic/partitions/preview")} run=${request("topic/partitions")}
+      preview=${request("/preview")} run=${request("")}
       done=${(result) => `${name} has ${some(result.partitions, "partition")}`} />
+  `;
+}
+
+export function Growth({ name }) {
+  const { data } = useData("topic/growth", { name }, { everyMs: 5_000 });
+  const group = (one) => html`
+    <li><${Link} page="group" name=${one.group} />: ${some(one.partitions.length, "partition")}, after ${some(one.records, "record")}</li>
+  `;
+  return html`
+    ${data?.is_open &&
+    html`<${Notice} tone="warn" title="No group gets the new partitions until the growth is finished">
+      <${Action} label="Finish growth" run=${() => send("POST", "topic/growth/finish", {}, { name })} done="Finished">
+        All producers must know the new partitions by now. Most need five minutes, or a restart.
+      <//>
+    <//>`}
+    ${data?.groups.length > 0 &&
+    html`<${Notice} title="Groups that wait for new partitions"><ul>${data.groups.slice(0, READERS_MAX).map(group)}</ul><//>`}
   `;
 }
 

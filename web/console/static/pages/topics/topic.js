@@ -3,7 +3,7 @@ import { age, bytes, count, rate, some } from "../../lib/format.js";
 import { href } from "../../lib/route.js";
 import { html } from "../../lib/ui.js";
 import { Badge, Bar, Card, Chart, Empty, Loaded, Notice, Page, Problem, Stat, Table, Tabs } from "../../parts/index.js";
-import { AddPartitions, DeleteTopic } from "./changes.js";
+import { AddPartitions, DeleteTopic, Growth } from "./changes.js";
 import { Delayed } from "./delayed.js";
 import { Partitions, paced } from "./partitions.js";
 import { Settings, retention } from "./settings.js";
@@ -23,6 +23,7 @@ export function Topic({ name = "", tab, ...params }) {
   const isOn = (setting) => settings.data?.some((one) => one.name === setting && one.value === "true");
   const isTiered = isOn("remote.storage.enable");
   const tiers = useData(isTiered ? "topic/tiers" : null, { name }, { everyMs: 5_000 });
+  const hasGrown = settings.data?.some((one) => one.name === "quorumlog.growth" && one.value);
   const hasDelays = tab === "delayed" || isOn("quorumlog.delay.enable");
   const tabs = hasDelays ? { ...TABS, delayed: "Delayed records" } : TABS;
   const current = Object.hasOwn(tabs, tab) ? tab : "overview";
@@ -40,6 +41,7 @@ export function Topic({ name = "", tab, ...params }) {
       html`
         <${Figures} summary=${summary} logs=${logs.data} settings=${settings.data} />
         ${isTiered && tiers.data && html`<${Tiers} ...${tiers.data} />`}
+        ${hasGrown && html`<${Growth} name=${name} />`}
         <${Tabs} tabs=${tabs} current=${current} link=${(tab) => href("topic", { name, tab })} />
         ${current === "hot" ? html`<${Spread} ...${params} name=${name} />`
         : current === "delayed" ? html`<${Delayed} name=${name} />`

@@ -1,0 +1,98 @@
+"""Whether producers have kept the order in the last growth of a topic. This needs no knowledge of their partitioner."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from confluent_kafka import Message
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import InvalidInput
+from quorumlog.admin.observer import SILENT, Observer
+from quorumlog.admin.records.positions import Span, spans
+from quorumlog.admin.records.reading import Reader, frugal
+from quorumlog.wire.ids import TopicPartition
+
+from .readers import Waiting, waiting_groups
+from .steps import Step, read_steps
+
+KEYS_MAX = 1_000_000  # about 120 MB
+SHOWN_MAX = 10
+KEY_SHOWN_MAX = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Late:
+    """A record in an old partition whose key has moved. It is after the recorded end, or newer than the key's first moved one."""
+
+    partition: int
+    offset: int
+    key: str
+    timestamp_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """`examples` are the first late records. Without `is_complete`, only the first `keys` that have moved were checked."""
+
+    topic: str
+    before: int
+    after: int
+    keys: int
+    is_complete: bool
+    late: int
+    examples: Sequence[Late]
+    groups: Sequence[Waiting]
+
+
+def check_order(admin: Admin, topic: str, observer: Observer = SILENT) -> Order:
+    """Reads all that was written since the last growth. Raises AdminError."""
+    described, steps = admin.topics.describe(topic), read_steps(admin, topic)
+    if not steps:
+        raise InvalidInput(f"{topic} has not grown in order")
+    step, servers = steps[-1], replace(admin.servers, tuning=())
+    if step.ends is None:
+        raise InvalidInput(f"{topic} is still growing; finish with `quorumlog topics grow {topic} {step.after} --keep-order`")
+    with Reader(servers, frugal(servers)) as reader:
+        children = spans(admin, described.places(step.children))
+        moved, is_complete = _first_times(_keyed(reader, children, "new partitions", observer))
+        parents = _since(admin, topic, step.ends, min(moved.values())) if moved else {}
+        count, examples = 0, list[Late]()
+        for count, late in enumerate(_late(_keyed(reader, parents, "old partitions", observer), step, moved), 1):
+            examples += [late] if count <= SHOWN_MAX else []
+    return Order(topic, step.before, step.after, len(moved), is_complete, count, examples, waiting_groups(admin, topic, steps))
+
+
+def _keyed(
+    reader: Reader, wanted: Mapping[TopicPartition, Span], title: str, observer: Observer
+) -> Iterator[tuple[bytes, Message]]:
+    """Clients spread records with an empty key like those without one."""
+    with observer.progress(title, sum(span.count for span in wanted.values())) as advance:
+        for batch in reader.batches(wanted):
+            yield from ((key, message) for message in batch if (key := message.key()))
+            advance(len(batch))
+
+
+def _first_times(records: Iterator[tuple[bytes, Message]]) -> tuple[dict[int, int], bool]:
+    """By the hash of each key, and whether these are all keys."""
+    times: dict[int, int] = {}
+    for key, message in records:
+        if len(times) == KEYS_MAX and hash(key) not in times:
+            return times, False
+        times.setdefault(hash(key), message.timestamp()[1])
+    return times, True
+
+
+def _since(admin: Admin, topic: str, ends: Sequence[int], time_ms: int) -> dict[TopicPartition, Span]:
+    """Of each parent: from its recorded end, or from this time if that is earlier."""
+    logs = spans(admin, [TopicPartition(topic, number) for number in range(len(ends))])
+    timed = admin.topics.offsets(logs, max(0, time_ms))
+    starts = {place: min(ends[place.partition], log.end if (at := timed[place]) is None else at) for place, log in logs.items()}
+    return {place: Span(max(log.start, starts[place]), log.end) for place, log in logs.items()}
+
+
+def _late(records: Iterator[tuple[bytes, Message]], step: Step, moved: Mapping[int, int]) -> Iterator[Late]:
+    assert step.ends is not None
+    for key, message in records:
+        partition, offset, time_ms = message.partition() or 0, message.offset() or 0, message.timestamp()[1]
+        if (moved_ms := moved.get(hash(key))) is not None and (offset >= step.ends[partition] or time_ms > moved_ms):
+            yield Late(partition, offset, key[:KEY_SHOWN_MAX].decode(errors="backslashreplace"), time_ms)

@@ -1,0 +1,82 @@
+"""What a growth in order would do, and what it requires of producers."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.diagnosis.consequences import of_deduplication
+from quorumlog.admin.errors import InvalidInput
+from quorumlog.admin.records.partitioners import PARTITIONERS, Placed, is_evident
+from quorumlog.admin.records.placement import ODDS, SHARE_MIN
+from quorumlog.admin.records.positions import Shift, spans
+from quorumlog.admin.records.reading import Reader, frugal
+
+from .readers import Waiting, waiting_groups
+from .steps import Step, steps_towards, write_steps
+
+SAMPLED = 2_000  # offsets of all partitions together
+PRODUCERS = (
+    "Producers must choose the partition as the hash of the key modulo the number of partitions. Each must learn of the new "
+    "partitions before the growth is finished: stop or restart it, or wait for its next refresh of the metadata. If several "
+    "producers write the same key, stop them all meanwhile."
+)
+ALWAYS = (
+    "Only groups that subscribe wait. Consumers that assign partitions themselves, such as Flink and Spark, and Kafka Streams "
+    "do not.",
+    "The number of partitions cannot be reduced again.",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """`partitioner` is the one that the last keys follow, if they prove one. `is_begun`: an earlier run was interrupted."""
+
+    topic: str
+    before: int
+    after: int
+    is_begun: bool
+    partitioner: str | None
+    producers: str
+    groups: Sequence[Waiting]
+    warnings: Sequence[str]
+
+
+def plan_growth(admin: Admin, topic: str, count: int, *, any_partitioner: bool = False) -> Plan:
+    """Changes nothing. Raises what the growth would raise, and InvalidInput if the keys follow no known partitioner."""
+    steps = steps_towards(admin, topic, count)
+    write_steps(admin, topic, steps, validate_only=True)
+    step, is_begun = steps[-1], len(admin.topics.describe(topic).partitions) == count
+    if not is_begun:
+        admin.topics.check_partitions(topic, count)
+    partitioner, doubts = _partitioner(admin, topic, step, may_be_unknown=any_partitioner or is_begun)
+    warnings = [*doubts, *_of_settings(admin.configs.of_topic(topic)), *ALWAYS]
+    return Plan(topic, step.before, count, is_begun, partitioner, PRODUCERS, waiting_groups(admin, topic, steps), warnings)
+
+
+def _partitioner(admin: Admin, topic: str, step: Step, *, may_be_unknown: bool) -> tuple[str | None, list[str]]:
+    placed = _last_keys(admin, topic, step.before)
+    best = max(PARTITIONERS.values(), key=lambda one: one.share(placed, step.before))
+    if best.share(placed, step.before) < SHARE_MIN:
+        problem = (
+            f"The last keys of {topic} follow none of the partitioners {', '.join(PARTITIONERS)}. The order is kept only if a "
+            f"key of partition P moves to P, P + {step.before}, and so on. That is not so for consistent hashing or for ranges."
+        )
+        if not may_be_unknown:
+            raise InvalidInput(f"{problem} If it is so for yours, allow any partitioner (--any-partitioner).")
+        return None, [problem]
+    if not is_evident(len(placed), step.before, ODDS):
+        return None, [f"{len(placed)} keys in {step.before} partitions do not show which partitioner the producers use."]
+    return str(best), []
+
+
+def _last_keys(admin: Admin, topic: str, count: int) -> set[Placed]:
+    wanted = spans(admin, admin.topics.describe(topic).places(range(count)), Shift(-max(2, SAMPLED // count)))
+    servers = replace(admin.servers, tuning=())
+    with Reader(servers, frugal(servers)) as reader:
+        return {(key, one.partition() or 0) for batch in reader.batches(wanted) for one in batch if (key := one.key())}
+
+
+def _of_settings(settings: Mapping[str, str]) -> Iterator[str]:
+    yield from of_deduplication(settings)
+    if settings.get("quorumlog.delay.enable", "").lower() == "true":
+        yield "Delayed records that wait now will appear in their old partitions, in no order with those of the new ones."

@@ -1,0 +1,66 @@
+"""The groups that wait for new partitions of a topic."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.diagnosis.groups import Position, overview
+from quorumlog.admin.errors import partly
+from quorumlog.admin.shares import SHARE
+from quorumlog.metadata.growth import GROWTH, Step, parse_steps, waiting_children
+from quorumlog.wire.ids import TopicPartition
+
+ORDERING = "share.ordering"
+
+
+@dataclass(frozen=True, slots=True)
+class Waiting:
+    """A group must read `records` more before it gets all `partitions`. Without members, it does not advance."""
+
+    group: str
+    members: int | None
+    partitions: Sequence[int]
+    records: int
+
+
+def waiting_groups(admin: Admin, topic: str, steps: Sequence[Step]) -> list[Waiting]:
+    """As far as the user may see them. Raises AdminError."""
+    readers = [(one, rows) for one, every in overview(admin)[0] if (rows := [row for row in every if row.topic == topic])]
+    unordered = _unordered(admin, [one.group for one, _ in readers if one.type == SHARE])
+    found = []
+    for summary, rows in readers:
+        positions = {row.partition: row for row in rows}
+        waiting = waiting_children(steps, {number: row.committed for number, row in positions.items()}.get)
+        if waiting and summary.group not in unordered:
+            found.append(Waiting(summary.group, summary.members, sorted(waiting), _unread(steps, waiting, positions)))
+    return found
+
+
+def withheld(admin: Admin, rows: Collection[Position]) -> dict[TopicPartition, bool]:
+    """The partitions that a group lacks because of a growth, and whether that is still open. Raises nothing."""
+    topics = sorted({row.topic for row in rows if row.member is None})
+    described, _ = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics), [GROWTH]))
+    found = {}
+    for topic, settings in described.items():
+        steps = parse_steps(settings[GROWTH].value or "") if GROWTH in settings else ()
+        committed = {row.partition: row.committed for row in rows if row.topic == topic.name}
+        for child in waiting_children(steps, committed.get):
+            found[TopicPartition(topic.name, child)] = steps[-1].ends is None
+    return {row.place: found[row.place] for row in rows if row.member is None and row.place in found}
+
+
+def _unordered(admin: Admin, share_groups: Sequence[str]) -> set[str]:
+    described, _ = partly(lambda: admin.configs.describe_all(map(Resource.group, share_groups), [ORDERING]))
+    return {group.name for group, settings in described.items() if settings[ORDERING].value != "key"}
+
+
+def _unread(steps: Sequence[Step], waiting: Collection[int], rows: Mapping[int, Position]) -> int:
+    """The parents' records before their ends; all of them while a step is open."""
+    unread: dict[int, int] = {}
+    for step in steps:
+        for parent in {step.parent(child) for child in step.children if child in waiting} & rows.keys():
+            row = rows[parent]
+            later = 0 if step.ends is None else (row.log_end or 0) - step.ends[parent]
+            unread[parent] = max(unread.get(parent, 0), (row.lag or 0) - later)
+    return sum(unread.values())

@@ -1,0 +1,78 @@
+"""The two steps of a growth in order. Each can be repeated after a failure."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import AdminError, InvalidInput, Unsupported
+from quorumlog.admin.patience import poll
+from quorumlog.admin.records.last import last_of_each
+from quorumlog.admin.records.positions import spans
+from quorumlog.admin.records.reading import Reader
+from quorumlog.admin.topics import LATEST
+from quorumlog.metadata.growth import GROWTH, Step, parse_steps, steps_text
+from quorumlog.wire.ids import TopicPartition
+
+__all__ = ["Step", "begin_growth", "finish_growth", "read_steps", "steps_towards", "write_steps"]
+
+TRANSACTIONS_S = 70.0  # longer than the default timeout of a transaction
+PAUSE_S = 0.2
+
+
+def read_steps(admin: Admin, topic: str) -> tuple[Step, ...]:
+    """How the topic has grown in order. Raises AdminError."""
+    text = admin.configs.of_topic(topic).get(GROWTH)
+    if text is None:
+        raise Unsupported("this cluster cannot keep the order when a topic grows: its nodes lack the setting quorumlog.growth")
+    return parse_steps(text)
+
+
+def write_steps(admin: Admin, topic: str, steps: Sequence[Step], *, validate_only: bool = False) -> None:
+    admin.configs.alter(Resource.topic(topic), {GROWTH: steps_text(steps)}, validate_only=validate_only)
+
+
+def steps_towards(admin: Admin, topic: str, count: int) -> tuple[Step, ...]:
+    """The topic's steps, with an open one to `count` at the end. Raises InvalidInput."""
+    held, steps = len(admin.topics.describe(topic).partitions), read_steps(admin, topic)
+    if steps and steps[-1].ends is None:
+        if count != steps[-1].after:
+            raise InvalidInput(f"{topic} is growing to {steps[-1].after} partitions; finish that first, with this number")
+        return steps
+    if count <= held or count % held:
+        least = held * max(2, -(-count // held))
+        raise InvalidInput(f"{topic} has {held} partitions; to keep the order it needs a larger multiple, such as {least}")
+    return (*steps, Step(held, count))
+
+
+def begin_growth(admin: Admin, topic: str, count: int) -> None:
+    """Add the partitions. No group gets them before `finish_growth`. Raises AdminError."""
+    write_steps(admin, topic, steps_towards(admin, topic, count))
+    if len(admin.topics.describe(topic).partitions) < count:
+        admin.topics.add_partitions(topic, count)
+
+
+def finish_growth(admin: Admin, topic: str, transactions_s: float = TRANSACTIONS_S) -> Step:
+    """Record where the earlier records end. Call it when all producers use the new partitions. Raises AdminError."""
+    steps = read_steps(admin, topic)
+    if not steps or steps[-1].ends is not None:
+        raise InvalidInput(f"{topic} is not growing")
+    step = replace(steps[-1], ends=_ends(admin, topic, steps[-1].before, transactions_s))
+    write_steps(admin, topic, (*steps[:-1], step))
+    return step
+
+
+def _ends(admin: Admin, topic: str, count: int, transactions_s: float) -> tuple[int, ...]:
+    """After the last record of each parent, not at the end of its log: no consumer commits a marker or an aborted record."""
+    parents = [TopicPartition(topic, number) for number in range(count)]
+    written = admin.topics.offsets(parents, LATEST)
+
+    def undecided() -> list[TopicPartition]:
+        stable = admin.topics.offsets(parents, LATEST, committed=True)
+        return [place for place in parents if (stable[place] or 0) < (written[place] or 0)]
+
+    if blocked := poll(undecided, lambda found: not found, timeout_s=transactions_s, pause_s=PAUSE_S):
+        raise AdminError(f"a transaction is still open in {blocked[0]} after {transactions_s:g} s; try again when it has ended")
+    with Reader(replace(admin.servers, tuning=())) as reader:
+        last = last_of_each(reader, spans(admin, parents), 1)
+    return tuple((last[place][-1].offset() or 0) + 1 if last[place] else 0 for place in parents)

@@ -1,0 +1,165 @@
+"""`quorumlog topics grow`: more partitions, also without a break in the order of a key."""
+
+import sys
+import time
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+import click
+
+from quorumlog.admin import Admin, AdminError, Servers
+from quorumlog.admin.plain import plain
+from quorumlog.admin.units import age, duration_ms
+from quorumlog.admin.wording import some_of, utc_text
+from quorumlog.cli.options import admin_of, bootstrap_option, parsed
+from quorumlog.cli.output import output_option, print_data, say
+from quorumlog.cli.progress import TERMINAL, notify, progress
+
+if TYPE_CHECKING:
+    from quorumlog.admin.growth import Plan, Waiting
+
+PRODUCERS_S = 330.0  # most clients refresh their metadata every five minutes
+
+
+@click.command()
+@click.argument("name")
+@click.argument("count", type=click.IntRange(1, 2**31 - 1), required=False)
+@click.option(
+    "--keep-order", is_flag=True, help="Groups get a new partition when they have read the earlier records of its keys."
+)
+@click.option(
+    "--wait-for-producers",
+    "wait_ms",
+    type=parsed(duration_ms),
+    metavar="DURATION",
+    help="Until all producers know the new partitions; 0s if they are stopped.  [default: 330s]",
+)
+@click.option("--any-partitioner", is_flag=True, help="Continue although the keys follow no known partitioner.")
+@click.option("--check", is_flag=True, help="Change nothing: find records that break the order of the last growth.")
+@click.option("--dry-run", is_flag=True, help="Only show what would happen.")
+@click.option("--yes", is_flag=True, help="Grow without a confirmation. It is only required on a terminal.")
+@bootstrap_option
+@output_option
+def grow(
+    name: str,
+    count: int | None,
+    keep_order: bool,
+    wait_ms: int | None,
+    any_partitioner: bool,
+    check: bool,
+    dry_run: bool,
+    yes: bool,
+    bootstrap_servers: Servers,
+    output: str,
+) -> None:
+    """Increase the number of partitions of topic NAME to COUNT, after a preview.
+
+    With --keep-order, COUNT must be a multiple of the present number. No group gets a new partition until the command has
+    ended. If it is interrupted, run it again. --check ends with status 1 if a producer has broken the order.
+
+    \b
+    quorumlog topics grow orders 12 --keep-order
+    quorumlog topics grow orders --check
+    """
+    if check == (count is not None):
+        raise click.UsageError("give either COUNT or --check")
+    if not keep_order and (wait_ms is not None or any_partitioner):
+        raise click.UsageError("--wait-for-producers and --any-partitioner need --keep-order")
+    admin = admin_of(bootstrap_servers)
+    if count is None:
+        _check(admin, name, output)
+    elif keep_order:
+        wait_s = PRODUCERS_S if wait_ms is None else wait_ms / 1000
+        _grow_in_order(admin, name, count, wait_s, any_partitioner=any_partitioner, dry_run=dry_run, yes=yes, output=output)
+    else:
+        _grow(admin, name, count, dry_run=dry_run, yes=yes, output=output)
+
+
+def _grow(admin: Admin, name: str, count: int, *, dry_run: bool, yes: bool, output: str) -> None:
+    from quorumlog.admin.diagnosis.consequences import of_more_partitions
+
+    before = len(admin.topics.describe(name).partitions)
+    admin.topics.check_partitions(name, count)
+    warnings = of_more_partitions(admin.configs.of_topic(name))
+    if _is_confirmed([f"{name}: {before} -> {count} partitions", *warnings], dry_run=dry_run, yes=yes, output=output):
+        admin.topics.add_partitions(name, count)
+    _conclude({"topic": name, "before": before, "after": count, "warnings": warnings}, is_done=not dry_run, output=output)
+
+
+def _grow_in_order(
+    admin: Admin, name: str, count: int, wait_s: float, *, any_partitioner: bool, dry_run: bool, yes: bool, output: str
+) -> None:
+    from quorumlog.admin.growth import begin_growth, finish_growth, plan_growth
+
+    plan = plan_growth(admin, name, count, any_partitioner=any_partitioner)
+    if _is_confirmed(_preview(plan, wait_s), dry_run=dry_run, yes=yes, output=output):
+        try:
+            begin_growth(admin, name, count)
+            _wait_for_producers(wait_s)
+            finish_growth(admin, name)
+        except BaseException:
+            notify(f"The growth of {name} is not finished, so no group gets its new partitions. Run this command again.")
+            raise
+    _conclude(plain(plan), is_done=not dry_run, output=output)
+    if not dry_run and output == "table":
+        say(f"`quorumlog topics grow {name} --check` finds records that producers have still sent to the old partitions.")
+
+
+def _preview(plan: "Plan", wait_s: float) -> list[str]:
+    wait = f"The command waits {age(wait_s)} for that." if wait_s else "The command does not wait: no producer may run now."
+    return [
+        f"{plan.topic}: {plan.before} -> {plan.after} partitions, in order{' (continued)' * plan.is_begun}",
+        *([f"The keys follow the partitioner {plan.partitioner}."] if plan.partitioner else []),
+        f"{plan.producers} {wait}",
+        *_groups(plan.groups),
+        *plan.warnings,
+    ]
+
+
+def _groups(groups: "Sequence[Waiting]") -> list[str]:
+    return [
+        f"Group {one.group} waits for the partitions {some_of(one.partitions)}, with {one.records} records to read before."
+        + " It has no members." * (one.members == 0)
+        for one in groups
+    ] or ["No group waits."]
+
+
+def _is_confirmed(preview: Sequence[str], *, dry_run: bool, yes: bool, output: str) -> bool:
+    """Raises Abort."""
+    for line in preview:
+        (say if output == "table" else notify)(line)
+    if not (dry_run or yes) and sys.stdin.isatty():
+        click.confirm("Add the partitions?", abort=True, err=True)
+    return not dry_run
+
+
+def _conclude(result: dict[str, object], *, is_done: bool, output: str) -> None:
+    if output != "table":
+        print_data(output, result | {"is_done": is_done})
+    else:
+        say(f"{result['topic']}: {result['after']} partitions" if is_done else "Nothing was changed.")
+
+
+def _wait_for_producers(wait_s: float) -> None:
+    seconds, rest_s = divmod(wait_s, 1)
+    time.sleep(rest_s)
+    with progress("waiting for producers", int(seconds)) as advance:
+        for _ in range(int(seconds)):
+            time.sleep(1)
+            advance(1)
+
+
+def _check(admin: Admin, name: str, output: str) -> None:
+    from quorumlog.admin.growth import check_order
+
+    order = check_order(admin, name, TERMINAL)
+    if output != "table":
+        print_data(output, plain(order))
+    else:
+        say(f"{name}: {order.before} -> {order.after} partitions; {order.keys} keys have moved, {order.late} records are late")
+        say(*(f"  {name}:{one.partition} at {one.offset}, {utc_text(one.timestamp_ms)}: key {one.key}" for one in order.examples))
+        say(*_groups(order.groups))
+    if order.late:
+        raise AdminError(f"the order is broken: {order.late} records went to an old partition after their key had moved")
+    if not order.is_complete:
+        raise AdminError(f"more than {order.keys} keys have moved; the others were not checked")
