@@ -10,7 +10,7 @@ from tests.sim.clients.access_plan import draw_access
 from tests.sim.clients.compaction_plan import OFFSETS_TOPIC, draw_compacted, draw_compaction_settings
 from tests.sim.clients.dedup_plan import draw_events
 from tests.sim.clients.deletion_plan import with_deletions
-from tests.sim.clients.group_plan import draw_group_settings, draw_groups, draw_produced
+from tests.sim.clients.group_plan import draw_group_settings, draw_groups, draw_growing, draw_produced
 from tests.sim.clients.plan import ClientPlan, Op, WorkloadPlan
 from tests.sim.clients.schedule_plan import draw_schedule_settings, draw_schedules
 from tests.sim.clients.share_plan import draw_share_settings, draw_shares
@@ -117,6 +117,13 @@ def draw_groups_plan(seed: int) -> Plan:
     return replace(plan, workload=workload, groups=groups)
 
 
+def draw_growth_plan(seed: int) -> Plan:
+    """The same kinds of clusters, faults and groups, on a topic that grows in order."""
+    rng, plan = _draw_apart(seed, "growth", draw_group_settings)
+    workload = draw_growing(rng, plan.options.nodes, plan.heal_at_s)
+    return replace(plan, workload=workload, groups=draw_groups(rng, ("t0",), plan.heal_at_s, may_be_simple=False))
+
+
 def draw_compaction_plan(seed: int) -> Plan:
     """The same kinds of clusters and faults, with topics that are compacted, that of the groups' offsets included."""
     rng, plan = _draw_apart(seed, "compaction", draw_compaction_settings)
@@ -221,6 +228,7 @@ def draw_tiering_plan(seed: int) -> Plan:
 DRAWINGS: dict[str, Callable[[int], Plan]] = {
     "records": draw_plan,
     "groups": draw_groups_plan,
+    "growth": draw_growth_plan,
     "compaction": draw_compaction_plan,
     "transactions": draw_transactions_plan,
     "dedup": draw_dedup_plan,

@@ -21,6 +21,7 @@ from typing import Any
 from quorumlog.checker.analysis import check
 from quorumlog.checker.history import Operation, Outcome, Send
 from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
+from quorumlog.metadata.growth import steps_of
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.raft.admitted import Admitted
@@ -190,7 +191,10 @@ class World:
         if self.plan.groups is None:
             return None
         rng = random.Random(f"{self.plan.seed} members")
-        return GroupWorkload(self.plan.groups, self.wire, sorted(self.machines), rng, self._record, self.note)
+        nodes, model = sorted(self.machines), self.watch.model
+        return GroupWorkload(
+            self.plan.groups, self.wire, nodes, rng, self._record, self.note, lambda name: steps_of(model.newest, name)
+        )
 
     def _make_transactions(self) -> TransactionWorkload | None:
         if self.plan.transactions is None:

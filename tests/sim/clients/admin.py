@@ -1,15 +1,25 @@
 """An administrator: creates and deletes topics, deletes records, and asks again until the answer is clear."""
 
 import asyncio
+import contextlib
 from dataclasses import dataclass
 from typing import Any
 
 from quorumlog.metadata.configs.topic import COMPACTION_REQUEST
+from quorumlog.metadata.growth import GROWTH, Step, steps_text
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.errors import ErrorCode
 
 from .client import NO_LEADER, Client
-from .connection import CREATE_PARTITIONS, CREATE_TOPICS, DELETE_RECORDS, DELETE_TOPICS, INCREMENTAL_ALTER_CONFIGS, is_retriable
+from .connection import (
+    CREATE_PARTITIONS,
+    CREATE_TOPICS,
+    DELETE_RECORDS,
+    DELETE_TOPICS,
+    INCREMENTAL_ALTER_CONFIGS,
+    LIST_OFFSETS,
+    is_retriable,
+)
 from .plan import TopicPlan
 
 SERVER_TIMEOUT_MS = 4_000
@@ -33,6 +43,7 @@ class Admin:
 
     def __init__(self, client: Client) -> None:
         self.client = client
+        self._steps: list[Step] = []  # of the one topic that grows in order
 
     async def create_topic(self, topic: TopicPlan) -> Answer:
         wanted = {
@@ -54,6 +65,29 @@ class Admin:
     async def create_partitions(self, name: str, count: int) -> Answer:
         body = {"topics": [{"name": name, "count": count, "assignments": None}], "timeout_ms": SERVER_TIMEOUT_MS}
         return await self._until_clear(CREATE_PARTITIONS, body, lambda answer: answer.results[0], ErrorCode.invalid_partitions)
+
+    async def grow_in_order(self, name: str, before: int, after: int, wait_s: float) -> None:
+        """As `quorumlog topics grow --keep-order`, run again until it ends."""
+        while not (await self.alter_topic(name, {GROWTH: steps_text([*self._steps, Step(before, after)])})).is_done:
+            pass
+        while not (await self.create_partitions(name, after)).is_done:
+            pass
+        await asyncio.sleep(wait_s)
+        self._steps.append(Step(before, after, tuple([await self._end_of(name, number) for number in range(before)])))
+        while not (await self.alter_topic(name, {GROWTH: steps_text(self._steps)})).is_done:
+            pass
+
+    async def _end_of(self, topic: str, partition: int) -> int:
+        wanted = {"name": topic, "partitions": [{"partition_index": partition, "current_leader_epoch": -1, "timestamp": -1}]}
+        while True:
+            with contextlib.suppress(ConnectionError):
+                if (leader := self.client.leader(topic, partition)) is not None:
+                    connection = await self.client.reach(leader.node_id)
+                    answer = await connection.ask(LIST_OFFSETS, {"replica_id": -1, "isolation_level": 0, "topics": [wanted]})
+                    if not (found := answer.topics[0].partitions[0]).error_code:
+                        return int(found.offset)
+            self.client.refresh()
+            await asyncio.sleep(self.client.backoff_s())
 
     async def compact_topic(self, name: str, number: int) -> Answer:
         """Done also if there is no such topic (yet): the next request may find it."""

@@ -58,10 +58,10 @@ class GroupsPlan:
         return replace(self, ops=tuple(op for number, op in enumerate(self.ops) if number not in numbers))
 
 
-def draw_groups(rng: random.Random, topics: tuple[str, ...], lasts_s: float) -> GroupsPlan:
+def draw_groups(rng: random.Random, topics: tuple[str, ...], lasts_s: float, *, may_be_simple: bool = True) -> GroupsPlan:
     """One to three groups; now and then one without members."""
     groups = [_draw_group(rng, f"g{number}", topics) for number in range(rng.randint(1, 3))]
-    if rng.random() < 0.4:
+    if may_be_simple and rng.random() < 0.4:
         groups.append(replace(_draw_group(rng, "simple", topics), protocol=SIMPLE, members=0, statics=0))
     ops = [op for number, group in enumerate(groups) for op in _draw_ops(rng, number, group, lasts_s)]
     return GroupsPlan(tuple(groups), tuple(sorted(ops, key=lambda op: op.at)))
@@ -144,6 +144,21 @@ def draw_produced(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPla
         ops.append(Op(_time(rng, lasts_s), 3, "create-partitions", grown.name, count=grown.partitions + 2))
         ops += [replace(_draw_send(rng, 10_000 + n, (grown,), lasts_s), partition=grown.partitions + n % 2) for n in range(10)]
     return WorkloadPlan(topics, clients, tuple(sorted(ops, key=lambda op: op.at)))
+
+
+def draw_growing(rng: random.Random, nodes: int, lasts_s: float) -> WorkloadPlan:
+    """One topic, which grows in order once or twice. No group gives up waiting for a first commit."""
+    topic = TopicPlan("t0", rng.choice((1, 2, 3)), min(nodes, 3), {"quorumlog.growth.wait.ms": "3600000"})
+    clients = (ClientPlan("idempotent", delivery_timeout_s=10.0), ClientPlan("plain", delivery_timeout_s=3.0))
+    clients += (ClientPlan("reader", topics=(topic.name,)), ClientPlan("admin"))
+    counts, ops = {0.0: topic.partitions}, []
+    for at in sorted(_time(rng, lasts_s) for _ in range(rng.randint(1, 2))):
+        counts[at] = max(counts.values()) * rng.choice((2, 2, 3))
+        ops.append(Op(at, 3, "grow-in-order", topic.name, count=counts[at], value=str(rng.choice((0.0, 0.2, 1.5)))))
+    for number in range(int(2 * lasts_s * SENDS_PER_S)):
+        send = _draw_send(rng, number, (topic,), lasts_s)
+        ops.append(replace(send, partition=rng.randrange(max(count for at, count in counts.items() if at <= send.at))))
+    return WorkloadPlan((topic,), clients, tuple(sorted(ops, key=lambda op: op.at)))
 
 
 def _draw_send(rng: random.Random, number: int, topics: tuple[TopicPlan, ...], lasts_s: float) -> Op:

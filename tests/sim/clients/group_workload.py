@@ -16,6 +16,7 @@ from quorumlog.checker.history import Operation
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.errors import ErrorCode
 from tests.sim.invariants.groups import GroupBook, Key, named
+from tests.sim.invariants.growth import GrowthBook, Steps
 from tests.sim.invariants.sight import Violation
 from tests.sim.wire import SimWire
 
@@ -97,9 +98,10 @@ class GroupWorkload:
         rng: random.Random,
         record: Callable[[Operation], None],
         note: Callable[[str], None],
+        steps: Steps,
     ) -> None:
         self.plan = plan
-        self.books = [GroupBook(group.name, keeps_epochs=group.protocol != MIXED) for group in plan.groups]
+        self.books = [GroupBook(group.name, group.protocol != MIXED, GrowthBook(group.name, steps)) for group in plan.groups]
         self._wire = wire
         self._node_ids = list(node_ids)
         self._rng = rng

@@ -38,6 +38,7 @@ class Op:
 
     send (topic, partition, `count` records with `payload_bytes` each), poll, restart-reader, and by an admin
     create-topic (topic), delete-topic (topic), create-partitions (topic, up to `count`), compact-topic (topic, request `count`),
+    grow-in-order (topic, up to `count`, with `value` seconds for the producers),
     alter-topic (topic, the pairs NAME=VALUE in `value`),
     delete-records (topic, partition, before offset `count`; -1: all that is committed)
     """

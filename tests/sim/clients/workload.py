@@ -186,6 +186,10 @@ class Workload:
             case "create-partitions":
                 if (await admin.create_partitions(op.topic, op.count)).is_done:
                     self._partitions[op.topic] = max(op.count, self._partitions.get(op.topic, 0))
+            case "grow-in-order":
+                if op.topic in self._partitions:
+                    await admin.grow_in_order(op.topic, self._partitions[op.topic], op.count, float(op.value))
+                    self._partitions[op.topic] = op.count
             case "compact-topic":
                 await admin.compact_topic(op.topic, op.count)
             case "alter-topic":

@@ -10,6 +10,7 @@ the same node has said; one to a commit counts against everybody.
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
+from .growth import GrowthBook
 from .registers import Register
 from .sight import Violation
 
@@ -51,6 +52,7 @@ class GroupBook:
 
     name: str
     keeps_epochs: bool = True  # a group that is empty as it changes its protocol begins anew
+    growth: GrowthBook = field(default_factory=GrowthBook)
     registers: dict[Key, Register] = field(default_factory=dict)
     processed: dict[Key, set[int]] = field(default_factory=dict)
     processed_to: dict[Key, int] = field(default_factory=dict)  # all below were
@@ -66,6 +68,7 @@ class GroupBook:
         for key in keys:
             held = self.tenures.setdefault(key, {})
             if member not in held:
+                self.growth.on_told(key, self.processed_to)
                 held[member] = Tenure(member, node_id, asked_at, now)
                 self._check_owners(key, held[member])
 
@@ -181,8 +184,13 @@ class GroupBook:
                 f"accepted, though generation {later[2]} had been told at {later[0]:.3f} s",
             )
         self.register(key).acknowledge(token, now)
+        self.growth.on_committed(key)
 
     def on_fetched(self, key: Key, token: str, offset: int, *, asked_at: float, now: float) -> None:
+        if offset < 0 and any(one.told_at <= asked_at for one in self.tenures.get(key, {}).values()):
+            self.growth.on_no_offset(key)
+        if (token, offset) == ("", 0) and self.growth.is_child(key):  # the coordinator has written it
+            offset = -1
         if (complaint := self.register(key).read(token, offset, asked_at, now)) is not None:
             raise self._forgotten(key, complaint)
 

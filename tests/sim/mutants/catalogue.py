@@ -19,6 +19,7 @@ from .controller import CONTROLLER
 from .dedup import DEDUP
 from .delays import DELAYS
 from .groups import GROUPS
+from .growth import GROWTH
 from .mirroring import MIRRORING
 from .mutant import Mutant
 from .raft import RAFT
@@ -39,6 +40,7 @@ CATALOGUE: tuple[Mutant, ...] = (
     *CONTROLLER,
     *RAFT,
     *GROUPS,
+    *GROWTH,
     *COMPACTION,
     *TRANSACTIONS,
     *DEDUP,

@@ -41,6 +41,13 @@ def groups(seed: int) -> str | None:
     return run_seed(seed, "groups").failure
 
 
+def growth(seed: int) -> str | None:
+    """The whole cluster, with groups on a topic that grows in order."""
+    from tests.sim.run import run_seed
+
+    return run_seed(seed, "growth").failure
+
+
 def compaction(seed: int) -> str | None:
     """The whole cluster, with topics that are compacted."""
     from tests.sim.run import run_seed
@@ -172,6 +179,7 @@ def unit(seed: int) -> str | None:
 JUDGES: dict[str, Judge] = {
     "sim": sim,
     "groups": groups,
+    "growth": growth,
     "compaction": compaction,
     "transactions": transactions,
     "dedup": dedup,
