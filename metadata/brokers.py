@@ -10,7 +10,7 @@ from .configs.group import groups_with_share_settings
 from .configs.maintenance import without_node
 from .configs.topic import DELAY_ENABLE, MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, topics_with_delays
 from .draft import Draft
-from .features import DELAYS, FEATURE, HOSTS, MIRRORS, ORDERED_GROWTH, SHARE_GROUPS, SUBSCRIPTIONS, SUPPORTED, TIERS
+from .features import DELAYS, FEATURE, HOSTS, MIRRORS, ORDERED_GROWTH, SHARE_GROUPS, SUBSCRIPTIONS, SUPPORTED, TENANTS, TIERS
 from .growth import GROWTH, grown_topics
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
@@ -186,6 +186,8 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
         return f"level {wanted} has no mirrors: end and delete {', '.join(sorted(draft.image.mirror_configs))}"
     if wanted < SUBSCRIPTIONS and draft.image.subscription_configs:
         return f"level {wanted} has no push subscriptions: delete {min(draft.image.subscription_configs)}, and all others"
+    if wanted < TENANTS and draft.image.access.tenants:
+        return f"level {wanted} has no tenants: delete {min(draft.image.access.tenants)}, and all others"
     hosts = [node_id for node_id, broker in sorted(draft.image.brokers.items()) if broker.host is not None]
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < HOSTS and hosts:
         return f"level {wanted} has no hosts, and replicas could share one; nodes {hosts} have a host. Choose an unsafe downgrade"

@@ -38,5 +38,6 @@ DELAYS = 3  # also of version 0.3: logs have entries of delayed records
 MIRRORS = 3  # their settings and topics in the metadata log, and the batch that resets the producers of a log
 ORDERED_GROWTH = 3  # coordinators keep new partitions from groups
 SUBSCRIPTIONS = 3  # their settings in the metadata log
+TENANTS = 3  # their settings in the metadata log
 SUPPORTED = Levels(FIRST, SERVICES)
 OF_UNSTATED = Levels(FIRST, FIRST)

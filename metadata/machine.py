@@ -133,6 +133,8 @@ def records_that_make(image: Image) -> Iterator[Record]:
         yield from _configs_that_make(ResourceKind.MIRROR, name, image.mirror_configs)
     for name in sorted(image.subscription_configs):
         yield from _configs_that_make(ResourceKind.SUBSCRIPTION, name, image.subscription_configs)
+    for name in sorted(image.access.tenants):
+        yield from _configs_that_make(ResourceKind.TENANT, name, image.access.tenants)
     yield from records_that_make_access(image.access)
     if image.bucket is not None:
         yield BucketRecord(image.bucket)

@@ -26,6 +26,7 @@ class ResourceKind(StrEnum):
     CLIENT_METRICS = "client-metrics"
     MIRROR = "mirror"
     SUBSCRIPTION = "subscription"
+    TENANT = "tenant"
 
 
 @dataclass(frozen=True, slots=True)

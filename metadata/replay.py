@@ -273,6 +273,8 @@ def _change_config(image: Image, record: ConfigRecord) -> Image:
             return replace(image, mirror_configs=_with_config(image.mirror_configs, record))
         case ResourceKind.SUBSCRIPTION:
             return replace(image, subscription_configs=_with_config(image.subscription_configs, record))
+        case ResourceKind.TENANT:
+            return replace(image, access=replace(image.access, tenants=_with_config(image.access.tenants, record)))
         case _:
             assert_never(record.kind)
 

@@ -14,6 +14,7 @@ from .configs.broker import broker_value
 from .configs.growth import check_count, check_growth
 from .configs.protection import check_settings_are_safe, check_unprotected, holds_state
 from .configs.setting import setting_named
+from .configs.tenant import collision_key
 from .configs.topic import CLEANUP_POLICY, TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
 from .image import PartitionState, Topic
@@ -36,6 +37,7 @@ from .requests import (
     TopicReference,
     TopicResult,
 )
+from .tenants import PartitionCounts, default_number, settle_topic
 
 NAME_LENGTH_MAX = 249  # so that "<name>-<partition>" fits a file name
 NAME = re.compile(r"[a-zA-Z0-9._-]+")
@@ -56,20 +58,15 @@ def check_name(name: str) -> None:
         )
 
 
-def _collision_key(name: str) -> str:
-    """Names that differ only in '.' and '_' would get the same metric names."""
-    return name.replace(".", "_")
-
-
 class Names:
     """The names that are taken, for the time of one request."""
 
     def __init__(self, names: Iterable[str]) -> None:
-        self._taken = {_collision_key(name): name for name in names}
+        self._taken = {collision_key(name): name for name in names}
 
     def check_free(self, name: str) -> None:
         """Raises TOPIC_ALREADY_EXISTS, or INVALID_TOPIC_EXCEPTION for one that is too much like another."""
-        holder = self._taken.get(_collision_key(name))
+        holder = self._taken.get(collision_key(name))
         if holder == name:
             raise ClusterError(ErrorCode.topic_already_exists, f"topic {name!r} already exists")
         if holder is not None:
@@ -78,7 +75,7 @@ class Names:
             )
 
     def take(self, name: str) -> None:
-        self._taken[_collision_key(name)] = name
+        self._taken[collision_key(name)] = name
 
 
 # --- creating
@@ -91,6 +88,7 @@ class Partitions:
         self._draft = draft
         self._placer = Placer(draft.image)
         self._requested = 0
+        self._of_tenants = PartitionCounts(draft.image)
         self._in_cluster = sum(len(topic.partitions) for topic in draft.image.topics.values())
 
     def count(self, count: int) -> None:
@@ -118,7 +116,7 @@ class Partitions:
         self.count(count)
         return self._placer.place(existing, count, replication_factor)
 
-    def add(self, topic_id: UUID, first: int, assignments: Iterable[Replicas]) -> None:
+    def add(self, topic_id: UUID, first: int, assignments: list[Replicas]) -> None:
         """In sync are the live replicas, led by the first that is not drained: there is nothing yet that one could miss."""
         records = []
         cases: dict[Replicas, tuple[Replicas, NodeId]] = {}  # thousands of partitions have the same few replicas
@@ -137,6 +135,7 @@ class Partitions:
                 partition_epoch=0,
             )
             records.append(PartitionRecord(state))
+        self._of_tenants.add(self._draft.image.topic_names[topic_id], len(assignments), len(assignments[0]))
         self._draft.add_all(records)
 
     def _isr_and_leader(self, partition: int, replicas: Replicas) -> tuple[Replicas, NodeId]:
@@ -187,6 +186,7 @@ def _create(
     draft.add(TopicRecord(new.name, topic_id))
     for key, value in configs.items():
         draft.add(ConfigRecord(ResourceKind.TOPIC, new.name, key, value))
+    settle_topic(draft, None, new.name)
     check_topic_config(draft.image, new.name, draft.config.broker_defaults)
     check_growth(None, draft.image, new.name, draft.config.broker_defaults)
     on_topic_settings(draft, None, new.name)
@@ -214,12 +214,14 @@ def _assignments(draft: Draft, new: NewTopic, partitions: Partitions) -> list[Re
         raise ClusterError(
             ErrorCode.invalid_partitions, f"{new.num_partitions} partitions; the least is 1, or -1 for the default"
         )
-    count = _or_default(draft, new.num_partitions, "num.partitions")
-    return partitions.placed((), count, _or_default(draft, new.replication_factor, "default.replication.factor"))
+    count = _or_default(draft, new.name, new.num_partitions, "num.partitions")
+    return partitions.placed((), count, _or_default(draft, new.name, new.replication_factor, "default.replication.factor"))
 
 
-def _or_default(draft: Draft, number: int, name: str) -> int:
-    return int(broker_value(draft.image, name, draft.config.broker_defaults)) if number == USE_DEFAULT else number
+def _or_default(draft: Draft, topic: str, number: int, name: str) -> int:
+    if number != USE_DEFAULT:
+        return number
+    return default_number(draft.image, topic, name, int(broker_value(draft.image, name, draft.config.broker_defaults)))
 
 
 def _given_assignments(

@@ -93,6 +93,7 @@ from .replication.messages import SERVICE as REPLICATION
 from .replication.replicas import Replicas
 from .replication.scrubber import Scrubber
 from .replication.slow_nodes import SlowNodes
+from .replication.tenant_storage import TenantStorage
 from .sharing.dead_letters import DeadLetters
 from .sharing.inspections import Inspections
 from .sharing.positions import PositionKeeper
@@ -172,9 +173,10 @@ class Node:
         if config.replica_delay_max_ms:
             self.replicas.effects.subscribe(self._make_slow_nodes())
         self._first_uses = FirstUses(self.controller_client, self._tasks)
-        self.forwarder = Forwarder(
-            config.node_id, host.clock, self.peers, self.cluster, self.replicas, self.space, on_fatal=on_fatal
-        )
+        self._schedules = Schedules(self.replicas, self.cluster, self.peers, self.space, host.clock, self._tasks)
+        self.tenant_storage = TenantStorage(config.node_id, self.cluster, self.replicas, self._schedules, self.peers)
+        self.cluster.subscribe(self.tenant_storage.on_image)
+        self.forwarder = self._make_forwarder()
         self.audit_topic = AuditTopic(config, host.clock, self.cluster, self._first_uses, self.forwarder)
         self.audit = open_audit(config, host.clock, host.make_worker, self.audit_topic)
         self.throttling = Throttling(host.clock)
@@ -337,6 +339,10 @@ class Node:
         delay_max_s = self.config.replica_delay_max_ms / 1000
         return SlowNodes(*parts, self.host.clock, self._tasks, delay_max_s=delay_max_s, avoid=self._avoid)
 
+    def _make_forwarder(self) -> Forwarder:
+        parts = self.config.node_id, self.host.clock, self.peers, self.cluster, self.replicas, self.space
+        return Forwarder(*parts, on_fatal=self._on_fatal, admit=self.tenant_storage.admit)
+
     def _make_services(self) -> Services:
         config, host, workers = self.config, self.host, self._workers
         producer_ids = ProducerIds(self.controller_client, self.session, config.node_id)
@@ -365,7 +371,8 @@ class Node:
             audit=self.audit,
             wide=WideRequests(workers["wide requests"], host.clock.now),
             schema_checks=SchemaChecks(self.schemas.serve, host.clock, WideRequests(workers["records"], host.clock.now).run),
-            schedules=Schedules(self.replicas, self.cluster, self.peers, self.space, host.clock, self._tasks),
+            schedules=self._schedules,
+            tenant_storage=self.tenant_storage,
             space=self.space,
             cold_reads=cold_reads,
             shares=shares,
@@ -466,6 +473,7 @@ class Node:
         self.isr_updates.start()
         self._tasks.spawn(self._care(), "retention")
         self._tasks.spawn(self._watch_space(), "disk space")
+        self._tasks.spawn(self.tenant_storage.run(), "storage of tenants")
         self._tasks.spawn(self.services.schema_checks.run(), "schemas of records")
         self._tasks.spawn(self.audit.run(), "audit log")
         if self.config.audit_topic:

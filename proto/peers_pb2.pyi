@@ -257,6 +257,19 @@ class MirroredEnds(_message.Message):
     ends: _containers.RepeatedCompositeFieldContainer[MirroredEnds.End]
     def __init__(self, ends: _Optional[_Iterable[_Union[MirroredEnds.End, _Mapping]]] = ...) -> None: ...
 
+class StoredBytes(_message.Message):
+    __slots__ = ("tenants",)
+    class Tenant(_message.Message):
+        __slots__ = ("name", "size")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        SIZE_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        size: int
+        def __init__(self, name: _Optional[str] = ..., size: _Optional[int] = ...) -> None: ...
+    TENANTS_FIELD_NUMBER: _ClassVar[int]
+    tenants: _containers.RepeatedCompositeFieldContainer[StoredBytes.Tenant]
+    def __init__(self, tenants: _Optional[_Iterable[_Union[StoredBytes.Tenant, _Mapping]]] = ...) -> None: ...
+
 class RegistryRequest(_message.Message):
     __slots__ = ("method", "path", "query", "takes_all", "body")
     METHOD_FIELD_NUMBER: _ClassVar[int]

@@ -8,12 +8,14 @@
 
 A rule matches if its resource, principal, host and operation do. ALL stands for each operation. An ALLOW of READ, WRITE, DELETE
 or ALTER also allows DESCRIBE; one of ALTER_CONFIGS also allows DESCRIBE_CONFIGS. A DENY implies nothing.
+
+`tenancy.py` has the exceptions for the users and the resources of tenants.
 """
 
 import ipaddress
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import chain
 from typing import TypeVar
@@ -23,11 +25,13 @@ from immutables import Map
 from quorumlog.metadata.access.acls import applies_to
 from quorumlog.metadata.access.entries import Acl
 from quorumlog.metadata.access.records import AclRecord
+from quorumlog.metadata.configs.tenant import Tenant, tenants_of
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.records import Record
 from quorumlog.wire.acls import CLUSTER_NAME, EVERYBODY, WILDCARD, Operation, PatternType, Permission, ResourceType
 
 from .client import Client
+from .tenancy import PREFIXED, Relation, relation_of, rules_that_count, tenant_of
 
 IMPLIED_BY: Mapping[Operation, frozenset[Operation]] = {
     Operation.DESCRIBE: frozenset({Operation.READ, Operation.WRITE, Operation.DELETE, Operation.ALTER}),
@@ -140,6 +144,14 @@ def decide(about: Iterable[Acl], policy: AccessPolicy, question: Question) -> De
     return Decision(policy.allow_without_acl and not is_known)
 
 
+def decide_among_tenants(about: Iterable[Acl], policy: AccessPolicy, question: Question, relation: Relation) -> Decision:
+    """As `decide`, for a client with this relation to the resource."""
+    if relation is Relation.NONE:
+        return decide(about, policy, question)
+    decision = decide(rules_that_count(about, relation, question[2]), replace(policy, allow_without_acl=False), question)
+    return Decision(True) if relation is Relation.OWNER and decision.acl is None else decision
+
+
 def _matches(acl: Acl, principal: str, host: str, operation: Operation) -> bool:
     if acl.principal not in (principal, EVERYBODY):
         return False
@@ -162,7 +174,7 @@ def address_of(text: str) -> str | None:
 
 @dataclass(slots=True)
 class Authorizer:
-    """Owned by the node. Remembers its decisions until a rule changes.
+    """Owned by the node. Remembers its decisions until a rule or a tenant changes.
 
     `on_image` changes single rules. Without it, all of them would be arranged again after each change, which takes 1 s for
     100,000.
@@ -172,6 +184,7 @@ class Authorizer:
     policy: AccessPolicy = AccessPolicy()
     on_denied: Callable[[Client, Operation, ResourceType, str], None] = lambda *_: None
     _acls: Map[Acl, bool] = field(default_factory=Map)
+    _tenants: Map[str, Map[str, str]] = field(default_factory=Map)
     _rules: Rules = field(default_factory=lambda: Rules(()))
     _remembered: dict[Question, bool] = field(default_factory=dict)
 
@@ -195,11 +208,13 @@ class Authorizer:
         if not self.policy.is_enforced:
             return True
         question = (str(client.principal), client.host, operation, resource_type, name)
-        if self.image().access.acls is self._acls and (known := self._remembered.get(question)) is not None:
+        access = self.image().access
+        is_current = access.acls is self._acls and access.tenants is self._tenants
+        if is_current and (known := self._remembered.get(question)) is not None:
             return known
         # Rules for others matter only if a resource without any is open to all.
         applying = None if self.policy.allow_without_acl else question[0]
-        is_allowed = decide(self._current_rules().about(resource_type, name, applying), self.policy, question).is_allowed
+        is_allowed = self._decide(self._current_rules().about(resource_type, name, applying), question).is_allowed
         if len(name) <= NAME_REMEMBERED_MAX:  # clients choose names, and groups can have very long ones
             if len(self._remembered) >= REMEMBERED_MAX:
                 self._remembered.clear()
@@ -215,16 +230,31 @@ class Authorizer:
 
     def explain(self, question: Question) -> Decision:
         """The decision with the rule that made it. Of several, the first in order."""
-        return decide(sorted(self._current_rules().about(*question[3:])), self.policy, question)
+        return self._decide(sorted(self._current_rules().about(*question[3:])), question)
+
+    def tenant_of(self, client: Client) -> Tenant | None:
+        """The tenant to which the client is confined. A super user is confined to none."""
+        principal = str(client.principal)
+        is_free = not self.policy.is_enforced or principal in self.policy.super_users
+        return None if is_free else tenant_of(tenants_of(self.image()), principal)
 
     def allows_any(self, client: Client, operation: Operation, resource_type: ResourceType) -> bool:
         """Whether there is a resource of this type, existing or not, for which the client may do this (KIP-679)."""
+        if (tenant := self.tenant_of(client)) is not None:
+            return resource_type in PREFIXED and self.allows(client, operation, resource_type, tenant.prefix)
         principal = str(client.principal)
         rules = self._current_rules().of(resource_type, principal) if self.policy.is_enforced else ()
         return allows_any(rules, self.policy, principal, client.host, operation)
 
+    def _decide(self, about: Iterable[Acl], question: Question) -> Decision:
+        relation = relation_of(tenants_of(self.image()), question[0], *question[3:]) if self._tenants else Relation.NONE
+        return decide_among_tenants(about, self.policy, question, relation)
+
     def _current_rules(self) -> Rules:
-        acls = self.image().access.acls
+        acls, tenants = self.image().access.acls, self.image().access.tenants
+        if tenants is not self._tenants:
+            self._tenants = tenants
+            self._remembered.clear()
         if acls is not self._acls:
             self._acls, self._rules = acls, Rules(acls)
             self._remembered.clear()

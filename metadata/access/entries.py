@@ -79,3 +79,4 @@ class Access:
     credentials: Map[tuple[str, ScramMechanism], ScramCredential] = field(default_factory=Map)
     quotas: Map[QuotaEntity, Map[str, float]] = field(default_factory=Map)
     tokens: Map[str, DelegationToken] = field(default_factory=Map)
+    tenants: Map[str, Map[str, str]] = field(default_factory=Map)  # their settings, by name: see configs/tenant.py

@@ -18,6 +18,7 @@ from ..remote_logs import on_topic_settings
 from ..replicas.balancing import ROUND_KEYS, on_changed_round
 from ..replicas.evacuation import on_changed_lists
 from ..requests import AlterConfigs, AlterConfigsReply, ConfigChange, ConfigOperation, ResourceChanges, ResourceResult
+from ..tenants import check_dead_letter_owner, on_tenant_settings, settle_topic
 from .broker import BROKER_SETTINGS, check_broker_config
 from .client_metrics import CLIENT_METRICS_SETTINGS, check_client_metrics
 from .dead_letters import check_dead_letter_topics
@@ -29,6 +30,7 @@ from .protection import check_settings_are_safe
 from .setting import Setting, SettingType, layers, setting_named, split_list
 from .share import SHARE_GROUP_SETTINGS
 from .subscription import SIGNING_SECRETS, SUBSCRIPTION_SETTINGS, check_subscription_config
+from .tenant import tenant_settings
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
 from .unknown import unknown_setting
 
@@ -84,6 +86,8 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
         _check_cluster_only(setting, resource, change)
         if value != held.get(change.key):
             draft.add(ConfigRecord(resource.kind, resource.name, change.key, value))
+    if resource.kind is ResourceKind.TOPIC:
+        settle_topic(draft, before, resource.name)
     _check_together(draft, before, resource)
     if resource.kind is ResourceKind.TOPIC:
         check_growth(before, draft.image, resource.name, draft.config.broker_defaults)
@@ -108,6 +112,7 @@ def _check_together(draft: Draft, before: Image, resource: ResourceChanges) -> N
     given = [change.key for change in resource.changes if change.operation is ConfigOperation.SET]
     match resource.kind:
         case ResourceKind.GROUP:
+            check_dead_letter_owner(draft.image, resource.name)
             check_group_config(draft.image.group_configs.get(resource.name, {}), draft.config.broker_defaults)
         case ResourceKind.TOPIC:
             check_topic_config(draft.image, resource.name, draft.config.broker_defaults)
@@ -119,6 +124,8 @@ def _check_together(draft: Draft, before: Image, resource: ResourceChanges) -> N
             check_mirror_config(before, draft.image, resource.name, given)
         case ResourceKind.SUBSCRIPTION:
             check_subscription_config(before, draft.image, resource.name, given)
+        case ResourceKind.TENANT:
+            on_tenant_settings(draft, before, resource.name)
         case _:
             assert_never(resource.kind)
 
@@ -164,6 +171,9 @@ def _table_and_values(image: Image, resource: ResourceChanges) -> tuple[Mapping[
             return MIRROR_SETTINGS, image.mirror_configs.get(name, {})
         case ResourceKind.SUBSCRIPTION:
             return SUBSCRIPTION_SETTINGS, image.subscription_configs.get(name, {})
+        case ResourceKind.TENANT:
+            held: Mapping[str, str] = image.access.tenants.get(name, {})
+            return tenant_settings([*held, *(change.key for change in resource.changes)]), held
         case _:
             assert_never(resource.kind)
 

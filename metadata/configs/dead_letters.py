@@ -7,12 +7,16 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ..image import Image
 from .group import coordinator_value
 from .share import DEAD_LETTER_CREATION, DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS
+from .tenant import tenants_of
 from .topic import effective_topic_config
 
 
 def why_unusable(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> str | None:
     """None if the topic can take dead letters, or will be created for them."""
+    tenant = tenants_of(image).owner(topic)
     prefix = str(coordinator_value(DEAD_LETTER_PREFIX, broker_defaults))
+    if tenant is not None and not topic.startswith(prefix):
+        prefix = tenant.prefix + prefix
     if topic.startswith("__") or topic in (".", ".."):
         return "this name is reserved"
     if not topic.startswith(prefix):

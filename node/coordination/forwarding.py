@@ -2,15 +2,19 @@
 
     Forwarder.append -> (the leader is another node: gRPC) -> Appender.inspect -> Appender.append -> the high watermark
 
-No client takes part, so no ACL, quota or schema is checked. The other rules of the topic apply. After an error the batch may be
+No client takes part, so no ACL, quota or schema is checked. The other rules of the topic apply, and the
+limit of its tenant's stored bytes. After an error the batch may be
 in the log all the same: a caller that tries again can append it twice.
 """
 
 import asyncio
+from collections.abc import Callable
 from uuid import UUID
 
 from quorumlog.host.ports import Clock, PeerGone, Peers, StorageError
 from quorumlog.metadata.image import NO_LEADER, Image
+from quorumlog.partitions.checks.inspection import Inspected
+from quorumlog.partitions.partition import Partition
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, Offset, TopicPartition
@@ -39,6 +43,7 @@ class Forwarder:
         space: DiskSpace,
         *,
         on_fatal: OnFatal,
+        admit: Callable[[Partition, Inspected], Inspected] = lambda _, batch: batch,
     ) -> None:
         self._node_id = node_id
         self._clock = clock
@@ -47,6 +52,7 @@ class Forwarder:
         self._replicas = replicas
         self._space = space
         self._on_fatal = on_fatal
+        self._admit = admit
         peers.serve_call(METHOD, self._on_call)
 
     async def append(self, tp: TopicPartition, batch: bytes, *, topic_id: UUID | None = None) -> Offset:
@@ -91,6 +97,7 @@ class Forwarder:
                 inspected = partition.appender.admit_own(batch, may_be_large=True)
             else:
                 inspected = partition.appender.inspect(batch, wall_ms=clock.wall_ms())
+            inspected = self._admit(partition, inspected)
             appended = partition.appender.append(inspected, acks=-1, now=clock.now(), wall_ms=clock.wall_ms(), has_room=has_room)
         except StorageError as error:  # as for a producer's batch that cannot be appended: this node must stop
             self._on_fatal(error)

@@ -45,10 +45,10 @@ class VisibleTopics:
         self._last: tuple[object, tuple[str, ...], tuple[str, ...]] = (None, (), ())
 
     def __call__(self, topics: tuple[str, ...]) -> tuple[str, ...]:
-        acls, allows = self._authorizer.image().access.acls, self._authorizer.allows
-        if self._last[0] is not acls or self._last[1] != topics:
+        access, allows = self._authorizer.image().access, self._authorizer.allows
+        if self._last[0] is not access or self._last[1] != topics:
             found = tuple(name for name in topics if allows(self._client, Operation.DESCRIBE, ResourceType.TOPIC, name))
-            self._last = (acls, topics, found)
+            self._last = (access, topics, found)
         return self._last[2]
 
 

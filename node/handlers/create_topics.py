@@ -119,7 +119,8 @@ def _describe(services: ControllerServices, topic: CreatedTopic, configs: dict[s
         "configs": [],
     }
     if topic.error_code is ErrorCode.none:
-        image = replace(services.image, topic_configs=Map({topic.name: Map(configs)}))
+        stored = services.image.topic_configs.get(topic.name, Map(configs))  # with those that its tenant has added
+        image = replace(services.image, topic_configs=Map({topic.name: stored.update(configs)}))
         answer["configs"] = [
             {
                 "name": entry.name,

@@ -15,11 +15,11 @@ from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..kafka.api import Api, Call
-from ..kafka.permissions import DESCRIBE_CONFIGS, OF_CONFIGS, needs
+from ..kafka.permissions import DESCRIBE_CONFIGS, OF_DESCRIBED_CONFIGS, needs
 from ..kafka.request_parts import parts
 from ..kafka.services import Services
 from .shared.balance_state import balance_state, requests_balance
-from .shared.config_resources import BROKER, CLIENT_METRICS, GROUP, MIRROR, SUBSCRIPTION, TOPIC, no_settings
+from .shared.config_resources import BROKER, CLIENT_METRICS, GROUP, MIRROR, SUBSCRIPTION, TENANT, TOPIC, no_settings
 from .shared.events import events
 from .shared.mirror_state import mirror_state
 from .shared.node_facts import node_facts
@@ -29,6 +29,7 @@ from .shared.replica_states import replica_states
 from .shared.share_deliveries import requests_deliveries, share_deliveries
 from .shared.store_state import store_state
 from .shared.subscriptions import describe_subscription
+from .shared.tenant_state import tenant_entries
 from .shared.waiting_records import waiting_records
 
 
@@ -98,6 +99,8 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
         return [*describe_mirror_config(image, name, names=names), *mirror_state(services.mirrors, name, names or ())]
     if resource.resource_type == SUBSCRIPTION:
         return describe_subscription(services, client, resource)
+    if resource.resource_type == TENANT:
+        return tenant_entries(services, client, name, names)
     raise no_settings(resource.resource_type)
 
 
@@ -121,6 +124,6 @@ API = Api(
     key=ApiKey.DESCRIBE_CONFIGS,
     versions=range(1, 5),
     handle=handle_describe_configs,
-    permissions=(needs(DESCRIBE_CONFIGS, OF_CONFIGS, "resources.resource_name"),),
+    permissions=(needs(DESCRIBE_CONFIGS, OF_DESCRIBED_CONFIGS, "resources.resource_name"),),
     parts=parts("resources", "results"),
 )

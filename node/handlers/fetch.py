@@ -383,7 +383,7 @@ class SessionFetch(Fetch):
         self._session = session
         self._epoch = session.epoch
         if services.authorizer.is_enforced:
-            session.on_acls(services.authorizer.image().access.acls)
+            session.on_acls(services.authorizer.image().access)
 
     def _begin(self) -> tuple[bool, Sequence[WantedPartition]]:
         return False, ()

@@ -12,10 +12,10 @@ from quorumlog.wire.errors import ErrorCode
 from ..kafka.api import Api, Call
 from ..kafka.permissions import DESCRIBE_CONFIGS, Permission
 from ..kafka.services import ControllerServices
-from .shared.config_resources import BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, MIRROR, SUBSCRIPTION, TOPIC
+from .shared.config_resources import BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, MIRROR, SUBSCRIPTION, TENANT, TOPIC
 
 ALL = (TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP)
-KNOWN = (*ALL, MIRROR, SUBSCRIPTION)  # Kafka's clients do not know ours, and get none unless they request them
+KNOWN = (*ALL, MIRROR, SUBSCRIPTION, TENANT)  # Kafka's clients do not know ours, and get none unless they request them
 
 
 def handle_list_config_resources(
@@ -46,6 +46,8 @@ def _names(image: Image, kind: int) -> Iterable[str]:
         return sorted(image.mirror_configs)
     if kind == SUBSCRIPTION:
         return sorted(image.subscription_configs)
+    if kind == TENANT:
+        return sorted(image.access.tenants)
     return sorted(image.group_configs) if kind == GROUP else ()
 
 

@@ -203,6 +203,8 @@ class Appends:
         has_room = services.space.take(len(batch.records))
         if not has_room:
             services.isr_updates.on_full(partition)
+        if services.tenant_storage.is_on:
+            batch = services.tenant_storage.admit(partition, batch)
         if batch.config.quorumlog_delay_enable:
             batch = services.schedules.admit(partition, batch)
         appended = partition.appender.append(

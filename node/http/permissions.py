@@ -2,6 +2,8 @@
 
 Permissions are those of topics: the subjects `orders-value` and `orders-key` belong to the topic `orders`, any other subject to a
 topic of its own name. They are checked on the node that receives the request: the leader of `_schemas` does not know the client.
+
+Ids and contexts are shared by all. The users of a tenant see only those of the subjects that they may read, and choose no ids.
 """
 
 import json
@@ -12,12 +14,13 @@ from urllib.parse import quote, urlencode
 
 from quorumlog.registry.api import Access, Route
 from quorumlog.registry.call import Call
-from quorumlog.registry.errors import Code, RegistryError
+from quorumlog.registry.errors import Code, RegistryError, schema_not_found
 from quorumlog.registry.exchange import Answer, Request, rendered
 from quorumlog.registry.formats import REFERENCES_MAX
 from quorumlog.registry.records import read_schema
 from quorumlog.registry.requests.reading import page
-from quorumlog.registry.subjects import beside, split
+from quorumlog.registry.requests.settings import IMPORT
+from quorumlog.registry.subjects import DEFAULT_CONTEXT, beside, context_of, joined, split
 from quorumlog.security.authorizer import Authorizer
 from quorumlog.security.client import Client
 from quorumlog.wire.acls import CLUSTER_NAME, WILDCARD, Operation, ResourceType
@@ -36,6 +39,7 @@ LISTS = (  # of subjects, or of objects that name one
     *("/subjects", "/schemas", "/schemas/ids/{id}/subjects", "/schemas/ids/{id}/versions"),
     *("/associations/resources/{resource}", "/associations/resources/{namespace}/{name}"),
 )
+OF_IDS_AND_CONTEXTS = ("/contexts", "/schemas/guids/{guid}/ids", "/subjects/{subject}/versions/{version}/referencedby")
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +69,9 @@ class Permissions:
             alias = _object(request).get("alias")
             if isinstance(alias, str) and alias:  # the permissions of this name would apply to the other subject
                 self._check(Operation.ALTER_CONFIGS, alias)
+        elif (self.route.method, self.route.path) == ("PUT", "/mode/{subject}"):
+            if self._is_confined and str(_object(request).get("mode")).upper() == IMPORT:
+                raise RegistryError(Code.FORBIDDEN, f"The users of a tenant are denied the mode {IMPORT}: ids are shared by all")
         elif self.route.method == "POST" and self._subject:
             await self._check_references((beside(self._subject, subject), number) for subject, number in _references(request))
         if self.call.text("format").strip() == "resolved":  # the answer would contain the schemas that are referred to
@@ -72,11 +79,17 @@ class Permissions:
 
     async def answer(self, request: Request) -> Answer:
         """Without the subjects that the client may not read: for it, they do not exist."""
+        if self._is_confined:
+            request = _with_query(request, fetchMaxId="")
+            if self.route.path in OF_IDS_AND_CONTEXTS:
+                return await self._own_part(request)
         if self.route.method == "GET" and self.route.path in LISTS:
             answer = await self.serve(_with_query(request, offset="", limit=""))
             if answer.status != 200:
                 return answer
             found = [self._without_hidden(one) for one in json.loads(answer.body) if self._may_list(one)]
+            if not found and self._is_confined and "id" in self.call.path:  # an id of others is like an unknown one
+                await self._check_id(request)
             return Answer(200, rendered(page(found, self.call)))
         answer = await self.serve(request)
         readable = [subject for subject in answer.about if self._may_read(subject)]
@@ -118,6 +131,51 @@ class Permissions:
             item = {name: value for name, value in item.items() if name not in ("subject", "version")}
         return item | {name: list(filter(self._may_read, item[name])) for name in ("subjects", "aliases") if name in item}
 
+    # --- for the users of tenants
+
+    @property
+    def _is_confined(self) -> bool:
+        return self.authorizer.tenant_of(self.client) is not None
+
+    async def _check_id(self, request: Request) -> None:
+        if not any(map(self._may_read, await self._listed(_with_query(request, deleted="true")))):
+            raise schema_not_found(self.call.path["id"])
+
+    async def _own_part(self, request: Request) -> Answer:
+        """Of a list of contexts or ids."""
+        answer = await self.serve(_with_query(request, offset="", limit=""))
+        if answer.status != 200:
+            return answer
+        found = json.loads(answer.body)
+        if self.route.path == "/contexts":
+            subjects = await self._listed(Request("GET", "/subjects", "deleted=true"))
+            used = {DEFAULT_CONTEXT, *map(context_of, filter(self._may_read, subjects))}
+            own = [context for context in found if context in used]
+        elif "guid" in self.call.path:
+            own = [one for one in found if await self._may_read_id(one["context"], one["id"])]
+        else:
+            own = [number for number in found if await self._may_read_id(context_of(self._subject), number)]
+        return Answer(200, rendered(page(own, self.call)))
+
+    async def _may_read_id(self, context: str, number: int) -> bool:
+        query = urlencode({"deleted": "true", "subject": joined(context, "")})
+        return any(map(self._may_read, await self._listed(Request("GET", f"/schemas/ids/{number}/subjects", query))))
+
+    async def _listed(self, question: Request) -> list[str]:
+        """The subjects in the answer."""
+        answer = await self._ask(_with_query(question, offset="", limit=""))
+        return (
+            [one if isinstance(one, str) else one["subject"] for one in json.loads(answer.body)] if answer.status == 200 else []
+        )
+
+    async def _ask(self, question: Request) -> Answer:
+        """Raises RegistryError if the registry cannot answer."""
+        answer = await self.serve(question)
+        if answer.status >= 500:
+            body = json.loads(answer.body)
+            raise RegistryError(Code(body["error_code"]), body["message"])
+        return answer
+
     # --- references
 
     async def _check_references(self, places: Iterable[Place]) -> None:
@@ -141,10 +199,7 @@ class Permissions:
 
     async def _referred_to_by(self, question: Request) -> list[Place]:
         """Nothing if there is no such schema, or the client will not see it."""
-        answer = await self.serve(_with_query(question, referenceFormat="qualified"))
-        if answer.status >= 500:
-            body = json.loads(answer.body)
-            raise RegistryError(Code(body["error_code"]), body["message"])
+        answer = await self._ask(_with_query(question, referenceFormat="qualified"))
         if answer.status != 200 or (answer.about and not any(map(self._may_read, answer.about))):
             return []
         found = json.loads(answer.body)

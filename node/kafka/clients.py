@@ -18,6 +18,7 @@ from ..config import NodeConfig
 from ..measures.requests import RequestTimes
 from .budget import Budget
 from .connection_limits import ConnectionLimits
+from .throttling import rates_of
 from .wide_requests import Starts
 
 logger = logging.getLogger(__name__)
@@ -141,7 +142,8 @@ class Clients:
 
         The connection is closed, because some clients wait for the last throttle time until they have a new connection.
         """
-        if image.access.quotas is old.access.quotas:
+        has_same_rates = image.access.tenants is old.access.tenants or set(rates_of(old)) <= set(rates_of(image))
+        if image.access.quotas is old.access.quotas and has_same_rates:
             return
         soon = asyncio.get_running_loop().time() + PAUSE_KEPT_S
         for connection in list(self.connections):

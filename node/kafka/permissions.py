@@ -65,17 +65,10 @@ DESCRIBE, ALTER, ACT = Operation.DESCRIBE, Operation.ALTER, Operation.CLUSTER_AC
 DESCRIBE_CONFIGS, ALTER_CONFIGS = Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS
 
 OF_CONFIGS = Choice(
-    "resource_type",
-    {
-        2: TOPIC,
-        4: ResourceType.CLUSTER,
-        8: ResourceType.CLUSTER,
-        16: ResourceType.CLUSTER,
-        32: GROUP,
-        100: ResourceType.CLUSTER,
-        102: GROUP,
-    },
+    "resource_type", {2: TOPIC, 32: GROUP, 102: GROUP} | dict.fromkeys((4, 8, 16, 100, 101), ResourceType.CLUSTER)
 )
+# The handler checks tenants: their users may describe their own.
+OF_DESCRIBED_CONFIGS = Choice(OF_CONFIGS.field, {number: kind for number, kind in OF_CONFIGS.types.items() if number != 101})
 READ_GROUP = needs(READ, GROUP, "group_id")
 WRITE_TRANSACTION = needs(WRITE, TRANSACTION, "transactional_id")
 DESCRIBE_CLUSTER, ALTER_CLUSTER = Permission(DESCRIBE), Permission(ALTER)

@@ -31,6 +31,7 @@ from ..replication.disk_space import DiskSpace
 from ..replication.isr_updates import IsrUpdates
 from ..replication.replicas import Replicas
 from ..replication.scrubber import Scrubber
+from ..replication.tenant_storage import TenantStorage
 from ..sharing.inspections import Inspections
 from ..sharing.shares import Shares
 from ..tiering.tiering import Tiering
@@ -66,6 +67,7 @@ class RecordServices(Basics):
 
     replicas: Replicas
     space: DiskSpace
+    tenant_storage: TenantStorage
     isr_updates: IsrUpdates
     scrubber: Scrubber
     schema_checks: SchemaChecks

@@ -4,17 +4,20 @@
                                          ->  until it is over, nothing more is read from this connection
 
 Other connections go on, and so does the work for requests that were received before.
+
+The users of a tenant also share its rates. The longer of both waits applies.
 """
 
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Coroutine, Generator
-from dataclasses import replace
-from functools import cache
+from dataclasses import dataclass, replace
+from functools import cache, partial
 from math import inf
 from typing import Any, Protocol
 
 from quorumlog.host.ports import Clock
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.access.quotas import (
     CONNECTION_CREATION_RATE,
     CONSUMER_BYTE_RATE,
@@ -22,10 +25,12 @@ from quorumlog.metadata.access.quotas import (
     PRODUCER_BYTE_RATE,
     REQUEST_PERCENTAGE,
 )
+from quorumlog.metadata.configs.tenant import RATES, tenants_of
 from quorumlog.metadata.image import Image
 from quorumlog.security.client import Client
-from quorumlog.security.quotas import BURST_S, Usage
-from quorumlog.wire.catalogue import PRODUCE
+from quorumlog.security.quotas import BURST_OF_MUTATIONS_S, BURST_S, Reserve, Usage
+from quorumlog.wire.catalogue import FETCH, PRODUCE
+from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.fetch import FetchResponse
 from quorumlog.wire.produce import ProduceResponse
 from quorumlog.wire.schema import Direction, all_fields
@@ -33,6 +38,7 @@ from quorumlog.wire.schema import Direction, all_fields
 THROTTLE_TIME = "throttle_time_ms"
 SMOOTH_S = 1.0  # a client that is this far ahead of its quota is in a burst
 PAUSE_FOR_TIME_MAX_S = 1.0  # as in Kafka: a single slow request should not stop a client for long
+BYTE_RATES: dict[int, str] = {PRODUCE: PRODUCER_BYTE_RATE, FETCH: CONSUMER_BYTE_RATE, ApiKey.SHARE_FETCH: CONSUMER_BYTE_RATE}
 
 
 class Request(Protocol):
@@ -45,6 +51,16 @@ class Request(Protocol):
     def client_id(self) -> str | None: ...
 
 
+@dataclass(slots=True)
+class TenantRate:
+    """What the users of one tenant have used of one quota on this node."""
+
+    reserve: Reserve
+    limit: int | None = None
+    used: float = 0.0
+    throttled_s: float = 0.0
+
+
 class Throttling:
     """Owned by the node. `is_on` is all that a request costs in a cluster without quotas."""
 
@@ -54,11 +70,26 @@ class Throttling:
         self.throttled_s: defaultdict[str, float] = defaultdict(float)  # by quota
         self._clock = clock
         self._usage = Usage()
+        self.of_tenants: dict[tuple[str, str], TenantRate] = {}  # by tenant and quota
+        self._of_users: dict[str, dict[str, TenantRate]] = {}  # the same, by user and quota
 
-    def on_image(self, _old: Image, image: Image, _records: object) -> None:
+    def on_image(self, old: Image, image: Image, _records: object) -> None:
         if image.access.quotas is not self._usage.quotas:
             self._usage.change(image.access.quotas)
-            self.is_on = bool(image.access.quotas)
+        if image.access.tenants is not old.access.tenants:
+            self._on_tenants(image)
+        self.is_on = bool(image.access.quotas or self._of_users)
+
+    def _on_tenants(self, image: Image) -> None:
+        """What is left of a reserve stays."""
+        held, self.of_tenants, self._of_users = self.of_tenants, {}, {}
+        for name, tenant in tenants_of(image).by_name.items():
+            rates = {}
+            for quota in RATES:
+                reserve = Reserve(BURST_OF_MUTATIONS_S if quota == CONTROLLER_MUTATION_RATE else BURST_S)
+                rates[quota] = self.of_tenants[name, quota] = held.get((name, quota)) or TenantRate(reserve)
+                rates[quota].limit = tenant.numbers.get(quota)
+            self._of_users |= dict.fromkeys(tenant.users, rates)
 
     def charge(self, quota: str, call: Request, amount: float, *, wait_max_s: float = inf) -> None:
         """Count what the client has used. If that is too much, nothing is read from its connection for a while.
@@ -75,9 +106,21 @@ class Throttling:
     def _use(self, quota: str, call: Request, amount: float, wait_max_s: float = inf) -> float:
         """The time after which the client is within its limit; 0 or less if it is."""
         limit = self._usage.limit(quota, call.client.principal.name, call.client_id or "")
+        wait_s = self._use_of_tenant(quota, call.client, amount, wait_max_s) if self._of_users else -inf
         if limit is None:
+            return wait_s
+        return max(wait_s, self._usage.use(quota, limit, amount, asyncio.get_running_loop().time(), wait_max_s))
+
+    def _use_of_tenant(self, quota: str, client: Client, amount: float, wait_max_s: float = inf) -> float:
+        if (rates := self._of_users.get(client.principal.name)) is None:
             return -inf
-        return self._usage.use(quota, limit, amount, asyncio.get_running_loop().time(), wait_max_s)
+        rate = rates[quota]
+        rate.used += amount
+        if rate.limit is None:
+            return -inf
+        wait_s = rate.reserve.use(amount, rate.limit, asyncio.get_running_loop().time(), wait_max_s)
+        rate.throttled_s += max(0.0, wait_s) if amount else 0.0
+        return wait_s
 
     def may_change_partitions(self, call: Request, count: int, *, is_strict: bool) -> bool:
         """Count partitions that are created or deleted (KIP-599).
@@ -114,12 +157,21 @@ class Throttling:
         if not self.is_on:
             return most
         limit = self._usage.limit(CONSUMER_BYTE_RATE, call.client.principal.name, call.client_id or "")
+        if (rates := self._of_users.get(call.client.principal.name)) and (shared := rates[CONSUMER_BYTE_RATE].limit):
+            most = min(most, int(shared * BURST_S))
         return most if limit is None else min(most, max(1, int(limit.value * BURST_S)))
 
     # --- around the handler of a request
 
     def handle(self, api_key: int, call: Request, size: int, handler: Callable[[], Any]) -> Any:
         """What the handler returns, with the time for which the client should pause. `size`: that of the request."""
+        client = call.client
+        if not client.has_moved_records and api_key in BYTE_RATES:
+            client.has_moved_records = True
+            # A pause follows its request, so a client could avoid each pause with a new connection.
+            if (wait_s := self._use_of_tenant(BYTE_RATES[api_key], client, 0)) > 0:
+                client.is_alone = True
+                handler = partial(_after, wait_s, handler)
         if api_key == PRODUCE:
             self.charge(PRODUCER_BYTE_RATE, call, size)
         started = self._clock.now()
@@ -168,6 +220,18 @@ class Metered:
                 step, value = self._coroutine.send, (yield waited_for)
             except BaseException as error:
                 step, value = self._coroutine.throw, error
+
+
+def rates_of(image: Image) -> list[tuple[str, str, int]]:
+    """Each rate of each tenant."""
+    tenants = tenants_of(image).by_name.values()
+    return [(tenant.name, quota, tenant.numbers[quota]) for tenant in tenants for quota in RATES if quota in tenant.numbers]
+
+
+async def _after(wait_s: float, handler: Callable[[], Any]) -> Any:
+    await sleep(wait_s)
+    result = handler()
+    return await result if isinstance(result, Awaitable) else result
 
 
 async def _awaited(result: Awaitable[Any]) -> Any:

@@ -139,6 +139,15 @@ SECTIONS: dict[str, tuple[Metric, ...]] = {
         _gauge("remote.wait", "Time for which the oldest of these records, or a back-up, has waited", SECONDS),
         _gauge("remote.cache", "Bytes of downloaded objects on the disk", BYTES),
     ),
+    "Tenants": (
+        _gauge("tenant.partitions", "Partitions of a tenant in the cluster", labels=("tenant",)),
+        _gauge("tenant.stored", "What a tenant stores in the cluster, as this node has last seen it", BYTES, labels=("tenant",)),
+        _gauge("tenant.limit", "The limits of a tenant, by the names of their settings", labels=("tenant", "limit")),
+        _counter("tenant.produced", "Size of the produce requests of a tenant's users", BYTES, labels=("tenant",)),
+        _counter("tenant.fetched", "Records that a tenant's users have fetched", BYTES, labels=("tenant",)),
+        _counter("tenant.throttled", "Time for which a tenant's rates made clients pause", SECONDS, labels=("tenant", "quota")),
+        _counter("tenant.refused.batches", "Batches that were refused because of stored.bytes.max", labels=("tenant",)),
+    ),
     "Mirrors": (
         _gauge("mirror.lag.records", "Offsets of the source that the led partitions lack", labels=("mirror",)),
         _gauge("mirror.lag", "Longest time since a led partition had all records of the source", SECONDS, labels=("mirror",)),

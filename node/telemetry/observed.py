@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorumlog.coordinators.deliveries.deliveries import Deliveries
+from quorumlog.metadata.access.quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE
+from quorumlog.metadata.configs.tenant import DEFAULT_PARTITIONS, DEFAULT_REPLICAS, tenants_of
 from quorumlog.metadata.image import NO_LEADER, Image
 from quorumlog.partitions.dedup.dedup import Dedup
 from quorumlog.partitions.partition import Partition, Role
@@ -72,6 +74,7 @@ def observers(sources: Sources) -> dict[str, Observe]:
         **_of_dedup(services),
         **_of_tiering(services.tiering),
         **_of_mirrors(services.mirrors),
+        **_of_tenants(services),
         **_of_delays(services),
         **_of_shares(services),
         **_of_registry(sources.schemas, sources.schema_answers),
@@ -231,6 +234,31 @@ def _of_disk(services: Services, compactor: Compactor) -> dict[str, Observe]:
         "compaction.unreadable": _one(lambda: compactor.unreadable),
         "compaction.read": _one(lambda: compactor.bytes_read),
         "compaction.kept": _one(lambda: compactor.bytes_kept),
+    }
+
+
+def _of_tenants(services: Services) -> dict[str, Observe]:
+    storage, throttling = services.tenant_storage, services.throttling
+
+    def used(quota: str) -> Observe:
+        return _by("tenant", lambda: {key[0]: rate.used for key, rate in dict(throttling.of_tenants).items() if key[1] == quota})
+
+    return {
+        "tenant.partitions": _by("tenant", lambda: {name: one.partitions for name, one in storage.usage.items()}),
+        "tenant.stored": _by("tenant", lambda: {name: one.stored_bytes for name, one in storage.usage.items()}),
+        "tenant.limit": lambda: [
+            Observation(value, {"tenant": name, "limit": limit})
+            for name, tenant in tenants_of(services.image).by_name.items()
+            for limit, value in tenant.numbers.items()
+            if limit not in (DEFAULT_PARTITIONS, DEFAULT_REPLICAS)
+        ],
+        "tenant.produced": used(PRODUCER_BYTE_RATE),
+        "tenant.fetched": used(CONSUMER_BYTE_RATE),
+        "tenant.throttled": lambda: [
+            Observation(rate.throttled_s, {"tenant": name, "quota": quota})
+            for (name, quota), rate in dict(throttling.of_tenants).items()
+        ],
+        "tenant.refused.batches": _by("tenant", lambda: storage.refused),
     }
 
 

@@ -95,5 +95,5 @@ def test_unknown_request_is_refused() -> None:
 
 def test_kinds_are_written_as_words() -> None:
     """The resource kind compares with, and is stored as, its plain word."""
-    words = ["topic", "broker", "group", "client-metrics", "mirror", "subscription"]
+    words = ["topic", "broker", "group", "client-metrics", "mirror", "subscription", "tenant"]
     assert [str(kind) for kind in ResourceKind] == words == list(ResourceKind)

@@ -17,6 +17,7 @@ from .timeouts import UNSTATED_S
 
 TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32
 MIRROR = 100  # ours, far from Kafka's numbers
+TENANT = 101
 SUBSCRIPTION = 102
 KINDS = {
     TOPIC: ResourceKind.TOPIC,
@@ -25,6 +26,7 @@ KINDS = {
     GROUP: ResourceKind.GROUP,
     MIRROR: ResourceKind.MIRROR,
     SUBSCRIPTION: ResourceKind.SUBSCRIPTION,
+    TENANT: ResourceKind.TENANT,
 }
 TYPES = {kind: number for number, kind in KINDS.items()}
 

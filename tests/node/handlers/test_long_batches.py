@@ -37,6 +37,7 @@ def services_with(append: Any) -> Any:
         authorizer=UNCHECKED,
         traffic=Traffic(),
         space=DiskSpace(),
+        tenant_storage=SimpleNamespace(is_on=False),
         replicas=SimpleNamespace(get=lambda *_: leading(append)),
         image=SimpleNamespace(partition=lambda *_: None),
         clock=LoopClock(),

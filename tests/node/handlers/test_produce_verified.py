@@ -68,6 +68,7 @@ def test_a_disk_that_fails_behind_the_answer_stops_the_node() -> None:
             image=SimpleNamespace(topics={"t": None}, topic_names={}),
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
             space=DiskSpace(),
+            tenant_storage=SimpleNamespace(is_on=False),
         )
         topic = ProduceTopic("t", UUID(int=0), (ProducePartition(0, memoryview(batch)),))
         answer = handle_produce(services, Call(9, ProduceRequest("writer", -1, 1000, (topic,)), "client", Client("10.0.0.1")))
@@ -103,6 +104,7 @@ def test_a_batch_whose_leader_goes_before_its_answer_is_not_acknowledged() -> No
             image=SimpleNamespace(topics={"t": None}, topic_names={}, partition=lambda *_: None),
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
             space=DiskSpace(),
+            tenant_storage=SimpleNamespace(is_on=False),
         )
         topic = ProduceTopic("t", UUID(int=0), (ProducePartition(0, memoryview(batch)),))
         answer = handle_produce(services, Call(9, ProduceRequest("writer", -1, 1000, (topic,)), "client", Client("10.0.0.1")))
@@ -134,6 +136,7 @@ def test_a_batch_whose_question_was_forgotten_is_sent_again(version: int, told: 
             image=SimpleNamespace(topics={"t": None}, topic_names={}, partition=lambda *_: None),
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
             space=DiskSpace(),
+            tenant_storage=SimpleNamespace(is_on=False),
         )
         topic = ProduceTopic("t", UUID(int=0), (ProducePartition(0, memoryview(batch)),))
         call = Call(version, ProduceRequest("writer", -1, 1000, (topic,)), "client", Client("10.0.0.1"))
@@ -177,6 +180,7 @@ def test_no_batch_overtakes_those_that_wait_for_the_coordinator() -> None:
             image=image,
             clock=SimpleNamespace(now=lambda: 0.0, wall_ms=lambda: 0),
             space=DiskSpace(),
+            tenant_storage=SimpleNamespace(is_on=False),
         )
         answers: list[Any] = []
         for sequence in range(20):  # one in each turn of the loop; the answer comes in one of them

@@ -100,7 +100,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.metadata.machine:records_that_make",
-                "b6cc090b67e1",
+                "ceb34932634f",
                 ("if image.next_producer_id:", "if image.next_producer_id < 0:"),
             ),
         ),
@@ -156,7 +156,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="forgets-the-old-node",
         breaks="The level of the cluster rises only if every node supports it.",
         needs="An operator who raises the level while a node runs the old version.",
-        edits=(edit(f"{BROKERS}:_why_not", "80df5e2edb8e", ("if wanted not in levels:", "if wanted < levels.least:")),),
+        edits=(edit(f"{BROKERS}:_why_not", "8f9602878fae", ("if wanted not in levels:", "if wanted < levels.least:")),),
         seeds=10,
         judge="levels",
     ),

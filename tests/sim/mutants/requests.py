@@ -29,7 +29,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.handlers.produce:Appends._append",
-                "a3d21a7de3a3",
+                "2969d0b303ba",
                 ("partition, appended.last_offset + 1", "partition, appended.last_offset"),
             ),
         ),
@@ -43,7 +43,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.handlers.produce:Appends._append",
-                "a3d21a7de3a3",
+                "2969d0b303ba",
                 ("outcome.stored = self._stored(", "outcome.stored = None if appended.duplicate else self._stored("),
             ),
         ),
@@ -57,7 +57,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.handlers.produce:Appends._append",
-                "a3d21a7de3a3",
+                "2969d0b303ba",
                 ("is_pipelined=outcome.is_pipelined", "is_pipelined=False"),
             ),
         ),

@@ -1,0 +1,137 @@
+"""The settings of a tenant, and to which tenant a name or a user belongs. A tenant exists as long as it has settings."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from functools import lru_cache
+
+from immutables import Map
+
+from ..access.quotas import CONSUMER_BYTE_RATE, CONTROLLER_MUTATION_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE
+from ..image import Image
+from .setting import INT_MAX, LONG_MAX, ConfigDescription, Setting, SettingSource, SettingType, selected, table_of
+from .topic import TOPIC_SETTINGS
+
+PREFIX = "prefix"
+USER, TOPIC_DEFAULT = "user.", "topic."  # the name of a user, or of a setting of topics, follows
+PARTITIONS_MAX, REPLICAS_MAX = "partitions.max", "replication.factor.max"
+RETENTION_MAX, KEEPS_COMPACTED, STORED_MAX = "retention.ms.max", "retention.exempts.compacted", "stored.bytes.max"
+DEFAULT_PARTITIONS, DEFAULT_REPLICAS = "num.partitions", "default.replication.factor"  # as brokers name them
+RATES = {
+    PRODUCER_BYTE_RATE: "Bytes per second that its users together can produce to each node.",
+    CONSUMER_BYTE_RATE: "Bytes per second that its users together can fetch from each node.",
+    REQUEST_PERCENTAGE: "Share of one processor's time that its users together can take on each node.",
+    CONTROLLER_MUTATION_RATE: "Partitions per second that its users together can create or delete through each node.",
+}
+TENANTS_MAX = 1_000
+
+
+def _number(name: str, documentation: str, *, least: int = 1, most: int = LONG_MAX) -> Setting:
+    return Setting(name, SettingType.LONG, "", documentation, "", least=least, most=most)
+
+
+TENANT_SETTINGS = table_of(
+    [
+        Setting(
+            PREFIX,
+            SettingType.STRING,
+            "",
+            "Beginning of the names of its topics, groups, transactional ids and subjects. It cannot be changed.",
+            "",
+            pattern=r"[a-zA-Z0-9][a-zA-Z0-9._-]{0,99}[._-]",
+            form="2 to 101 of a-z A-Z 0-9 . _ -, with a letter or digit first and one of . _ - last",
+        ),
+        _number(PARTITIONS_MAX, "Partitions of all its topics.", least=0),
+        _number(REPLICAS_MAX, "Replicas of each new partition."),
+        _number(RETENTION_MAX, "Highest retention.ms of its topics.", least=1_000),
+        Setting(KEEPS_COMPACTED, SettingType.BOOLEAN, "", f"Whether {RETENTION_MAX} allows cleanup.policy=compact.", ""),
+        _number(STORED_MAX, "Bytes of all replicas in the cluster, and in the object store.", least=0),
+        _number(DEFAULT_PARTITIONS, "Partitions of a new topic that names no number.", most=INT_MAX),
+        _number(DEFAULT_REPLICAS, "Replicas of a new topic that names no number.", most=INT_MAX),
+        *(_number(name, documentation) for name, documentation in RATES.items()),
+        *(replace(one, name=TOPIC_DEFAULT + name, default="") for name, one in TOPIC_SETTINGS.items()),
+    ]
+)
+
+
+def tenant_settings(names: Iterable[str]) -> dict[str, Setting]:
+    """The table, with the users among these names. Each user is a setting, so that concurrent changes do not undo each other."""
+    users = (name for name in names if name.startswith(USER))
+    documentation = "The user belongs to the tenant."
+    return TENANT_SETTINGS | {name: Setting(name, SettingType.STRING, "", documentation, "", choices=("true",)) for name in users}
+
+
+@dataclass(frozen=True, slots=True)
+class Tenant:
+    name: str
+    prefix: str
+    users: tuple[str, ...]
+    numbers: Mapping[str, int]  # the limits that it has, and the default numbers of partitions and replicas
+    topic_defaults: Mapping[str, str]
+    keeps_compacted: bool
+
+
+class Tenants:
+    """The tenants of one image. No prefix begins with another, so a name belongs to at most one."""
+
+    def __init__(self, tenants: Iterable[Tenant]) -> None:
+        self.by_name = {tenant.name: tenant for tenant in tenants}
+        self.by_user = {user: tenant for tenant in self.by_name.values() for user in tenant.users}
+        self._by_key = {collision_key(tenant.prefix): tenant for tenant in self.by_name.values()}
+        self._lengths = sorted({len(key) for key in self._by_key})
+
+    def owner(self, name: str) -> Tenant | None:
+        """The tenant of this topic, group or transactional id."""
+        tenant = self.resembled(name)
+        return tenant if tenant is not None and name.startswith(tenant.prefix) else None
+
+    def resembled(self, name: str) -> Tenant | None:
+        """The tenant with whose prefix the name begins, if '.' and '_' count as equal."""
+        for length in self._lengths:
+            if (tenant := self._by_key.get(collision_key(name[:length]))) is not None:
+                return tenant
+        return None
+
+
+def collision_key(name: str) -> str:
+    """Names that differ only in '.' and '_' would get the same metric names."""
+    return name.replace(".", "_")
+
+
+def tenants_of(image: Image) -> Tenants:
+    return _tenants(image.access.tenants)
+
+
+@lru_cache(maxsize=4)
+def _tenants(configs: Map[str, Map[str, str]]) -> Tenants:
+    return Tenants(parse_tenant(name, configs[name]) for name in sorted(configs))
+
+
+@lru_cache(maxsize=2 * TENANTS_MAX)
+def parse_tenant(name: str, given: Map[str, str]) -> Tenant:
+    def after(beginning: str) -> dict[str, str]:
+        return {key.removeprefix(beginning): given[key] for key in sorted(given) if key.startswith(beginning)}
+
+    own = (key for key in sorted(given) if not key.startswith((USER, TOPIC_DEFAULT)))
+    numbers = {key: int(given[key]) for key in own if TENANT_SETTINGS[key].type is SettingType.LONG}
+    keeps_compacted = bool(TENANT_SETTINGS[KEEPS_COMPACTED].value_of(given.get(KEEPS_COMPACTED, "")))
+    return Tenant(name, given.get(PREFIX, ""), tuple(after(USER)), numbers, after(TOPIC_DEFAULT), keeps_compacted)
+
+
+def describe_tenant_config(image: Image, name: str, *, names: Iterable[str] | None = None) -> list[ConfigDescription]:
+    """The entries of DescribeConfigs: only the settings that it has, because none has a default."""
+    given: Mapping[str, str] = image.access.tenants.get(name, {})
+    return [
+        ConfigDescription(
+            name=setting.name,
+            value=given[setting.name],
+            source=SettingSource.ALL_BROKERS,
+            is_default=False,
+            read_only=False,
+            sensitive=False,
+            synonyms=(),
+            type=setting.type,
+            documentation=setting.documentation,
+        )
+        for setting in selected(tenant_settings(sorted(given)), names)
+        if setting.name in given
+    ]

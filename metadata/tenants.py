@@ -1,0 +1,242 @@
+"""What the controller enforces for tenants: separate prefixes and users, and the limits of partitions and retention.
+
+A limit belongs to the prefix and not to a client, so it also binds administrators, mirrors and the creation on first use.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from functools import cached_property
+
+from quorumlog.wire.acls import WILDCARD
+from quorumlog.wire.errors import ClusterError, ErrorCode
+
+from .access.quotas import NAME_LENGTH_MAX
+from .configs.broker import AUDIT_TOPIC
+from .configs.share import DEAD_LETTER_TOPIC
+from .configs.tenant import (
+    DEFAULT_PARTITIONS,
+    DEFAULT_REPLICAS,
+    KEEPS_COMPACTED,
+    PARTITIONS_MAX,
+    PREFIX,
+    REPLICAS_MAX,
+    RETENTION_MAX,
+    TENANTS_MAX,
+    TOPIC_DEFAULT,
+    Tenant,
+    collision_key,
+    parse_tenant,
+    tenants_of,
+)
+from .configs.topic import CLEANUP_POLICY, DELAY_ENABLE, DELAY_MAX, RECORD_NAME, TOPIC_SETTINGS, topic_value
+from .draft import Draft
+from .features import FEATURE, TENANTS
+from .image import Image
+from .records import ConfigRecord, ResourceKind
+
+NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9._-]{0,99}")
+USERS_MAX = 1_000  # of one tenant
+RETENTION = "retention.ms"
+# Retention deletes whole segments by their newest timestamp, and a delayed record is stored before it gets one.
+PROLONGING = ("segment.ms", "message.timestamp.after.max.ms", DELAY_MAX)
+STRATEGIES = ("confluent.key.subject.name.strategy", "confluent.value.subject.name.strategy")
+
+
+# --- tenants
+
+
+def on_tenant_settings(draft: Draft, before: Image, name: str) -> None:
+    """Check a changed tenant, and apply its limits to its topics. Raises INVALID_CONFIG and POLICY_VIOLATION."""
+    if name not in draft.image.access.tenants:
+        return
+    tenant, others = parse_tenant(name, draft.image.access.tenants[name]), dict(tenants_of(before).by_name)
+    old = others.pop(name, None)
+    if old is None:
+        _check_new(draft, tenant, len(others))
+        _check_prefix(draft, tenant, others.values())
+    elif tenant.prefix != old.prefix:
+        raise _invalid(tenant, f"its {PREFIX} is {old.prefix!r}, and cannot be changed")
+    _check_users(tenant, others.values())
+    _check_defaults(tenant)
+    topics = sorted(topic for topic in draft.image.topics if topic.startswith(tenant.prefix))
+    _check_partitions(tenant, sum(len(draft.image.topics[topic].partitions) for topic in topics))
+    if old is None or _retention_of(old) != _retention_of(tenant):
+        for topic in topics:
+            _adopt(draft, tenant, topic)
+
+
+def _check_new(draft: Draft, tenant: Tenant, other_count: int) -> None:
+    if draft.image.level < TENANTS:
+        raise _invalid(tenant, f"tenants need level {TENANTS} of {FEATURE}: run `quorumlog features upgrade`")
+    if not draft.config.broker_defaults.get("authorizer.class.name"):
+        raise _invalid(tenant, "the nodes check no permissions, so nothing would separate tenants: set authorization=acl")
+    if not NAME.fullmatch(tenant.name):
+        raise _invalid(tenant, "a name has 1 to 100 of a-z A-Z 0-9 . _ -, and begins with a letter or digit")
+    if not tenant.prefix:
+        raise _invalid(tenant, f"there is no such tenant, and a new one needs a {PREFIX}")
+    if other_count >= TENANTS_MAX:
+        raise _invalid(tenant, f"a cluster can have {TENANTS_MAX} tenants")
+
+
+def _check_prefix(draft: Draft, tenant: Tenant, others: Iterable[Tenant]) -> None:
+    """Internal topics begin with '_', which no prefix does."""
+    key, alike = collision_key(tenant.prefix), "'.' and '_' count as equal"
+    for other in others:
+        if key.startswith(other_key := collision_key(other.prefix)) or other_key.startswith(key):
+            raise _invalid(tenant, f"its prefix {tenant.prefix!r} overlaps {other.prefix!r} of tenant {other.name!r} ({alike})")
+    if collision_key(audit := draft.config.broker_defaults.get(AUDIT_TOPIC, "")).startswith(key):
+        raise _invalid(tenant, f"its prefix {tenant.prefix!r} covers the audit topic {audit}")
+    for topic in sorted(draft.image.topics):
+        if collision_key(topic).startswith(key) and not topic.startswith(tenant.prefix):
+            raise _invalid(tenant, f"its topics could collide with the topic {topic} ({alike})")
+
+
+def _check_users(tenant: Tenant, others: Iterable[Tenant]) -> None:
+    if len(tenant.users) > USERS_MAX:
+        raise _invalid(tenant, f"it would have {len(tenant.users)} users; allowed are {USERS_MAX}")
+    for user in tenant.users:
+        if not 0 < len(user) <= NAME_LENGTH_MAX or user == WILDCARD:
+            raise _invalid(tenant, f"{user[:100]!r} is no user: a name has 1 to {NAME_LENGTH_MAX} characters, and is no wildcard")
+    users = set(tenant.users)
+    for other in others:
+        if shared := users.intersection(other.users):
+            raise _invalid(tenant, f"the user {min(shared)!r} belongs to tenant {other.name!r}")
+
+
+def _check_defaults(tenant: Tenant) -> None:
+    for default, limit in ((DEFAULT_PARTITIONS, PARTITIONS_MAX), (DEFAULT_REPLICAS, REPLICAS_MAX)):
+        if limit in tenant.numbers and tenant.numbers.get(default, 0) > tenant.numbers[limit]:
+            raise _invalid(tenant, f"{default} is {tenant.numbers[default]}; {limit} is {tenant.numbers[limit]}")
+    if (problem := _problem(tenant, tenant.topic_defaults)) is not None:
+        raise _invalid(tenant, TOPIC_DEFAULT + problem)
+
+
+def _retention_of(tenant: Tenant) -> tuple[int | None, bool]:
+    return tenant.numbers.get(RETENTION_MAX), tenant.keeps_compacted
+
+
+def _adopt(draft: Draft, tenant: Tenant, topic: str) -> None:
+    """A new limit never deletes records: it is refused if the topic keeps them for longer."""
+    _check_topic(tenant, topic, {key: _effective(draft, topic, key) for key in (RETENTION, CLEANUP_POLICY, *STRATEGIES)})
+    _fix_retention(draft, tenant, topic)
+
+
+def _invalid(tenant: Tenant, reason: str) -> ClusterError:
+    return ClusterError(ErrorCode.invalid_config, f"tenant {tenant.name[:100]!r}: {reason}")
+
+
+def _exceeded(tenant: Tenant, reason: str) -> ClusterError:
+    return ClusterError(ErrorCode.policy_violation, f"tenant {tenant.name!r}: {reason}")
+
+
+# --- partitions
+
+
+class PartitionCounts:
+    """The partitions of each tenant, for the time of one request."""
+
+    def __init__(self, image: Image) -> None:
+        self._image = image
+
+    def add(self, topic: str, count: int, replica_count: int) -> None:
+        """Raises POLICY_VIOLATION if the topic's tenant may not have these. Then nothing is counted."""
+        if (tenant := tenants_of(self._image).owner(topic)) is None:
+            return
+        if replica_count > (most := tenant.numbers.get(REPLICAS_MAX, replica_count)):
+            raise _exceeded(tenant, f"{topic} would have {replica_count} replicas; {REPLICAS_MAX} is {most}")
+        _check_partitions(tenant, self._counts[tenant.name] + count)
+        self._counts[tenant.name] += count
+
+    @cached_property
+    def _counts(self) -> Counter[str]:
+        tenants, counts = tenants_of(self._image), Counter[str]()
+        for name, topic in self._image.topics.items():
+            if (tenant := tenants.owner(name)) is not None:
+                counts[tenant.name] += len(topic.partitions)
+        return counts
+
+
+def _check_partitions(tenant: Tenant, count: int) -> None:
+    if count > tenant.numbers.get(PARTITIONS_MAX, count):
+        raise _exceeded(tenant, f"it would have {count} partitions; {PARTITIONS_MAX} is {tenant.numbers[PARTITIONS_MAX]}")
+
+
+def default_number(image: Image, topic: str, name: str, of_cluster: int) -> int:
+    """`name` is DEFAULT_PARTITIONS or DEFAULT_REPLICAS."""
+    if (tenant := tenants_of(image).owner(topic)) is None:
+        return of_cluster
+    most = tenant.numbers.get(REPLICAS_MAX, of_cluster) if name == DEFAULT_REPLICAS else of_cluster
+    return tenant.numbers.get(name, min(of_cluster, most))
+
+
+# --- settings of topics and groups
+
+
+def settle_topic(draft: Draft, before: Image | None, topic: str) -> None:
+    """Give a new topic (no `before`) its tenant's defaults, and a changed one those for deleted settings. Raises ClusterError."""
+    if (tenant := tenants_of(draft.image).resembled(topic)) is None:
+        return
+    if not topic.startswith(tenant.prefix):
+        message = f"topic {topic!r} could collide with those of a tenant: it differs from their prefix only in '.' and '_'"
+        raise ClusterError(ErrorCode.invalid_topic_exception, message)
+    own, held = _own(draft.image, topic), {} if before is None else _own(before, topic)
+    _check_topic(tenant, topic, {key: value for key, value in own.items() if value != held.get(key)})
+    for key, value in tenant.topic_defaults.items():
+        if key not in own and (before is None or key in held):
+            draft.add(ConfigRecord(ResourceKind.TOPIC, topic, key, value))
+    _check_topic(tenant, topic, {CLEANUP_POLICY: _effective(draft, topic, CLEANUP_POLICY)})
+    _fix_retention(draft, tenant, topic, keeps_retention=RETENTION in own)
+
+
+def _fix_retention(draft: Draft, tenant: Tenant, topic: str, *, keeps_retention: bool = False) -> None:
+    """Make the values the topic's own, within the limit: the cluster's defaults may exceed it, now or later."""
+    if (most := tenant.numbers.get(RETENTION_MAX)) is None:
+        return
+    values = {CLEANUP_POLICY: _effective(draft, topic, CLEANUP_POLICY)}
+    for key in PROLONGING if keeps_retention else (RETENTION, *PROLONGING):
+        if key != DELAY_MAX or _effective(draft, topic, DELAY_ENABLE) == "True":
+            value = int(_effective(draft, topic, key))
+            values[key] = str(value if 0 <= value <= most else most)
+    for key, text in values.items():
+        if _own(draft.image, topic).get(key) != text:
+            draft.add(ConfigRecord(ResourceKind.TOPIC, topic, key, text))
+
+
+def _check_topic(tenant: Tenant, topic: str, values: Mapping[str, str]) -> None:
+    if (problem := _problem(tenant, values)) is not None:
+        raise _exceeded(tenant, f"topic {topic}: {problem}")
+
+
+def _problem(tenant: Tenant, values: Mapping[str, str]) -> str | None:
+    """Why a topic of the tenant cannot have these settings."""
+    for key in STRATEGIES:
+        if values.get(key) == RECORD_NAME:  # the refusals of records would describe the schemas of others
+            return f"{key} is RecordNameStrategy, whose subjects do not have the prefix"
+    if (most := tenant.numbers.get(RETENTION_MAX)) is None:
+        return None
+    for key in (RETENTION, *PROLONGING):
+        if not 0 <= int(values.get(key, 0)) <= most:
+            return f"{key} is {values[key]}; {RETENTION_MAX} is {most}"
+    policy = values.get(CLEANUP_POLICY, "delete")
+    if "delete" not in policy and not (tenant.keeps_compacted and "compact" in policy):
+        return f"{CLEANUP_POLICY} is {policy!r}, which keeps records beyond {RETENTION_MAX}: add delete, or set {KEEPS_COMPACTED}"
+    return None
+
+
+def check_dead_letter_owner(image: Image, group_id: str) -> None:
+    """The nodes write dead letters without a check of permissions. Raises POLICY_VIOLATION."""
+    settings: Mapping[str, str] = image.group_configs.get(group_id, {})
+    topic, tenant = settings.get(DEAD_LETTER_TOPIC), tenants_of(image).owner(group_id)
+    if topic and tenant is not None and not topic.startswith(tenant.prefix):
+        raise _exceeded(tenant, f"{DEAD_LETTER_TOPIC} is {topic!r}; it must begin with {tenant.prefix!r}")
+    if topic and tenant is None and tenants_of(image).owner(topic) is not None:
+        raise ClusterError(ErrorCode.policy_violation, f"topic {topic!r} takes only the dead letters of its tenant's groups")
+
+
+def _own(image: Image, topic: str) -> Mapping[str, str]:
+    return image.topic_configs.get(topic, {})
+
+
+def _effective(draft: Draft, topic: str, key: str) -> str:
+    return str(topic_value(TOPIC_SETTINGS[key], draft.image, topic, draft.config.broker_defaults))

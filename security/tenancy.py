@@ -1,0 +1,52 @@
+"""What tenants change in the rules of `authorizer.py`. A matching DENY and the super users keep their precedence.
+
+    a tenant's user, a name with its prefix      allowed
+    a tenant's user, another topic               reading, if an ACL names this user and not all topics
+    a tenant's user, anything else               denied
+    another user, a name with a tenant's prefix  as the ACLs that name this user say
+
+So neither `allow_without_acl` nor an ACL for `User:*` crosses the border of a tenant.
+"""
+
+from collections.abc import Iterable
+from enum import Enum, auto
+
+from quorumlog.metadata.access.entries import Acl
+from quorumlog.metadata.configs.tenant import Tenant, Tenants
+from quorumlog.wire.acls import EVERYBODY, WILDCARD, Operation, Permission, ResourceType
+
+from .principal import USER
+
+PREFIXED = frozenset((ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID))
+READING = frozenset((Operation.READ, Operation.DESCRIBE, Operation.DESCRIBE_CONFIGS))
+
+
+class Relation(Enum):
+    """Of a client to a resource."""
+
+    NONE = auto()  # neither belongs to a tenant
+    OWNER = auto()
+    GUEST = auto()  # a tenant's user, outside its prefix
+    OUTSIDER = auto()  # another user, inside a tenant's prefix
+
+
+def tenant_of(tenants: Tenants, principal: str) -> Tenant | None:
+    kind, _, name = principal.partition(":")
+    return tenants.by_user.get(name) if kind == USER else None
+
+
+def relation_of(tenants: Tenants, principal: str, resource_type: ResourceType, name: str) -> Relation:
+    own, owner = tenant_of(tenants, principal), tenants.owner(name) if resource_type in PREFIXED else None
+    if own is None:
+        return Relation.NONE if owner is None else Relation.OUTSIDER
+    return Relation.OWNER if own is owner else Relation.GUEST
+
+
+def rules_that_count(about: Iterable[Acl], relation: Relation, operation: Operation) -> list[Acl]:
+    """Of the rules about a resource, if the client or the resource belongs to a tenant."""
+
+    def grants(acl: Acl) -> bool:
+        is_shared = acl.resource_type is ResourceType.TOPIC and operation in READING and acl.resource_name != WILDCARD
+        return acl.principal != EVERYBODY and (relation is not Relation.GUEST or is_shared)
+
+    return [acl for acl in about if acl.permission is Permission.DENY or grants(acl)]

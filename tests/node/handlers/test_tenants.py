@@ -1,0 +1,331 @@
+"""The users of a tenant see nothing of the others in any API, although the ACLs allow everything to everybody."""
+
+import asyncio
+import json
+from enum import Enum, auto
+
+import pytest
+
+from quorumlog.node.api_table import API_TABLE
+from quorumlog.node.kafka.permissions import REFUSALS
+from quorumlog.security.client import Client
+from quorumlog.security.principal import Principal
+from quorumlog.wire.acls import CLUSTER_NAME, OPERATIONS, Operation, ResourceType
+from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.records.record import Record, build_batch
+from tests.fakes.virtual_time import run
+from tests.node.handlers.requests_of_all import REQUESTS, Fact
+from tests.node.handlers.stage import Stage
+from tests.node.handlers.test_all_apis import codes_in, filled, ordinary, prepared
+
+TENANT, TOPIC, GROUP = 101, 2, 32
+DENIED = set(REFUSALS.values())
+
+
+class Scope(Enum):
+    NAMED = auto()  # it works with the tenant's names, and is refused with those of another
+    LISTS = auto()  # it lists only what belongs to the tenant
+    CLUSTER = auto()  # it is refused
+    OWN = auto()  # it concerns the client's own connection or tokens, or the addresses of brokers
+
+
+SCOPES = {
+    name: scope
+    for scope, names in {
+        Scope.NAMED: """produce fetch list_offsets metadata offset_commit offset_fetch find_coordinator join_group heartbeat
+            leave_group sync_group describe_groups create_topics delete_topics delete_records init_producer_id
+            offset_for_leader_epoch add_partitions_to_txn add_offsets_to_txn end_txn txn_offset_commit describe_configs
+            alter_configs create_partitions delete_groups incremental_alter_configs offset_delete describe_producers
+            describe_transactions consumer_group_heartbeat consumer_group_describe describe_topic_partitions
+            share_group_heartbeat share_group_describe share_fetch share_acknowledge describe_share_group_offsets
+            alter_share_group_offsets delete_share_group_offsets""",
+        Scope.LISTS: "list_groups list_transactions",
+        Scope.CLUSTER: """write_txn_markers describe_acls create_acls delete_acls alter_replica_log_dirs describe_log_dirs
+            elect_leaders alter_partition_reassignments list_partition_reassignments describe_client_quotas alter_client_quotas
+            describe_user_scram_credentials alter_user_scram_credentials describe_quorum update_features unregister_broker
+            list_config_resources add_raft_voter remove_raft_voter update_raft_voter""",
+        Scope.OWN: """sasl_handshake sasl_authenticate api_versions describe_cluster get_telemetry_subscriptions push_telemetry
+            create_delegation_token renew_delegation_token expire_delegation_token describe_delegation_token""",
+    }.items()
+    for name in names.split()
+}
+NAMES = {"t", "g", "x", "offsets", "consumer", "queue", "workers"}  # of topics, groups and transactions in REQUESTS
+ALL_TOPICS = [(ApiKey.METADATA, 12, {"topics": None}), (ApiKey.DESCRIBE_TOPIC_PARTITIONS, 0, {"response_partition_limit": 999})]
+
+
+def user(name):
+    return Client("10.0.0.2", principal=Principal(name))
+
+
+def on_stage(scenario, **settings):
+    """Everything is allowed to everybody, twice. `ann` belongs to the tenant acme, and `bob` to beta."""
+
+    async def main():
+        stage = Stage(authorization="acl", super_users="User:ANONYMOUS", allow_everyone_if_no_acl_found="true", **settings)
+        await stage.start()
+        rule = {"resource_pattern_type": 3, "principal": "User:*", "host": "*", "operation": Operation.ALL, "permission_type": 3}
+        names = {kind: CLUSTER_NAME if kind is ResourceType.CLUSTER else "*" for kind in OPERATIONS}
+        creations = [rule | {"resource_type": kind, "resource_name": name} for kind, name in names.items()]
+        await stage.ask(ApiKey.CREATE_ACLS, 3, {"creations": creations})
+        for tenant, member in (("acme", "ann"), ("beta", "bob")):
+            assert await alter(stage, TENANT, tenant, {"prefix": f"{tenant}.", f"user.{member}": "true"}) is None
+        await scenario(stage)
+        await stage.node.stop()
+        assert not stage.fatal
+
+    run(main())
+
+
+async def alter(stage, kind, name, settings, who="ANONYMOUS"):
+    """The message of a refusal."""
+    configs = [{"name": key, "config_operation": int(value is None), "value": value} for key, value in settings.items()]
+    body = {"resources": [{"resource_type": kind, "resource_name": name, "configs": configs}]}
+    return (await stage.ask_as(user(who), ApiKey.INCREMENTAL_ALTER_CONFIGS, 1, body))["responses"][0]["error_message"]
+
+
+async def create(stage, name, partitions=1, settings=None, who="ANONYMOUS"):
+    configs = [{"name": key, "value": value} for key, value in (settings or {}).items()]
+    topic = {"name": name, "num_partitions": partitions, "replication_factor": -1, "configs": configs}
+    response = await stage.ask_as(user(who), ApiKey.CREATE_TOPICS, 7, {"topics": [topic], "timeout_ms": 1_000})
+    await asyncio.sleep(0.1)
+    return response["topics"][0]["error_message"]
+
+
+def produce_request(topic, size=10, topic_id=None, **batch):
+    records = build_batch([Record(offset=0, timestamp=1, key=b"k", value=bytes(size))], **batch)
+    named = {"name": topic} | ({"topic_id": topic_id} if topic_id else {})
+    return {"acks": -1, "timeout_ms": 1_000, "topic_data": [named | {"partition_data": [{"index": 0, "records": records}]}]}
+
+
+async def produce(stage, client, topic, size=10, **batch):
+    response = await stage.ask_as(client, ApiKey.PRODUCE, 10, produce_request(topic, size, **batch))
+    return response["responses"][0]["partition_responses"][0]["error_code"]
+
+
+def within(value, prefix, field=""):
+    if isinstance(value, dict):
+        return {name: within(item, prefix, name) for name, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [within(item, prefix, field) for item in value]
+    return prefix + value if isinstance(value, str) and value in NAMES and field != "protocol_type" else value
+
+
+def request_of(key, facts, prefix):
+    topic, topic_id = f"{prefix}t", facts[Fact.TOPIC_ID]
+    if key == ApiKey.PRODUCE:
+        return produce_request(topic, topic_id=topic_id)
+    if key == ApiKey.FETCH:
+        partitions = [{"partition": 0, "partition_max_bytes": 1_000, "current_leader_epoch": -1}]
+        return {"max_bytes": 1_000, "topics": [{"topic": topic, "topic_id": topic_id, "partitions": partitions}]}
+    return filled(within(REQUESTS[key][0], prefix), facts)
+
+
+def test_each_api_has_a_scope():
+    """Decide what a new API shows to the users of a tenant, and add it to SCOPES."""
+    assert SCOPES.keys() == {api.name for api in API_TABLE.values()}
+    for api in API_TABLE.values():
+        is_own = all(needed.resource_type in (ResourceType.USER, ResourceType.DELEGATION_TOKEN) for needed in api.permissions)
+        assert (SCOPES[api.name] is Scope.OWN) == is_own, api.name
+
+
+def test_no_api_crosses_the_border():
+    """Bob does everything with beta's names. Ann sends the same requests just before, and asks for all lists."""
+
+    async def scenario(stage):
+        facts = await prepared(stage)
+        await create(stage, "beta.t")
+        facts[Fact.TOPIC_ID] = stage.node.cluster.image.topics["beta.t"].topic_id
+        keys = [key for key in (ApiKey.PRODUCE, ApiKey.FETCH, *REQUESTS) if SCOPES[API_TABLE[key].name] is not Scope.OWN]
+        bob, listed = user("bob"), ""
+
+        async def as_bob(key, version, body):
+            return await stage.ask_as(bob, key, version, within(body, "beta."))
+
+        for version in range(max(api.versions[-1] for api in API_TABLE.values()) + 1):
+            facts |= {Fact.VERSION: f"beta.v{version}", Fact.NEW: f"beta.new-{version}"}
+            await create(stage, facts[Fact.VERSION])
+            for key in [key for key in keys if version in API_TABLE[key].versions]:
+                name, body = API_TABLE[key].name, request_of(key, facts, "beta.")
+                image = stage.node.cluster.image
+                foreign = await stage.ask_as(user("ann"), key, version, body)
+                own = await (ordinary(as_bob, key, version, facts) if key in REQUESTS else stage.ask_as(bob, key, version, body))
+                scope = Scope.CLUSTER if (name, version >= 4) == ("add_partitions_to_txn", True) else SCOPES[name]
+                assert bool(DENIED & set(codes_in(own))) == (scope is Scope.CLUSTER) or not own.get("results", 1), (name, own)
+                if scope is Scope.LISTS:
+                    assert "beta." not in str(foreign), (name, foreign)
+                    listed += str(own)
+                else:
+                    assert DENIED & set(codes_in(foreign)) or not foreign.get("results", 1), (name, version, foreign)
+                    assert "beta." in str(body) or "beta." not in str(foreign), (name, version, foreign)
+                assert scope is not Scope.CLUSTER or stage.node.cluster.image is image
+        assert "beta.x" in listed
+        assert "beta.offsets" in listed
+        for request in ALL_TOPICS:
+            assert (await stage.ask_as(user("ann"), *request))["topics"] == []
+            assert {topic["name"][:5] for topic in (await stage.ask_as(bob, *request))["topics"]} == {"beta."}
+        assert await produce(stage, user("stranger"), "beta.t") == ErrorCode.topic_authorization_failed
+        assert await produce(stage, user("stranger"), "t") == ErrorCode.none
+
+    on_stage(scenario)
+
+
+def test_only_an_acl_for_the_user_shares_a_topic_and_only_for_reading():
+    async def scenario(stage):
+        allows = stage.node.services.authorizer.allows
+        rule = {"resource_type": 2, "resource_pattern_type": 3, "principal": "User:ann", "host": "*", "operation": Operation.ALL}
+        rules = [
+            rule | {"resource_name": name, "permission_type": kind} for name, kind in (("*", 3), ("beta.t", 3), ("acme.no", 2))
+        ]
+        await stage.ask(ApiKey.CREATE_ACLS, 3, {"creations": rules})
+        ann, kind = user("ann"), ResourceType.TOPIC
+        assert [name for name in ("beta.t", "beta.u", "acme.no", "acme_t") if allows(ann, Operation.READ, kind, name)] == [
+            "beta.t"
+        ]
+        assert not allows(ann, Operation.WRITE, kind, "beta.t")
+        assert not allows(ann, Operation.DESCRIBE_TOKENS, ResourceType.USER, "User:bob")
+        assert not allows(ann, Operation.CREATE_TOKENS, ResourceType.USER, "User:bob")
+        assert allows(ann, Operation.READ, kind, "acme.t")
+        await alter(stage, TENANT, "acme", {"user.ann": None})
+        await alter(stage, TENANT, "beta", {"user.ann": "true"})
+        assert not allows(ann, Operation.READ, kind, "acme.t")
+
+    on_stage(scenario)
+
+
+def test_a_tenant_sees_itself_and_changes_nothing():
+    async def scenario(stage):
+        async def described(name, key):
+            body = {"resources": [{"resource_type": TENANT, "resource_name": name, "configuration_keys": [key]}]}
+            (result,) = (await stage.ask_as(user("ann"), ApiKey.DESCRIBE_CONFIGS, 4, body))["results"]
+            return result["error_code"] or result["configs"][0]["value"]
+
+        assert await described("acme", "prefix") == "acme."
+        assert json.loads(await described("", "quorumlog.tenants")) == [{"name": "acme"}]
+        assert await described("beta", "prefix") == await described("none", "prefix") == ErrorCode.cluster_authorization_failed
+        assert "needs the permission" in await alter(stage, TENANT, "acme", {"partitions.max": "9"}, "ann")
+
+    on_stage(scenario)
+
+
+def test_prefixes_and_users_are_separate():
+    async def scenario(stage):
+        await create(stage, "old_t")
+        for settings, reason in (
+            ({"prefix": "acme.eu."}, "overlaps 'acme.'"),
+            ({"prefix": "acme_"}, "overlaps 'acme.'"),
+            ({"prefix": "__"}, "a letter or digit first"),
+            ({"prefix": "audit-"}, "covers the audit topic"),
+            ({"prefix": "old."}, "collide with the topic old_t"),
+            ({"prefix": "new.", "user.ann": "true"}, "belongs to tenant 'acme'"),
+            ({"prefix": "new.", "user.*": "true"}, "no wildcard"),
+            ({"partitions.max": "1"}, "no such tenant"),
+            ({"prefix": "new.", "retention.ms.max": "5000", "topic.retention.ms": "-1"}, "topic.retention.ms is -1"),
+        ):
+            assert reason in await alter(stage, TENANT, "new", settings)
+        assert "cannot be changed" in await alter(stage, TENANT, "acme", {"prefix": "other."})
+        assert "cannot be changed" in await alter(stage, TENANT, "acme", {"prefix": None})
+        assert "collide" in await create(stage, "acme_t")
+
+    on_stage(scenario, audit_topic="audit-log")
+
+
+def test_each_way_to_more_partitions_is_limited():
+    async def scenario(stage):
+        await alter(stage, TENANT, "acme", {"partitions.max": "5", "num.partitions": "2"})
+        results = await asyncio.gather(*(create(stage, f"acme.t{number}", -1, who="ann") for number in range(4)))
+        assert results == [None, None, *["tenant 'acme': it would have 6 partitions; partitions.max is 5"] * 2]
+        await stage.ask_as(
+            user("ann"), ApiKey.METADATA, 12, {"topics": [{"name": "acme.auto"}], "allow_auto_topic_creation": True}
+        )
+        for count, code in ((4, ErrorCode.policy_violation), (3, ErrorCode.none)):
+            body = {"topics": [{"name": "acme.t0", "count": count, "assignments": None}], "timeout_ms": 1_000}
+            assert (await stage.ask_as(user("ann"), ApiKey.CREATE_PARTITIONS, 3, body))["results"][0]["error_code"] == code
+        assert "acme.auto" not in stage.node.cluster.image.topics
+        assert "partitions.max is 4" in await alter(stage, TENANT, "acme", {"partitions.max": "4"})
+
+    on_stage(scenario, auto_create_topics="true")
+
+
+def test_each_way_to_a_longer_retention_is_limited():
+    async def scenario(stage):
+        def own(topic):
+            return stage.node.cluster.image.topic_configs[topic]
+
+        await create(stage, "acme.t")
+        assert "topic acme.t: retention.ms is 604800000" in await alter(stage, TENANT, "acme", {"retention.ms.max": "9000"})
+        await alter(stage, TOPIC, "acme.t", {"retention.ms": "8000"})
+        assert await alter(stage, TENANT, "acme", {"retention.ms.max": "9000", "topic.retention.ms": "5000"}) is None
+        assert (own("acme.t")["retention.ms"], own("acme.t")["segment.ms"]) == ("8000", "9000")
+        for settings in (
+            *({"retention.ms": value} for value in ("-1", "9001")),
+            *({"cleanup.policy": value} for value in ("compact", "")),
+            *({key: "9001"} for key in ("segment.ms", "message.timestamp.after.max.ms", "quorumlog.delay.max.ms")),
+        ):
+            assert "retention.ms.max" in await alter(stage, TOPIC, "acme.t", settings, "ann")
+            assert "retention.ms.max" in await create(stage, "acme.u", 1, settings, "ann")
+        settings = {"retention.ms": None, "segment.ms": None, "quorumlog.delay.enable": "true"}
+        assert await alter(stage, TOPIC, "acme.t", settings, "ann") is None
+        assert [own("acme.t")[key] for key in ("retention.ms", "segment.ms", "quorumlog.delay.max.ms")] == [
+            "5000",
+            "9000",
+            "9000",
+        ]
+        await alter(stage, TENANT, "acme", {"retention.exempts.compacted": "true"})
+        assert await create(stage, "acme.u", 1, {"cleanup.policy": "compact"}, "ann") is None
+        assert "acme.u" in await alter(stage, TENANT, "acme", {"retention.exempts.compacted": None})
+
+    on_stage(scenario)
+
+
+def test_dead_letters_stay_in_the_tenant():
+    async def scenario(stage):
+        key = "errors.deadletterqueue.topic.name"
+        for topic in ("acme.dlq.a", "beta.dlq.a", "dlq.a"):
+            await create(stage, topic, 1, {"errors.deadletterqueue.group.enable": "true"})
+        for topic in ("beta.dlq.a", "beta.dlq.none", "dlq.a"):
+            assert "must begin with 'acme.'" in await alter(stage, GROUP, "acme.g", {key: topic}, "ann")
+        assert "only the dead letters of its tenant" in await alter(stage, GROUP, "g", {key: "acme.dlq.a"}, "stranger")
+        assert await alter(stage, GROUP, "acme.g", {key: "acme.dlq.a"}, "ann") is None
+        await alter(stage, TENANT, "acme", {"stored.bytes.max": "0"})
+        with pytest.raises(ClusterError, match=r"stored\.bytes\.max is 0"):
+            await stage.node.forwarder.append(TopicPartition("acme.dlq.a", 0), build_batch([Record(0, 1, None, b"letter")]))
+
+    on_stage(scenario)
+
+
+def test_a_full_tenant_is_refused_until_it_deletes_something():
+    async def scenario(stage):
+        ann, first = user("ann"), {"producer_id": 7, "producer_epoch": 0, "base_sequence": 0}
+        await alter(stage, TENANT, "acme", {"stored.bytes.max": "2500"})
+        for topic in ("acme.t", "acme.u", "beta.t"):
+            await create(stage, topic)
+        assert await produce(stage, ann, "acme.t", 1_000, **first) == ErrorCode.none
+        assert [await produce(stage, ann, "acme.t", 1_000) for _ in range(3)] == [0, 0, ErrorCode.policy_violation]
+        assert await produce(stage, ann, "acme.t", 1_000, **first) == ErrorCode.none  # it was stored before
+        await asyncio.sleep(3)
+        assert await produce(stage, ann, "acme.u") == ErrorCode.policy_violation
+        assert await produce(stage, user("bob"), "beta.t") == ErrorCode.none
+        await stage.ask_as(ann, ApiKey.DELETE_TOPICS, 5, {"topic_names": ["acme.t"], "timeout_ms": 1_000})
+        await asyncio.sleep(2)
+        assert await produce(stage, ann, "acme.u") == ErrorCode.none
+
+    on_stage(scenario)
+
+
+def test_users_share_a_rate_that_new_connections_do_not_avoid():
+    async def scenario(stage):
+        await alter(stage, TENANT, "acme", {"producer_byte_rate": "1000", "user.amy": "true"})
+        for topic in ("acme.t", "beta.t"):
+            await create(stage, topic)
+        loop = asyncio.get_running_loop()
+        started = loop.time()
+        for name in ("ann", "amy") * 10:
+            assert await produce(stage, user(name), "acme.t", 2_000) == ErrorCode.none
+        assert 28 < loop.time() - started < 33  # 10 s are the reserve, and the pause after the last one is avoided
+        bob = user("bob")
+        assert await produce(stage, bob, "beta.t", 100_000) == ErrorCode.none
+        assert not bob.throttled_until
+
+    on_stage(scenario)
