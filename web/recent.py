@@ -23,7 +23,8 @@ class _Entry:
 class Recent:
     """Owned by one person's session. Several threads may use it; one of them reads, and the others get its result."""
 
-    def __init__(self) -> None:
+    def __init__(self, entries_max: int = ENTRIES_MAX) -> None:
+        self._entries_max = entries_max
         self._entries: dict[Hashable, _Entry] = {}  # the one that was used last is last
         self._lock = threading.Lock()
 
@@ -31,7 +32,7 @@ class Recent:
         """The result of `read`, or an earlier one. Its age may depend on the result. Errors are not kept."""
         with self._lock:
             entry = self._entries[key] = self._entries.pop(key, _Entry())
-            if len(self._entries) > ENTRIES_MAX:
+            if len(self._entries) > self._entries_max:
                 del self._entries[next(iter(self._entries))]
         if not entry.reading.acquire(timeout=WAIT_MAX_S):
             raise Unavailable(f"the cluster has not responded for {WAIT_MAX_S:g} s")
@@ -43,6 +44,11 @@ class Recent:
             return value
         finally:
             entry.reading.release()
+
+    def peek(self, key: Hashable, max_age_s: float) -> Any:
+        """A result that is young enough, or None. It never waits, so an event loop may call it."""
+        entry = self._entries.get(key)
+        return None if entry is None or entry.read_s is None or time.monotonic() - entry.read_s > max_age_s else entry.value
 
     def clear(self) -> None:
         with self._lock:

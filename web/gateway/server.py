@@ -1,13 +1,67 @@
 """`Gateway`: the application, and the server that runs it."""
 
-from fastapi import FastAPI
+from importlib.metadata import version
+from typing import Any
 
+from fastapi import FastAPI, Request, Response
+from fastapi.exceptions import RequestValidationError
+from starlette.exceptions import HTTPException
+
+from quorumlog.admin import AdminError
 from quorumlog.web.server import Server
 from quorumlog.web.settings import Listening
+
+from .api import ROUTERS
+from .api.common import components
+from .callers import Callers
+from .failures import Rejected, rejection
+from .guard import Guard
+
+DESCRIPTION = "REST Proxy v2, and routes without state. Numbers of JSON keep all their digits, also beyond 2^53."
 
 
 class Gateway(Server):
     """The cluster need not be up. Raises InvalidInput."""
 
     def __init__(self, settings: Listening) -> None:
-        super().__init__("gateway", FastAPI(docs_url=None, redoc_url=None), settings)
+        self._callers = Callers(settings)
+        super().__init__("gateway", Guard(application(), settings.host_names, self._callers), settings)
+
+    def check(self) -> None:
+        """It also closes the clients that are no longer used."""
+        self._callers.close_ended()
+        super().check()
+
+    def __exit__(self, *_: object) -> None:
+        self._callers.end_all()
+        super().__exit__()
+        self._callers.close_ended()
+
+
+class _Application(FastAPI):
+    def openapi(self) -> dict[str, Any]:
+        description = super().openapi()
+        description["components"] = {"schemas": components, "securitySchemes": {"login": {"type": "http", "scheme": "basic"}}}
+        description["security"] = [{"login": []}, {}]
+        return description
+
+
+def application() -> FastAPI:
+    app = _Application(
+        title="quorumlog gateway",
+        description=DESCRIPTION,
+        version=version("quorumlog"),
+        docs_url=None,  # these two pages load their scripts from the internet
+        redoc_url=None,
+        redirect_slashes=False,
+        exception_handlers=dict.fromkeys((AdminError, Rejected, RequestValidationError, HTTPException, Exception), _respond),
+        generate_unique_id_function=lambda route: route.name,
+    )
+    for router in ROUTERS:
+        app.include_router(router)
+    app.add_route("/healthz", lambda _request: Response("ok\n", media_type="text/plain"), include_in_schema=False)
+    return app
+
+
+async def _respond(_request: Request, error: Exception) -> Response:
+    return rejection(error).response()

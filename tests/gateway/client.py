@@ -1,0 +1,65 @@
+"""A client of the gateway, for tests."""
+
+import contextlib
+import json
+import time
+import uuid
+from decimal import Decimal
+
+import httpx2
+
+from quorumlog.web.gateway.server import Gateway
+from quorumlog.web.settings import Listening
+
+
+def type_of(form):
+    return f"application/vnd.kafka.{form}.v2+json"
+
+
+class Rest:
+    """Each method returns the JSON of a response, which must be good or have the `error_code` in `fails`."""
+
+    def __init__(self, gateway, **options):
+        self.gateway = gateway
+        self.http = httpx2.Client(base_url=gateway.url, timeout=60, trust_env=False, **options)
+
+    def send(self, method, path, body=None, *, fails=None, headers=None, **params):
+        content = {"content": body} if isinstance(body, bytes | str) else {"json": body}
+        response = self.http.request(method, path, params=params, headers=headers, **content)
+        found = json.loads(response.content, parse_float=Decimal) if response.content else None
+        if fails is None:
+            assert response.is_success, response.text
+            return found
+        assert not response.is_success and found["error_code"] == fails, response.text
+        return found["message"]
+
+    def get(self, path, body=None, **more):
+        return self.send("GET", path, body, **more)
+
+    def post(self, path, body=None, **more):
+        return self.send("POST", path, body, **more)
+
+    def produce(self, topic, values, form="json", *, fails=None, **schemas):
+        body = {"records": [{"value": one} for one in values], **schemas}
+        return self.post(f"/topics/{topic}", body, headers={"Content-Type": type_of(form)}, fails=fails)
+
+    def values(self, topic, form="json", **params):
+        return [one["value"] for one in self.get(f"/topics/{topic}/partitions/0/records", format=form, **params)["records"]]
+
+    def instance(self, group=None, form="json", **settings):
+        body = {"format": form, "auto.offset.reset": "earliest"} | {name.replace("_", "."): one for name, one in settings.items()}
+        return self.post(f"/consumers/{group or uuid.uuid4()}", body)["base_uri"]
+
+    def poll(self, instance, count, **params):
+        """Until so many records have arrived."""
+        found, deadline_s = [], time.monotonic() + 60
+        while len(found) < count:
+            assert time.monotonic() < deadline_s, found
+            found += self.get(f"{instance}/records", **params)
+        return found
+
+
+@contextlib.contextmanager
+def serving(servers, **settings):
+    with Gateway(Listening(servers, **settings)) as gateway, (client := Rest(gateway)).http:
+        yield client

@@ -1,0 +1,19 @@
+"""A gateway in front of a cluster in memory, and a client of it."""
+
+import pytest
+
+from quorumlog.admin import Servers
+from quorumlog.testing import Cluster
+from tests.gateway.client import serving
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(nodes=1) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def rest(cluster):
+    with serving(Servers(cluster.bootstrap_servers, registry=cluster.schema_registry_url)) as client:
+        yield client

@@ -1,0 +1,97 @@
+"""Who may use the gateway, and its limits."""
+
+import socket
+
+import pytest
+
+from quorumlog.admin import Admin, Security, Servers
+from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
+from quorumlog.web.gateway import callers, guard
+from tests.cluster.listeners import cluster_with
+from tests.cluster.raw import eventually
+from tests.gateway.client import Rest, serving
+
+PASSWORD = "a long: pässword"
+
+
+def allowed(user, operation):
+    return Acl(ResourceType.TOPIC, PatternType.LITERAL, "orders", f"User:{user}", "*", Operation[operation], Permission.ALLOW)
+
+
+@pytest.mark.parametrize(
+    ("headers", "code"),
+    [({"Origin": "http://localhost:1"}, 403), ({"Sec-Fetch-Site": "cross-site"}, 403), ({"Host": "other.example"}, 421)],
+)
+def test_pages_of_other_sites_are_refused(rest, headers, code):
+    rest.post("/topics/a/records", b"x", headers=headers, fails=code)
+    rest.get("/topics", headers=headers, fails=code)
+
+
+def test_a_large_body_is_refused_before_it_is_sent(rest, monkeypatch):
+    with socket.create_connection(("127.0.0.1", rest.http.base_url.port), 30) as connection:
+        connection.sendall(b"POST /topics/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000000\r\n\r\n")
+        assert connection.recv(12) == b"HTTP/1.1 413"
+    monkeypatch.setattr(guard, "BODY_BYTES_MAX", 10)
+    assert rest.http.post("/topics/a", content=iter([b"12345678"] * 2)).status_code == 413
+    monkeypatch.setattr(guard, "BODIES_BYTES_MAX", 5)
+    rest.post("/topics/a", b"12345678", fails=429)
+    rest.post("/topics/a", b"12345", fails=422)
+
+
+def test_instances_and_streams_have_a_limit_and_return_their_places(cluster, monkeypatch):
+    monkeypatch.setattr(callers, "INSTANCES_MAX", 1)
+    monkeypatch.setattr(callers, "READS_MAX", 1)
+    topic = cluster.create_topic("limited")
+    with serving(Servers(cluster.bootstrap_servers)) as rest:
+        one = rest.instance()
+        rest.post("/consumers/g", fails=429)
+        rest.send("DELETE", one)
+        rest.instance()
+        with rest.http.stream("GET", f"/topics/{topic}/events"):
+            rest.get(f"/topics/{topic}/events", fails=429)
+        eventually(lambda: rest.http.get(f"/topics/{topic}/partitions/0/records").is_success)
+
+
+@pytest.mark.process
+def test_each_caller_has_its_own_permissions_and_instances(monkeypatch):
+    with (
+        cluster_with({"SECURED": "SASL_PLAINTEXT"}, nodes=1, super_users="User:boss;User:ANONYMOUS") as cluster,
+        Admin(cluster.bootstrap_servers) as admin,
+        serving(Servers(cluster.bootstrap("SECURED"), Security("SASL_PLAINTEXT"))) as stranger,
+    ):
+        admin.topics.create("orders", partitions=1)
+        for user in ("boss", "ann"):
+            admin.users.create(user, PASSWORD)
+        boss, ann, wrong = (Rest(stranger.gateway, auth=one) for one in (("boss", PASSWORD), ("ann", PASSWORD), ("boss", "x")))
+        boss.produce("orders", [1])
+        for refused, code in ((stranger, 40101), (wrong, 40101), (ann, 40301)):
+            refused.produce("orders", [2], fails=code)
+            refused.get("/topics/orders/partitions/0/records", fails=code)
+        assert (ann.get("/topics"), boss.values("orders")) == ([], [1])
+        assert stranger.http.get("/healthz").is_success
+
+        admin.acls.create([allowed("ann", "DESCRIBE")])
+        ann.produce("orders", [2], fails=40301)
+        ann.get("/topics/orders/partitions/0/records", fails=40301)
+        admin.acls.create([allowed("ann", "WRITE")])
+        assert ann.produce("orders", [2])["offsets"][0]["offset"] == 1
+        assert "DescribeConfigs" in ann.post("/topics/orders/records", b"", headers={"Idempotency-Key": "a"}, fails=40301)
+
+        one = boss.instance("g")
+        boss.post(f"{one}/subscription", {"topics": ["orders"]})
+        ann.get(f"{one}/records", fails=40403)
+        own = ann.instance("g")
+        ann.post(f"{own}/subscription", {"topics": ["orders"]})
+        ann.get(f"{own}/records", timeout=30_000, fails=40301)
+        monkeypatch.setattr(callers, "CALLERS_MAX", 2)
+        admin.users.create("eve", PASSWORD)
+        (eve := Rest(stranger.gateway, auth=("eve", PASSWORD))).get("/topics", fails=429)
+        ann.send("DELETE", own)
+        eventually(lambda: eve.http.get("/topics").is_success)
+
+        with boss.http.stream("GET", "/topics/orders/events") as response:
+            admin.users.create("boss", "another long password", replace=True)
+            monkeypatch.setattr(callers, "VERIFIED_S", 0)
+            assert b"event: failure" in response.read()
+        boss.get(f"{one}/records", fails=40101)
+        eventually(lambda: stranger.gateway.check() or not getattr(admin.groups.find("g"), "members", ()))

@@ -1,0 +1,232 @@
+"""REST Proxy v2: metadata, produce in each format, and consumer instances."""
+
+import base64
+import io
+import json
+import uuid
+from decimal import Decimal
+
+import avro.io
+import avro.schema
+import pytest
+
+from quorumlog.admin import Admin
+from quorumlog.web.gateway import instances, member
+from tests.cluster.raw import eventually
+from tests.gateway.client import type_of
+
+BIG = 2**63 - 1
+ORDER = json.dumps(
+    {
+        "type": "record",
+        "name": "Order",
+        "namespace": "shop",
+        "fields": [
+            {"name": "id", "type": "long"},
+            {"name": "at", "type": {"type": "long", "logicalType": "timestamp-micros"}, "default": 0},
+            {"name": "price", "type": {"type": "bytes", "logicalType": "decimal", "precision": 22, "scale": 2}, "default": "\0"},
+            {
+                "name": "note",
+                "type": ["null", "string", "double", {"type": "enum", "name": "E", "symbols": ["A"]}],
+                "default": None,
+            },
+            {"name": "next", "type": ["null", "Order"], "default": None},
+        ],
+    }
+)
+
+
+@pytest.fixture
+def topic(cluster):
+    return cluster.create_topic(f"t-{uuid.uuid4()}", partitions=1)
+
+
+def place(topic, **more):
+    return {"topic": topic, "partition": 0, **more}
+
+
+def test_metadata(rest, topic):
+    (node,) = rest.get("/brokers")["brokers"]
+    partition = {"partition": 0, "leader": node, "replicas": [{"broker": node, "leader": True, "in_sync": True}]}
+    assert topic in rest.get("/topics/")
+    assert rest.get(f"/topics/{topic}")["configs"]["cleanup.policy"] == "delete"
+    assert rest.get(f"/topics/{topic}/partitions") == [partition] == [rest.get(f"/topics/{topic}/partitions/0")]
+    rest.produce(topic, [1, 2])
+    assert rest.get(f"/topics/{topic}/partitions/0/offsets") == {"beginning_offset": 0, "end_offset": 2}
+    rest.get(f"/topics/{topic}/partitions/1", fails=40402)
+    rest.get("/topics/a b", fails=40401)
+    rest.produce("missing", [1], fails=40401)
+
+
+def test_json_keeps_its_digits_and_a_key_has_one_spelling(rest, topic):
+    value = f'{{"id":{2**64 + 1},"price":0.1000000000000000000010,"far":1e400}}'
+    body = f'\ufeff{{"records": [{{"key": {{"a": "\\u00e9"}}, "value": {value}}}, {{"key": {{"a":"é"}}, "value": null}}]}}'
+    rest.post(f"/topics/{topic}", body, headers={"Content-Type": type_of("json") + "; charset=UTF-8"})
+    first, second = rest.get(f"/topics/{topic}/partitions/0/records")["records"]
+    assert base64.b64decode(first["value"]).decode() == value and second["value"] is None
+    assert first["key"] == second["key"] == base64.b64encode('{"a":"é"}'.encode()).decode()
+    assert rest.values(topic)[0] == json.loads(value, parse_float=Decimal)
+
+
+@pytest.mark.parametrize(
+    ("form", "body", "code"),
+    [
+        ("json", b"{", 400),
+        ("json", b'{"records":[{"value":"\xff"}]}', 400),
+        ("json", b'{"records":[{"value":' + b"[" * 100_000, 400),
+        ("json", {"records": []}, 422),
+        ("json", {"records": [{"valeu": 1}]}, 422),
+        ("json", {"records": [{"value": 1}, {"partition": 1}]}, 40402),
+        ("json", {"records": [{}] * 10_001}, 422),
+        ("binary", {"records": [{"value": "AA=="}, {"value": "not base64"}]}, 422),
+        ("avro", {"records": [{"key": 1}]}, 42201),
+        ("avro", {"records": [{"value": 1}]}, 42202),
+        ("avro", {"records": [{"value": 1}, {"value": 2**31}], "value_schema": '"int"'}, 42203),
+        ("avro", {"records": [{"value": 1}], "value_schema": "{"}, 42205),
+        ("avro", {"records": [{"value": 1}], "value_schema_id": 999}, 42205),
+        ("xml", {"records": [{"value": 1}]}, 415),
+    ],
+    ids=lambda value: value if isinstance(value, str | int) else "",
+)
+def test_a_bad_request_stores_nothing(rest, topic, form, body, code):
+    rest.post(f"/topics/{topic}", body, headers={"Content-Type": type_of(form)}, fails=code)
+    assert rest.get(f"/topics/{topic}/partitions/0/offsets")["end_offset"] == 0
+
+
+def test_an_unacceptable_response_stores_nothing(rest, topic):
+    for accept in ("text/html", "application/json;q=0"):
+        rest.post(f"/topics/{topic}", {"records": [{}]}, headers={"Accept": accept}, fails=406)
+    assert rest.post(f"/topics/{topic}", {"records": [{}]}, headers={"Accept": type_of("avro")})["offsets"][0]["offset"] == 0
+
+
+def test_only_the_record_that_is_too_large_fails(rest, cluster):
+    with Admin(cluster.bootstrap_servers) as admin:
+        admin.topics.create("small", partitions=1, configs={"max.message.bytes": "20000"})
+    receipts = rest.produce("small", ["a" * 9_000] * 3 + ["b" * 30_000, "c"])["offsets"]
+    assert [(one["offset"], one["error_code"]) for one in receipts] == [(0, None), (1, None), (2, None), (None, 50002), (3, None)]
+
+
+def test_a_new_partition_can_be_used_at_once(rest, cluster, topic):
+    rest.produce(topic, [1])
+    with Admin(cluster.bootstrap_servers) as admin:
+        admin.topics.add_partitions(topic, 2)
+    assert rest.post(f"/topics/{topic}/partitions/1", {"records": [{}]})["offsets"][0] == {
+        "partition": 1,
+        "offset": 0,
+        "error_code": None,
+        "error": None,
+    }
+
+
+def test_avro_as_its_own_library_reads_it(rest, topic):
+    value = f'{{"id": {BIG}, "price": 12345678901234567890.12, "note": {{"shop.E": "A"}}, "next": {{"id": 1, "note": "A"}}}}'
+    body = f'{{"value_schema": {json.dumps(ORDER)}, "records": [{{"value": {value}}}]}}'
+    schema_id = rest.post(f"/topics/{topic}", body, headers={"Content-Type": type_of("avro")})["value_schema_id"]
+    stored = base64.b64decode(rest.values(topic, "binary")[0])
+    read = avro.io.DatumReader(avro.schema.parse(ORDER)).read(avro.io.BinaryDecoder(io.BytesIO(stored[5:])))
+    assert (read["id"], read["price"], read["next"]["note"]) == (BIG, Decimal("12345678901234567890.12"), "A")
+    (shown,) = rest.values(topic, "avro")
+    assert shown["note"] == {"shop.E": "A"} and shown["next"]["shop.Order"]["note"] == {"string": "A"}
+    rest.produce(topic, [shown, {"id": 1, "at": BIG}], "avro", value_schema_id=schema_id)
+    assert base64.b64decode(rest.values(topic, "binary")[1]) == stored and rest.values(topic, "avro")[2]["at"] == BIG
+    for wrong, cause in [
+        ({"id": 1.5}, "id: 1.5"),
+        ({"id": 1, "price": 0.001}, "price"),
+        ({"id": 1, "nte": ""}, "nte"),
+        ({}, "id"),
+    ]:
+        assert cause in rest.produce(topic, [wrong], "avro", value_schema_id=schema_id, fails=42203)
+    rest.produce(topic, [1], "avro", value_schema='"int"', fails=40801)
+
+
+@pytest.mark.parametrize(
+    ("form", "schema", "value", "shown", "wrong"),
+    [
+        ("jsonschema", '{"properties": {"id": {"type": "integer"}}}', {"id": BIG}, {"id": BIG}, {"id": "a"}),
+        ("protobuf", 'syntax = "proto3"; message M { int64 id = 1; }', {"id": BIG}, {"id": str(BIG)}, {"di": 1}),
+        ("avro", '"bytes"', "\0\xff", "\0\xff", "€"),
+    ],
+)
+def test_the_formats_of_the_registry(rest, cluster, topic, form, schema, value, shown, wrong):
+    schema_id = rest.produce(topic, [value, None], form, value_schema=schema)["value_schema_id"]
+    rest.produce(topic, [wrong], form, value_schema_id=schema_id, fails=42203)
+    rest.produce(cluster.create_topic(f"{topic}-other"), [value], form, value_schema_id=schema_id, fails=42205)
+    assert rest.values(topic, form) == [shown, None]
+
+
+def test_the_first_poll_has_records_and_the_group_continues_behind_them(rest, topic):
+    rest.produce(topic, [1, 2])
+    first = rest.instance(topic, name="a", auto_commit_enable="true")
+    rest.post(f"/consumers/{topic}", {"name": "a"}, fails=40902)
+    rest.post(f"{first}/subscription", {"topic_pattern": f"{topic[:-1]}."})
+    assert rest.get(f"{first}/subscription") == {"topics": [topic]}
+    assert [one["value"] for one in rest.get(f"{first}/records", timeout=30_000, max_bytes=1)] == [1]
+    rest.post(f"{first}/assignments", {"partitions": [place(topic)]}, fails=40903)
+    rest.get(f"{first}/records", headers={"Accept": type_of("avro")}, fails=40601)
+    rest.send("DELETE", first)
+    rest.get(f"{first}/records", fails=40403)
+    second = rest.instance(topic, name="a")
+    rest.post(f"{second}/assignments", {"partitions": [place(topic)]})
+    assert rest.poll(second, 1)[0]["value"] == 2
+
+
+def test_offsets_and_positions(rest, topic):
+    rest.produce(topic, range(4))
+    one = rest.instance(auto_commit_enable=False)
+    rest.post(f"{one}/positions", {"offsets": [place(topic, offset=1)]}, fails=40903)
+    rest.post(f"{one}/assignments", {"partitions": [place(topic)]})
+    rest.post(f"{one}/positions", {"offsets": [place(topic, offset=2)]})
+    assert rest.poll(one, 1, max_bytes=1)[0]["value"] == 2
+    rest.post(f"{one}/offsets")
+    assert rest.get(f"{one}/offsets", {"partitions": [place(topic)]})["offsets"] == [place(topic, offset=3, metadata="")]
+    rest.post(f"{one}/offsets", {"offsets": [place(topic, offset=0, metadata="é")]})
+    assert rest.get(f"{one}/offsets")["offsets"] == [place(topic, offset=1, metadata="é")]
+    rest.post(f"{one}/positions/end", {"partitions": [place(topic)]})
+    rest.produce(topic, [4])
+    assert rest.poll(one, 1)[0]["value"] == 4
+    for path, body in (("/beginning", None), ("", {"timestamps": [place(topic, timestamp="2001-01-01T00:00:00Z")]})):
+        rest.post(f"{one}/positions{path}", body)
+        assert [record["value"] for record in rest.poll(one, 5)] == [*range(5)]
+
+
+def test_a_record_of_another_format_is_neither_skipped_nor_hides_earlier_ones(rest, topic):
+    rest.produce(topic, [base64.b64encode(one).decode() for one in (b"1", b"text", b"3")], "binary")
+    one = rest.instance()
+    rest.post(f"{one}/assignments", {"partitions": [place(topic)]})
+    assert [record["value"] for record in rest.poll(one, 1)] == [1]
+    for _ in range(2):
+        assert "offset 1" in rest.get(f"{one}/records", timeout=30_000, fails=42203)
+    rest.post(f"{one}/positions", {"offsets": [place(topic, offset=2)]})
+    assert rest.poll(one, 1)[0]["value"] == 3
+
+
+def test_an_idle_instance_with_a_full_buffer_does_not_stop_a_rebalance(rest, cluster, monkeypatch):
+    monkeypatch.setattr(member, "RESPONSE_BYTES_MAX", 100)
+    monkeypatch.setattr(member, "UNPOLLED_S", 0)
+    topic = cluster.create_topic("shared", partitions=2)
+    for partition in (0, 1):
+        rest.post(f"/topics/{topic}/partitions/{partition}", {"records": [{}] * 2_000})
+    idle, busy = rest.instance(topic), rest.instance(topic)
+    rest.post(f"{idle}/subscription", {"topics": [topic]})
+    seen = rest.poll(idle, 1, max_bytes=1)
+    rest.post(f"{busy}/subscription", {"topics": [topic]})
+    for one in (busy, idle):
+        while (seen := seen + rest.poll(one, 1))[-1]["offset"] < 1_999:
+            pass
+    assert len({(one["partition"], one["offset"]) for one in seen}) == 4_000 >= len(seen) - 1
+
+
+def test_an_instance_expires_and_its_last_response_is_delivered_again(rest, topic, monkeypatch):
+    rest.produce(topic, [1])
+    for _ in range(2):
+        one = rest.instance(topic)
+        rest.post(f"{one}/assignments", {"partitions": [place(topic)]})
+        assert rest.poll(one, 1)[0]["value"] == 1
+        with monkeypatch.context() as patched:
+            patched.setattr(instances, "IDLE_S", 0)
+            eventually(lambda one=one: rest.http.get(f"{one}/assignments").status_code == 404)
+
+
+@pytest.mark.parametrize("setting", [{"format": "xml"}, {"auto.offset.reset": "first"}, {"fetch.min.bytes": -2}, {"name": "a/b"}])
+def test_a_wrong_setting(rest, setting):
+    rest.post("/consumers/g", setting, fails=42204)

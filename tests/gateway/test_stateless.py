@@ -1,0 +1,122 @@
+"""Raw bodies, CloudEvents, idempotency, pages and server-sent events."""
+
+import base64
+import json
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from cloudevents.core.bindings import http, kafka
+from cloudevents.core.v1.event import CloudEvent
+from confluent_kafka import Producer
+
+from quorumlog.admin import Admin, TopicPartition
+
+EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "/shop", "ce-type": "paid"}
+
+
+@pytest.fixture
+def topic(cluster):
+    return cluster.create_topic(f"t-{uuid.uuid4()}", partitions=1)
+
+
+def stored(rest, topic):
+    (one,) = rest.get(f"/topics/{topic}/partitions/0/records")["records"]
+    headers = {header["key"]: base64.b64decode(header["value"]) for header in one["headers"]}
+    return kafka.KafkaMessage(headers, base64.b64decode(one["key"]), base64.b64decode(one["value"]))
+
+
+def events(response):
+    fields = {}
+    for line in response.iter_lines():
+        if line:
+            fields.update([line.partition(": ")[::2]])
+        else:
+            yield fields
+            fields = {}
+
+
+def test_a_raw_body_in_chunks(rest, topic):
+    url, headers = f"/topics/{topic}/records?key=%FF%00&header=Trace=a=b", {"Content-Type": "image/png"}
+    assert rest.http.post(url, content=iter([b"\0", b"\xff"]), headers=headers).json() == {
+        "topic": topic,
+        "partition": 0,
+        "offset": 0,
+    }
+    assert stored(rest, topic) == kafka.KafkaMessage({"content-type": b"image/png", "Trace": b"a=b"}, b"\xff\0", b"\0\xff")
+    rest.post(f"/topics/{topic}/records", bytes(2 << 20), fails=413)
+
+
+@pytest.mark.parametrize("mode", [http.to_binary_event, http.to_structured_event])
+def test_a_cloudevent_arrives_as_its_library_expects(rest, topic, mode):
+    attributes = {"type": "paid", "source": "/shop", "subject": 'Zoë "50 %"', "partitionkey": "c 7"}
+    event = CloudEvent(attributes | {"datacontenttype": "application/json"}, {"id": 2**63 - 1})
+    rest.post(f"/topics/{topic}/records", mode(event).body, headers=mode(event).headers)
+    arrived = kafka.from_kafka_event(record := stored(rest, topic))
+    assert (arrived.get_attributes(), arrived.get_data(), record.key) == (event.get_attributes(), event.get_data(), b"c 7")
+
+
+@pytest.mark.parametrize(
+    ("headers", "code", "cause"),
+    [
+        (EVENT | {"ce-source": ""}, 400, "source"),
+        (EVENT | {"ce-time": "2030-02-30T00:00:00Z"}, 400, "time"),
+        (EVENT | {"ce-subject": "%C0%A0"}, 400, "UTF-8"),
+        ({"Content-Type": "application/cloudevents+json"}, 400, "object"),
+        ({"Content-Type": "application/cloudevents-batch+json"}, 415, "one event"),
+        ({"Content-Encoding": "gzip"}, 415, "compressed"),
+        ({"Idempotency-Key": "a"}, 40910, "quorumlog.dedup.window.ms"),
+    ],
+)
+def test_what_cannot_be_stored_as_it_was_meant(rest, topic, headers, code, cause):
+    assert cause in rest.post(f"/topics/{topic}/records", b"[]", headers=headers, fails=code)
+
+
+def test_requests_with_one_idempotency_key_store_one_record(rest, cluster):
+    with Admin(cluster.bootstrap_servers) as admin, ThreadPoolExecutor(8) as pool:
+        topic = admin.topics.create("once", partitions=2, configs={"quorumlog.dedup.window.ms": "600000"})
+        keys = [f"k{number % 7}" for number in range(56)]
+        places = [*pool.map(lambda key: rest.post("/topics/once/records", key, headers={"Idempotency-Key": f'"{key}"'}), keys)]
+    read = [one for place in topic.places() for one in rest.get(f"/topics/once/partitions/{place.partition}/records")["records"]]
+    values = {(one["partition"], one["offset"]): base64.b64decode(one["value"]).decode() for one in read}
+    assert len(read) == 7 and [values[one["partition"], one["offset"]] for one in places] == keys
+
+
+def test_pages_pass_aborted_records_and_refuse_deleted_ones(rest, cluster, topic):
+    path = f"/topics/{topic}/partitions/0/records"
+    rest.produce(topic, range(3))
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": topic})
+    producer.init_transactions(30)
+    producer.begin_transaction()
+    producer.produce(topic, b"aborted")
+    producer.flush(30)
+    producer.abort_transaction(30)
+    assert rest.get(path, count=2)["next_offset"] == 2 and rest.values(topic, offset=2) == [2]
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(rest.values, topic, offset=3, timeout=60_000)
+        rest.produce(topic, ["late"])
+        assert waiting.result() == ["late"]
+    assert rest.get(path, offset="latest") == {"records": [], "next_offset": 6}
+    with Admin(cluster.bootstrap_servers) as admin:
+        admin.topics.delete_records({TopicPartition(topic, 0): 1})
+    for offset in (0, 7):
+        assert "begins at offset 1" in rest.get(path, offset=offset, fails=41601)
+
+
+def test_a_stream_continues_behind_its_last_event(rest, cluster):
+    topic = cluster.create_topic("streamed", partitions=2)
+    path = f"/topics/{topic}/events?format=json"
+    rest.post(f"/topics/{topic}/records", "0", partition=0)
+    with rest.http.stream("GET", path) as response:
+        last = next(events(response))["id"]
+    assert last == "0:1,1:0"
+    for number in (1, 2):
+        rest.post(f"/topics/{topic}/records", f"[\n{number}]", partition=number % 2)
+        with rest.http.stream("GET", path, headers={"Last-Event-ID": last}) as response:
+            event = next(one for one in events(response) if "data" in one)
+        assert json.loads(event["data"])["value"] == [number]
+        last = event["id"]
+    rest.post(f"/topics/{topic}/records", "no JSON", partition=0)
+    with rest.http.stream("GET", path, headers={"Last-Event-ID": last}) as response:
+        assert [*events(response)][-1]["event"] == "failure"
+    rest.get(f"/topics/{topic}/events", headers={"Last-Event-ID": "7"}, fails=400)

@@ -1,0 +1,5 @@
+"""The routes. `topics`, `produce` and `consumers` are REST Proxy v2; `records` and `reading` need no state in the gateway."""
+
+from . import consumers, produce, reading, records, topics
+
+ROUTERS = [one.router for one in (topics, produce, consumers, records, reading)]

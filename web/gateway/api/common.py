@@ -1,0 +1,135 @@
+"""What the routes share: media types, bodies, and their description in OpenAPI."""
+
+import codecs
+import re
+from collections.abc import Collection, Sequence
+from typing import Annotated, Any, TypeVar
+
+import msgspec
+from anyio import to_thread
+from fastapi import Depends, Request, Response
+
+from quorumlog.web.gateway.callers import TOPIC_NAME, Caller, place_in
+from quorumlog.web.gateway.failures import Code, Failure, Rejected
+from quorumlog.web.gateway.formats import Format, compact
+from quorumlog.web.gateway.producing import Target
+
+Body = TypeVar("Body")
+V2, JSON = "application/vnd.kafka.v2+json", "application/json"
+GENERAL = (V2, JSON, "application/vnd.kafka+json", "application/vnd.kafka.v1+json")
+KAFKA_TYPE = re.compile(r"application/vnd\.kafka(?:\.(binary|json|avro|jsonschema|protobuf))?(?:\.v[12])?\+json")
+REFERENCE = "#/components/schemas/{name}"
+
+TopicName = Annotated[str, msgspec.Meta(pattern=f"^{TOPIC_NAME}$")]
+Number = Annotated[int, msgspec.Meta(ge=0, le=2**31 - 1)]
+Offset = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 2)]
+
+components: dict[str, Any] = {}  # of OpenAPI
+
+
+class Strict(msgspec.Struct, forbid_unknown_fields=True):
+    pass
+
+
+def caller_of(request: Request) -> Caller:
+    caller: Caller = request.state.caller
+    return caller
+
+
+async def target_of(caller: Caller, topic: str, partitions: Collection[int]) -> Target:
+    """A topic that has these partitions."""
+    known = caller.producers.known(topic)
+    if known is not None and all(0 <= one < len(known.topic.partitions) for one in partitions):
+        return known
+    target = await to_thread.run_sync(lambda: caller.producers.target(caller.topic(topic)))
+    for one in partitions:
+        place_in(target.topic, one)
+    return target
+
+
+def media_type_of(request: Request) -> str:
+    return request.headers.get("content-type", "").partition(";")[0].strip().lower()
+
+
+def type_of(form: str) -> str:
+    return f"application/vnd.kafka.{form}.v2+json"
+
+
+def format_of(request: Request) -> Format:
+    """The format that Content-Type names. The general types mean binary."""
+    media_type = media_type_of(request)
+    if media_type in ("", JSON, "application/octet-stream"):
+        return "binary"
+    if (found := KAFKA_TYPE.fullmatch(media_type)) is None:
+        raise Rejected(415, f"Content-Type is {media_type!r}; expected {V2}, or for records a type like {type_of('json')}")
+    form: Any = found[1] or "binary"
+    return form  # type: ignore[no-any-return]  # the pattern has the names of the formats
+
+
+def body_of(request: Request, kind: type[Body], code: int = 422) -> Body:
+    """No body is an empty object. Numbers and booleans may be written as texts."""
+    if body := request.state.body.removeprefix(codecs.BOM_UTF8):
+        format_of(request)
+    try:
+        text = compact(body or b"{}")
+    except ValueError as error:
+        raise Rejected(400, f"the body is not JSON in UTF-8: {error}") from None
+    try:
+        return msgspec.json.decode(b"{}" if text == b"null" else text, type=kind, strict=False)
+    except msgspec.DecodeError as error:
+        raise Rejected(code, str(error)) from None
+
+
+def accepted(request: Request, offered: Sequence[str] = GENERAL) -> str | None:
+    """The offered type that Accept prefers. For each, the most specific range counts."""
+    weights = {}
+    for item in (",".join(request.headers.getlist("accept")).strip() or "*/*").lower().split(","):
+        weight = re.search(r";\s*q=(\d(?:\.\d*)?)", item)
+        weights[item.partition(";")[0].strip()] = float(weight[1]) if weight else 1.0
+
+    def weight_of(one: str) -> float:
+        return next((weights[name] for name in (one, "application/*", f"*/{one.partition('/')[2]}", "*/*") if name in weights), 0)
+
+    best = max(offered, key=weight_of)
+    return best if weight_of(best) else None
+
+
+async def negotiate(request: Request) -> None:
+    """Before a route acts. A client may accept only the type of its records, also for a response that has none."""
+    named = [found[0] for found in KAFKA_TYPE.finditer(request.headers.get("accept", ""))]
+    request.state.media_type = accepted(request, [*GENERAL, *named])
+    if request.state.media_type is None:
+        raise Rejected(406, f"Accept allows neither {V2} nor {JSON}")
+
+
+def type_of_records(request: Request, form: Format) -> str:
+    if (found := accepted(request, [type_of(form), f"application/vnd.kafka.{form}.v1+json", *GENERAL])) is None:
+        raise Rejected(Code.OTHER_FORMAT, f"this instance has the format {form}: accept {type_of(form)}")
+    return found
+
+
+NEGOTIATED = [Depends(negotiate)]
+
+
+def respond(request: Request, content: object, media_type: str | None = None) -> Response:
+    return Response(msgspec.json.encode(content), media_type=media_type or request.state.media_type)
+
+
+def content_of(kind: Any, media_types: Sequence[str] = (V2, JSON)) -> dict[str, Any]:
+    (schema,), used = msgspec.json.schema_components([kind], ref_template=REFERENCE)
+    components.update(used)
+    return {one: {"schema": schema} for one in media_types}
+
+
+def described(returns: Any = None, takes: Any = None, *, as_types: Sequence[str] = (V2, JSON)) -> dict[str, Any]:
+    """The arguments of a route: FastAPI cannot describe the types of msgspec. `takes` can be a result of `content_of`."""
+    failure = {"description": "An error", "content": content_of(Failure, [JSON])}
+    success = {} if returns is None else {200: {"content": content_of(returns, as_types)}}
+    body = {} if takes is None else {"requestBody": {"content": takes if isinstance(takes, dict) else content_of(takes)}}
+    return {
+        "status_code": 200 if success else 204,
+        "response_class": Response,
+        "response_model": None,
+        "responses": {**success, "4XX": failure, "5XX": failure},
+        "openapi_extra": body,
+    }

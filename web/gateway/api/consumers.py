@@ -1,0 +1,282 @@
+"""Consumer instances as in REST Proxy v2."""
+
+import datetime
+import time
+import uuid
+from collections.abc import Iterable, Mapping
+from typing import Annotated, Any, Literal, get_args
+from urllib.parse import quote
+
+import confluent_kafka
+import msgspec
+import re2
+from anyio import from_thread
+from fastapi import APIRouter, Depends, Path, Query, Request, Response
+
+from quorumlog.admin import AdminError, ErrorCode, TopicPartition
+from quorumlog.admin.topics import EARLIEST, LATEST
+from quorumlog.web.gateway.callers import place_in
+from quorumlog.web.gateway.failures import Code, Rejected
+from quorumlog.web.gateway.formats import RESPONSE_BYTES_MAX, Format, Record, shown
+from quorumlog.web.gateway.instances import ONE_WAY, Instance, Wishes
+
+from .common import (
+    GENERAL,
+    NEGOTIATED,
+    Number,
+    Offset,
+    Strict,
+    TopicName,
+    body_of,
+    caller_of,
+    described,
+    respond,
+    type_of,
+    type_of_records,
+)
+
+router = APIRouter(prefix="/consumers/{group}", tags=["Consumers"], dependencies=NEGOTIATED)
+INSTANCE = "/instances/{instance}"
+TIMEOUT_MS, TIMEOUT_MAX_MS = 1_000, 60_000
+NAME = r"^[^/\x00-\x1f]{1,255}$"
+Name = Annotated[str, msgspec.Meta(pattern=NAME)]
+Wish = Annotated[int, msgspec.Meta(ge=-1, le=2**31 - 1)]  # -1 is the default
+NOT_A_MEMBER = (ErrorCode.unknown_member_id, ErrorCode.illegal_generation, ErrorCode.rebalance_in_progress)
+
+
+class NewInstance(msgspec.Struct, rename=lambda name: name.replace("_", ".")):
+    """Settings of other proxies are ignored. `id` and `enable.auto.commit` are other names of `name` and `auto.commit.enable`."""
+
+    name: Name | None = None
+    id: Name | None = None
+    format: Annotated[str, msgspec.Meta(examples=list(get_args(Format)))] | None = None
+    auto_offset_reset: Literal["earliest", "latest", "none", "smallest", "largest"] | None = None
+    auto_commit_enable: bool | None = None
+    enable_auto_commit: bool | None = None
+    isolation_level: Literal["read_committed", "read_uncommitted"] | None = None
+    fetch_min_bytes: Wish | None = None
+    consumer_request_timeout_ms: Wish | None = None
+
+
+class Created(msgspec.Struct):
+    instance_id: str
+    base_uri: str
+
+
+class Subscription(Strict, omit_defaults=True):
+    """The pattern must match the whole name. Its syntax is that of RE2."""
+
+    topics: list[TopicName] | None = None
+    topic_pattern: Annotated[str, msgspec.Meta(max_length=1_000)] | None = None
+
+
+class Place(Strict):
+    topic: TopicName
+    partition: Number
+
+    @property
+    def place(self) -> TopicPartition:
+        return TopicPartition(self.topic, self.partition)
+
+
+class Places(Strict):
+    partitions: list[Place] | None = None
+
+
+class Position(Place):
+    offset: Offset
+    metadata: Annotated[str, msgspec.Meta(max_length=4_096, pattern=r"^[^\x00]*$")] | None = None
+
+
+class Moment(Place):
+    timestamp: Annotated[datetime.datetime, msgspec.Meta(tz=True)]
+    metadata: str | None = None
+
+
+class Positions(Strict):
+    offsets: list[Position] | None = None
+
+
+class Goals(Positions):
+    timestamps: list[Moment] | None = None
+
+
+async def _instance(request: Request, group: str, instance: str) -> Instance:
+    return caller_of(request).instances.find(group, instance)
+
+
+Found = Annotated[Instance, Depends(_instance)]
+
+
+@router.post("", **described(Created, NewInstance))
+def create_instance(request: Request, group: Annotated[str, Path(pattern=NAME)]) -> Response:
+    """The instance lives in this gateway, and belongs to the caller."""
+    body = body_of(request, NewInstance, Code.INVALID_SETTING)
+    form: Any = (body.format or "binary").lower()
+    if form not in get_args(Format):
+        raise Rejected(Code.INVALID_SETTING, f"format is {body.format!r}; allowed are {', '.join(get_args(Format))}")
+    settings = {
+        "group.id": group,
+        "auto.offset.reset": "error" if body.auto_offset_reset == "none" else body.auto_offset_reset or "latest",
+        "enable.auto.commit": False not in (body.auto_commit_enable, body.enable_auto_commit),
+        "isolation.level": body.isolation_level or "read_committed",
+    }
+    name, timeout_s = (
+        body.name or body.id or f"consumer-{uuid.uuid4()}",
+        _seconds(body.consumer_request_timeout_ms, TIMEOUT_MS / 1000),
+    )
+    caller_of(request).instances.create(group, name, Wishes(form, timeout_s, max(1, body.fetch_min_bytes or 1), settings))
+    scheme = "https" if request.headers.get("x-forwarded-proto") == "https" else request.scope["scheme"]
+    uri = f"{scheme}://{request.headers['host']}/consumers/{quote(group, safe='')}/instances/{quote(name, safe='')}"
+    return respond(request, Created(name, uri))
+
+
+@router.delete(INSTANCE, **described())
+def delete_instance(found: Found) -> None:
+    """With automatic commits, the delivered records are committed."""
+    with found.member() as member:
+        member.confirm()
+    found.end()
+    found.join()
+
+
+@router.post(f"{INSTANCE}/subscription", **described(takes=Subscription))
+def subscribe(request: Request, found: Found) -> None:
+    body = body_of(request, Subscription)
+    if body.topics and body.topic_pattern is not None:
+        raise Rejected(Code.ILLEGAL_STATE, ONE_WAY)
+    if body.topics is None and body.topic_pattern is None:
+        raise Rejected(422, "a subscription needs topics or topic_pattern")
+    options = re2.Options()
+    options.log_errors = False
+    try:
+        matches = None if body.topic_pattern is None else re2.compile(body.topic_pattern, options).fullmatch
+    except re2.error as error:
+        raise Rejected(422, f"topic_pattern is no regular expression: {error}") from None
+    found.subscribe(body.topics or (), matches)
+
+
+@router.get(f"{INSTANCE}/subscription", **described(Subscription))
+def show_subscription(request: Request, found: Found) -> Response:
+    with found.member() as member:
+        return respond(request, Subscription(member.topics))
+
+
+@router.delete(f"{INSTANCE}/subscription", **described())
+def unsubscribe(found: Found) -> None:
+    """It also ends an assignment."""
+    found.unsubscribe()
+
+
+@router.post(f"{INSTANCE}/assignments", **described(takes=Places))
+def assign(request: Request, found: Found) -> None:
+    if (wanted := body_of(request, Places).partitions) is None:
+        raise Rejected(422, "an assignment needs partitions")
+    places = _existing(request, wanted)
+    with found.member() as member:
+        found.check_unsubscribed(member)
+        member.confirm()
+        member.assign(places)
+
+
+@router.get(f"{INSTANCE}/assignments", **described(Places))
+def show_assignments(request: Request, found: Found) -> Response:
+    with found.member() as member:
+        return respond(request, Places([Place(*one) for one in member.assigned]))
+
+
+@router.get(f"{INSTANCE}/records", **described(list[Record], as_types=[*map(type_of, get_args(Format)), *GENERAL[:2]]))
+def read_records(
+    request: Request,
+    found: Found,
+    timeout: Annotated[int, Query(ge=-1, description=f"Milliseconds; at most {TIMEOUT_MAX_MS} are used")] = -1,
+    max_bytes: Annotated[int, Query(ge=-1, description="Of keys, values and headers; the first record may have more")] = -1,
+) -> Response:
+    """With automatic commits, this request confirms the records of the previous one."""
+    caller, wishes = caller_of(request), found.wishes
+    media_type = type_of_records(request, wishes.form)
+    bytes_max = min(max_bytes, RESPONSE_BYTES_MAX) if max_bytes > 0 else RESPONSE_BYTES_MAX
+    with found.member() as member:
+        member.confirm()
+    found.await_group()
+    deadline_s = time.monotonic() + _seconds(timeout, wishes.timeout_s)
+    while True:
+        is_over = found.await_records(wishes.bytes_min, bytes_max) or time.monotonic() >= deadline_s
+        caller.verify()
+        if from_thread.run(request.is_disconnected):  # the records stay for the next request
+            return respond(request, [], media_type)
+        if is_over:
+            with found.member() as member:
+                return respond(
+                    request, member.deliver(bytes_max, lambda one: shown(one, wishes.form, caller.schemas)), media_type
+                )
+
+
+@router.post(f"{INSTANCE}/offsets", **described(list[Position], Positions))
+def commit_offsets(request: Request, found: Found) -> Response:
+    """Each offset is that of the last handled record. Without offsets, all delivered records are committed."""
+    given = body_of(request, Positions).offsets
+    _existing(request, given or ())
+    offsets = [confluent_kafka.TopicPartition(*one.place, one.offset + 1, *filter(None, [one.metadata])) for one in given or ()]
+    try:
+        with found.member() as member:
+            member.commit(offsets := list(member.positions()) if given is None else offsets)
+    except AdminError as error:
+        if error.code in NOT_A_MEMBER:
+            raise Rejected(
+                Code.ILLEGAL_STATE, f"nothing was committed: the group rebalances, or has other members: {error}"
+            ) from None
+        raise
+    return respond(request, [Position(one.topic, one.partition, one.offset, one.metadata or "") for one in offsets])
+
+
+@router.get(f"{INSTANCE}/offsets", **described(Positions, Places))
+def show_offsets(request: Request, found: Found, group: str) -> Response:
+    """The committed offsets, from which the group continues. Without partitions, those of the assigned ones."""
+    wanted = body_of(request, Places).partitions
+    with found.member() as member:
+        places = member.assigned if wanted is None else [one.place for one in wanted]
+    commits = caller_of(request).admin.groups.commits([group])[group]
+    known = {place: commits[place] for place in places if place in commits}
+    offsets = [Position(*place, offset, text.removesuffix("\0")) for place, (offset, text) in known.items()]
+    return respond(request, Positions(offsets))  # confluent-kafka commits the metadata with the 0 that ends a string of C
+
+
+@router.post(f"{INSTANCE}/positions", **described(takes=Goals))
+def seek(request: Request, found: Found) -> None:
+    """To offsets, or to the first records that are not older than a time."""
+    body = body_of(request, Goals)
+    times = {one.place: max(0, round(1000 * one.timestamp.timestamp())) for one in body.timestamps or ()}
+    _seek(request, found, {one.place: one.offset for one in body.offsets or ()}, times)
+
+
+@router.post(f"{INSTANCE}/positions/{{edge}}", **described(takes=Places))
+def seek_to_edge(request: Request, found: Found, edge: Literal["beginning", "end"]) -> None:
+    """Without partitions, all assigned ones."""
+    wanted = [one.place for one in body_of(request, Places).partitions or ()]
+    found.await_group()
+    with found.member() as member:
+        places = wanted or member.assigned
+    _seek(request, found, {}, dict.fromkeys(places, EARLIEST if edge == "beginning" else LATEST))
+
+
+def _seek(request: Request, found: Instance, offsets: dict[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
+    found.await_group()
+    with found.member() as member:
+        member.check_assigned([*offsets, *times])
+    topics, committed = caller_of(request).admin.topics, found.wishes.settings["isolation.level"] == "read_committed"
+    ends = topics.offsets(times, LATEST, committed=committed) if times else {}
+    for time_ms in set(times.values()):
+        at = topics.offsets([place for place in times if times[place] == time_ms], time_ms, committed=committed)
+        offsets |= {place: (ends[place] or 0) if offset is None else offset for place, offset in at.items()}
+    with found.member() as member:
+        member.seek(offsets)
+
+
+def _existing(request: Request, wanted: Iterable[Place]) -> list[TopicPartition]:
+    topics = {name: caller_of(request).topic(name) for name in {one.topic for one in wanted}}
+    return [place_in(topics[one.topic], one.partition) for one in wanted]
+
+
+def _seconds(timeout_ms: int | None, default_s: float) -> float:
+    return default_s if timeout_ms is None or timeout_ms < 0 else min(timeout_ms, TIMEOUT_MAX_MS) / 1000

@@ -1,0 +1,148 @@
+"""Produce as in REST Proxy v2. All records of a request are checked and encoded before the first is sent."""
+
+from collections.abc import Callable, Sequence
+from typing import Annotated, Any, Generic, TypeVar
+
+import msgspec
+from anyio import to_thread
+from fastapi import APIRouter, Request, Response
+
+from quorumlog.admin import AdminError
+from quorumlog.web.gateway.failures import Code, Rejected
+from quorumlog.web.gateway.formats import Header, as_key
+from quorumlog.web.gateway.producing import Outcome, Outgoing
+from quorumlog.web.gateway.schemas import TYPES, Codec, Schemas
+
+from .common import Number, Strict, body_of, caller_of, content_of, described, format_of, negotiate, respond, target_of, type_of
+
+router = APIRouter(tags=["Produce"])
+Item = TypeVar("Item")
+RECORDS_MAX = 10_000
+NULL = msgspec.Raw(b"null")
+
+
+class Placed(Strict, kw_only=True):
+    partition: Number | None = None
+    headers: Sequence[Header] | None = None
+
+
+class BinaryRecord(Placed):
+    """A value of null is a tombstone."""
+
+    key: bytes | None = None
+    value: bytes | None = None
+
+
+class JsonRecord(Placed):
+    """A value of null is a tombstone."""
+
+    key: msgspec.Raw = msgspec.field(default_factory=lambda: NULL)
+    value: msgspec.Raw = msgspec.field(default_factory=lambda: NULL)
+
+
+class Batch(Strict, Generic[Item]):
+    """A schema is registered in the subject TOPIC-key or TOPIC-value. An id must be of a version there."""
+
+    records: Annotated[list[Item], msgspec.Meta(min_length=1, max_length=RECORDS_MAX)]
+    key_schema: str | None = None
+    key_schema_id: Number | None = None
+    value_schema: str | None = None
+    value_schema_id: Number | None = None
+
+
+class Receipt(msgspec.Struct):
+    """With the `error_code` 50003, the record can be sent again, but it may have been stored."""
+
+    partition: int | None
+    offset: int | None
+    error_code: int | None = None
+    error: str | None = None
+
+
+class Produced(msgspec.Struct):
+    """One receipt for each record. The status is 200 also if records have failed, except for lack of a permission."""
+
+    offsets: list[Receipt]
+    key_schema_id: int | None
+    value_schema_id: int | None
+
+
+BODIES = content_of(Batch[BinaryRecord], [type_of("binary")]) | content_of(Batch[JsonRecord], [*map(type_of, ["json", *TYPES])])
+
+
+@router.post("/topics/{topic}", **described(Produced, BODIES))
+async def produce_to_topic(request: Request, topic: str) -> Response:
+    return await _produce(request, topic, None)
+
+
+@router.post("/topics/{topic}/partitions/{partition}", **described(Produced, BODIES))
+async def produce_to_partition(request: Request, topic: str, partition: int) -> Response:
+    return await _produce(request, topic, partition)
+
+
+async def _produce(request: Request, topic: str, partition: int | None) -> Response:
+    await negotiate(request)
+    caller, form = caller_of(request), format_of(request)
+    batch: Batch[Any] = body_of(request, Batch[BinaryRecord]) if form == "binary" else body_of(request, Batch[JsonRecord])
+    named = {one for one in {partition, *(record.partition for record in batch.records)} if one is not None}
+    target = await target_of(caller, topic, named)
+    if partition is not None and len(named) > 1:
+        raise Rejected(422, f"a record names another partition than {partition}")
+    if form in TYPES:
+        keys, values, ids = await to_thread.run_sync(_with_schemas, caller.schemas, topic, TYPES[form], batch)
+    elif form == "json":
+        keys, values, ids = _encoded(batch, "key", as_key), _encoded(batch, "value", bytes), (None, None)
+    else:
+        keys, values, ids = [one.key for one in batch.records], [one.value for one in batch.records], (None, None)
+    records: list[Outgoing] = [
+        (key, value, one.partition if partition is None else partition, _headers(one.headers) if one.headers else None)
+        for key, value, one in zip(keys, values, batch.records, strict=True)
+    ]
+    outcomes = await caller.producers.send(target, records)
+    if all(isinstance(one, AdminError) and one.is_not_permitted for one in outcomes):
+        raise Rejected(Code.NOT_PERMITTED, f"topic {topic!r}: {outcomes[0]}")
+    return respond(request, Produced([*map(_receipt, outcomes)], *ids))
+
+
+Contents = list[bytes | None]
+
+
+def _with_schemas(schemas: Schemas, topic: str, kind: str, batch: Batch[Any]) -> tuple[Contents, Contents, tuple[Any, Any]]:
+    for part, code in (("key", Code.NO_KEY_SCHEMA), ("value", Code.NO_VALUE_SCHEMA)):
+        is_named = getattr(batch, f"{part}_schema") is not None or getattr(batch, f"{part}_schema_id") is not None
+        if not is_named and any(getattr(one, part) != NULL for one in batch.records):
+            raise Rejected(code, f"the request has {part}s, but neither {part}_schema nor {part}_schema_id")
+    key = _codec(schemas, f"{topic}-key", kind, batch.key_schema, batch.key_schema_id)
+    value = _codec(schemas, f"{topic}-value", kind, batch.value_schema, batch.value_schema_id)
+    keys = _encoded(batch, "key", key.encode if key else bytes)
+    return keys, _encoded(batch, "value", value.encode if value else bytes), (key and key.id, value and value.id)
+
+
+def _codec(schemas: Schemas, subject: str, kind: str, text: str | None, schema_id: int | None) -> Codec | None:
+    if schema_id is not None:
+        return schemas.named(subject, schema_id)
+    return None if text is None else schemas.registered(subject, kind, text)
+
+
+def _encoded(batch: Batch[Any], part: str, encode: Callable[[bytes], bytes]) -> Contents:
+    made: Contents = []
+    try:
+        for record in batch.records:
+            text = getattr(record, part)
+            made.append(None if text == NULL else encode(bytes(text)))
+    except ValueError as error:
+        raise Rejected(Code.NOT_CONVERTED, f"records[{len(made)}].{part} {error}; no record was sent") from error
+    return made
+
+
+def _headers(headers: Sequence[Header]) -> list[tuple[str, Any]]:
+    if any("\0" in one.key for one in headers):
+        raise Rejected(422, "the key of a header has the character 0")
+    return [(one.key, one.value) for one in headers]
+
+
+def _receipt(outcome: Outcome) -> Receipt:
+    if not isinstance(outcome, AdminError):
+        return Receipt(outcome.partition(), outcome.offset())
+    code = Code.NOT_PERMITTED if outcome.is_not_permitted else Code.RETRIABLE if outcome.is_retriable else Code.REFUSED
+    return Receipt(None, None, code, str(outcome))

@@ -1,0 +1,185 @@
+"""Read by offset: a page of one partition, or server-sent events. The client keeps its position, so any gateway can respond."""
+
+import re
+import time
+from collections.abc import Iterator, Mapping
+from typing import Annotated
+
+import msgspec
+from confluent_kafka import Message
+from fastapi import APIRouter, Depends, Header, Query, Request, Response
+from starlette.responses import StreamingResponse
+
+from quorumlog.admin import AdminError, TopicPartition
+from quorumlog.admin.metadata import Topic
+from quorumlog.admin.records.positions import ENDLESS, Exactly, Span, goal, spans
+from quorumlog.admin.records.reading import Reader, frugal
+from quorumlog.web.gateway.callers import CLIENT_ID, TIMEOUT_S, Caller, place_in
+from quorumlog.web.gateway.failures import Code, Rejected, rejection
+from quorumlog.web.gateway.formats import RESPONSE_BYTES_MAX, Format, Record, shown, size_of
+
+from .common import JSON, caller_of, described, respond
+from .consumers import TIMEOUT_MAX_MS
+
+router = APIRouter(tags=["Without state"])
+EVENTS = "text/event-stream"
+COUNT_MAX = 10_000
+PARTITIONS_MAX = 100  # of a stream: each event has all their offsets
+HEARTBEAT_S = 10.0
+EVENT_ID = re.compile(r"[0-9]{1,9}:[0-9]{1,18}(,[0-9]{1,9}:[0-9]{1,18})*")
+SETTINGS = {"client.id": CLIENT_ID, "auto.offset.reset": "error", "fetch.wait.max.ms": 100}
+
+Start = Annotated[str, Query(description="An offset, earliest, latest, -N from the end, an age like 2h, or a time in ISO 8601")]
+Form = Annotated[Format, Query(alias="format")]
+Batches = Iterator[list[Message]]
+
+
+class Page(msgspec.Struct):
+    """The next request continues at `next_offset`."""
+
+    records: list[Record]
+    next_offset: int
+
+
+def _reader(request: Request) -> Iterator[Reader]:
+    """It is closed after the response, however that ends."""
+    caller = caller_of(request)
+    caller.reads.take(caller.user)
+    try:
+        with Reader(caller.admin.servers, frugal(caller.admin.servers) | SETTINGS) as reader:
+            yield reader
+    finally:
+        caller.reads.release(caller.user)
+
+
+Reading = Annotated[Reader, Depends(_reader)]
+
+
+@router.get("/topics/{topic}/partitions/{partition}/records", **described(Page, as_types=[JSON]))
+def read_page(
+    request: Request,
+    reader: Reading,
+    topic: str,
+    partition: int,
+    offset: Start = "earliest",
+    form: Form = "binary",
+    count: Annotated[int, Query(ge=1, le=COUNT_MAX)] = 100,
+    timeout: Annotated[int, Query(ge=0, le=TIMEOUT_MAX_MS, description="Milliseconds to wait at the end of the log")] = 0,
+) -> Response:
+    """Committed records. A page ends before a record that does not have the format; the next request then fails."""
+    caller, deadline_s = caller_of(request), time.monotonic() + timeout / 1000
+    place = place_in(caller.topic(topic), partition)
+    page = Page([], (span := _spans(caller, {place: offset})[place]).start)
+    if span.count:
+        _fill(page, caller, reader.batches({place: span}, TIMEOUT_S), form, count, span.end)
+    if not page.records and timeout:
+        _fill(page, caller, _first_batch(caller, reader, {place: Span(page.next_offset, ENDLESS)}, deadline_s), form, count, 0)
+    return respond(request, page, JSON)
+
+
+def _first_batch(caller: Caller, reader: Reader, wanted: Mapping[TopicPartition, Span], deadline_s: float) -> Batches:
+    for batch in reader.batches(wanted, None):
+        caller.verify()
+        if batch or time.monotonic() >= deadline_s:
+            yield batch
+            return
+
+
+def _fill(page: Page, caller: Caller, batches: Batches, form: Format, count: int, end: int) -> None:
+    """If all batches fit, the page continues at `end`: markers and compaction leave offsets without a record."""
+    size = 0
+    for message in (one for batch in batches for one in batch):
+        try:
+            page.records.append(record := shown(message, form, caller.schemas))
+        except Rejected:
+            if page.records:
+                return
+            raise
+        page.next_offset, size = record.offset + 1, size + size_of(message)
+        if len(page.records) >= count or size >= RESPONSE_BYTES_MAX:
+            return
+    page.next_offset = max(page.next_offset, end)
+
+
+@router.get("/topics/{topic}/events", **described(str, as_types=[EVENTS]))
+def stream_events(
+    request: Request,
+    reader: Reading,
+    topic: str,
+    partition: Annotated[list[int] | None, Query(description="By default all")] = None,
+    offset: Start = "latest",
+    form: Form = "binary",
+    last_event_id: Annotated[str, Header(description="Continue behind this event, whatever `offset` is")] = "",
+) -> Response:
+    """The data of each event is a Record. After an error, the last event has the type `failure`."""
+    caller = caller_of(request)
+    found = caller.topic(topic)
+    places = [place_in(found, one) for one in partition] if partition else found.places()
+    if len(places) > PARTITIONS_MAX:
+        raise Rejected(400, f"a stream has at most {PARTITIONS_MAX} partitions, not {len(places)}: choose some with partition")
+    starts = _resumed(last_event_id, places) if last_event_id else dict.fromkeys(places, offset)
+    wanted = {place: Span(span.start, ENDLESS) for place, span in _spans(caller, starts).items()}
+    chunks = _until_failure(_events(caller, found, reader.batches(wanted, None), wanted, form))
+    return StreamingResponse(chunks, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})
+
+
+def _resumed(event_id: str, places: list[TopicPartition]) -> dict[TopicPartition, str]:
+    """A partition that the id lacks was added since, and is read from its start."""
+    if not EVENT_ID.fullmatch(event_id):
+        raise Rejected(400, "Last-Event-ID is no id of this gateway's events, such as 0:17,1:4")
+    offsets = {int(number): offset for number, offset in (one.split(":") for one in event_id.split(","))}
+    return {place: offsets.get(place.partition, "earliest") for place in places}
+
+
+def _events(
+    caller: Caller, topic: Topic, batches: Batches, wanted: Mapping[TopicPartition, Span], form: Format
+) -> Iterator[bytes]:
+    """It ends if the topic gets partitions, so that the client reconnects. Empty chunks let the server notice a disconnect."""
+    offsets = {place.partition: b"%d:%d" % (place.partition, wanted[place].start) for place in sorted(wanted)}
+    yield b"id: %s\n\n" % b",".join(offsets.values())  # a client that reconnects before the first record misses none
+    checked_s = time.monotonic()
+    for batch in batches:
+        caller.verify()
+        chunk = bytearray()
+        try:
+            for message in batch:
+                record = shown(message, form, caller.schemas)
+                offsets[record.partition] = b"%d:%d" % (record.partition, record.offset + 1)
+                chunk += b"id: %s\ndata: %s\n\n" % (b",".join(offsets.values()), msgspec.json.encode(record))
+        except (Rejected, AdminError):
+            yield bytes(chunk)
+            raise
+        yield bytes(chunk)
+        if time.monotonic() - checked_s > HEARTBEAT_S:
+            now, checked_s = caller.topic(topic.name), time.monotonic()
+            if now.id != topic.id:
+                raise Rejected(Code.NO_TOPIC, f"topic {topic.name!r} was deleted, and created again")
+            if len(now.partitions) != len(topic.partitions):
+                return
+            yield b":\n\n"
+
+
+def _until_failure(chunks: Iterator[bytes]) -> Iterator[bytes]:
+    try:
+        yield from chunks
+    except (Rejected, AdminError) as error:
+        yield b"event: failure\ndata: %s\n\n" % msgspec.json.encode(rejection(error).failure)
+
+
+def _spans(caller: Caller, starts: Mapping[TopicPartition, str]) -> dict[TopicPartition, Span]:
+    """From each start to the last stable offset. An offset outside the log is refused: the client would miss records."""
+    goals = {place: goal(text) for place, text in starts.items()}
+    exact = {place: one.offset for place, one in goals.items() if isinstance(one, Exactly)}
+    for place, log in (caller.admin.topics.watermarks(exact) if exact else {}).items():
+        if not log.start <= exact[place] <= log.end:
+            raise Rejected(
+                Code.OUT_OF_RANGE, f"{place} begins at offset {log.start} and ends at {log.end}; not at {exact[place]}"
+            )
+    found = (
+        {place: Span(exact[place], max(exact[place], log.end)) for place, log in spans(caller.admin, exact).items()}
+        if exact
+        else {}
+    )
+    for one in {goals[place] for place in goals.keys() - exact.keys()}:
+        found |= spans(caller.admin, [place for place in goals if goals[place] == one], one)
+    return found

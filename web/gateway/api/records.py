@@ -1,0 +1,87 @@
+"""Produce the body of a request as one record: any bytes, or a CloudEvent."""
+
+from typing import Annotated
+from urllib.parse import parse_qsl
+
+import msgspec
+from fastapi import APIRouter, Header, Query, Request, Response
+
+from quorumlog.admin import AdminError
+from quorumlog.admin.records.partitioners import MURMUR2
+from quorumlog.web.gateway.events import STRUCTURED, read_event, unquoted
+from quorumlog.web.gateway.failures import Code, Rejected
+from quorumlog.web.gateway.producing import Target
+
+from .common import JSON, caller_of, described, media_type_of, respond, target_of
+
+router = APIRouter(tags=["Without state"])
+EVENT_ID, WINDOW = "event-id", "quorumlog.dedup.window.ms"
+KEY_LENGTH_MAX = 255
+BODIES = {
+    "application/octet-stream": {"schema": {"type": "string", "format": "binary"}},
+    STRUCTURED: {"schema": {"type": "object"}},
+}
+
+
+class Stored(msgspec.Struct):
+    """For a duplicate, the place of its original."""
+
+    topic: str
+    partition: int
+    offset: int
+
+
+@router.post("/topics/{topic}/records", **described(Stored, BODIES, as_types=[JSON]))
+async def produce_body(
+    request: Request,
+    topic: str,
+    key: str | None = None,
+    partition: int | None = None,
+    header: Annotated[list[str] | None, Query(description="NAME=VALUE, a header of the record")] = None,
+    idempotency_key: Annotated[str | None, Header(description="The topic drops a second record with it")] = None,
+) -> Response:
+    """The body is the value, and Content-Type becomes the header `content-type`. The headers `ce-*` make it a CloudEvent."""
+    caller, body = caller_of(request), bytes(request.state.body)
+    event_key, headers = read_event(media_type_of(request), request.headers, body)
+    if "content-type" in request.headers:
+        headers.append(("content-type", request.headers["content-type"].encode("latin-1")))
+    headers += map(_header, header or ())
+    record_key = event_key if key is None else _key(request, key)
+    target = await target_of(caller, topic, () if partition is None else [partition])
+    if idempotency_key is not None:
+        headers.append((EVENT_ID, event_id := _event_id(idempotency_key, target)))
+        if partition is None:  # each partition has its own event ids
+            partition = MURMUR2.partition(event_id if record_key is None else record_key, len(target.topic.partitions))
+    has_id = any(name == EVENT_ID for name, _ in headers)
+    (outcome,) = await caller.producers.send(target, [(record_key, body, partition, [*headers])], is_alone=has_id)
+    if isinstance(outcome, AdminError):
+        raise outcome
+    return respond(request, Stored(topic, outcome.partition() or 0, outcome.offset() or 0), JSON)
+
+
+def _key(request: Request, key: str) -> bytes:
+    """The framework has replaced bytes that are not UTF-8."""
+    query: str = request.scope["query_string"].decode("latin-1")
+    pairs = parse_qsl(query, keep_blank_values=True, encoding="latin-1")
+    return dict(pairs).get("key", key).encode("latin-1")
+
+
+def _header(text: str) -> tuple[str, bytes]:
+    name, sign, value = text.partition("=")
+    if not name or not sign or "\0" in name:
+        raise Rejected(400, f"header is {text!r}; expected NAME=VALUE")
+    return name, value.encode()
+
+
+def _event_id(given: str, target: Target) -> bytes:
+    event_id, name = unquoted(given).encode("latin-1"), target.topic.name
+    if not 0 < len(event_id) <= KEY_LENGTH_MAX:
+        raise Rejected(400, f"Idempotency-Key has {len(event_id)} bytes; allowed are 1 to {KEY_LENGTH_MAX}")
+    if target.settings is None:
+        reason = "the gateway must know whether it drops duplicates"
+        raise Rejected(Code.NOT_PERMITTED, f"Idempotency-Key needs the permission DescribeConfigs for topic {name!r}: {reason}")
+    if int(target.settings.get(WINDOW, 0)) <= 0:
+        raise Rejected(
+            Code.NO_DEDUPLICATION, f"topic {name!r} does not drop duplicates: set {WINDOW}, or send no Idempotency-Key"
+        )
+    return event_id

@@ -1,0 +1,87 @@
+"""The metadata of REST Proxy v2."""
+
+import msgspec
+from fastapi import APIRouter, Request, Response
+
+from quorumlog.admin import metadata
+from quorumlog.web.gateway.callers import place_in
+
+from .common import NEGOTIATED, caller_of, described, respond
+
+router = APIRouter(tags=["Metadata"], dependencies=NEGOTIATED)
+
+
+class Brokers(msgspec.Struct):
+    brokers: list[int]
+
+
+class Replica(msgspec.Struct):
+    broker: int
+    leader: bool
+    in_sync: bool
+
+
+class Partition(msgspec.Struct):
+    """`leader` is -1 if there is none."""
+
+    partition: int
+    leader: int
+    replicas: list[Replica]
+
+
+class Topic(msgspec.Struct):
+    """`configs` is empty if the caller may not describe them."""
+
+    name: str
+    configs: dict[str, str]
+    partitions: list[Partition]
+
+
+class Offsets(msgspec.Struct):
+    beginning_offset: int
+    end_offset: int
+
+
+@router.get("/", **described(dict[str, str]))
+def check_login(request: Request) -> Response:
+    return respond(request, {})
+
+
+@router.get("/brokers", **described(Brokers))
+def list_brokers(request: Request) -> Response:
+    return respond(request, Brokers(list(caller_of(request).admin.metadata(()).brokers)))
+
+
+@router.get("/topics", **described(list[str]))
+def list_topics(request: Request) -> Response:
+    return respond(request, [name for name, one in caller_of(request).admin.topics.all().items() if not one.is_internal])
+
+
+@router.get("/topics/{topic}", **described(Topic))
+def describe_topic(request: Request, topic: str) -> Response:
+    caller = caller_of(request)
+    target = caller.producers.target(caller.topic(topic))
+    return respond(request, Topic(topic, target.settings or {}, [*map(_partition, target.topic.partitions)]))
+
+
+@router.get("/topics/{topic}/partitions", **described(list[Partition]))
+def list_partitions(request: Request, topic: str) -> Response:
+    return respond(request, [*map(_partition, caller_of(request).topic(topic).partitions)])
+
+
+@router.get("/topics/{topic}/partitions/{partition}", **described(Partition))
+def describe_partition(request: Request, topic: str, partition: int) -> Response:
+    found = caller_of(request).topic(topic)
+    return respond(request, _partition(found.partitions[place_in(found, partition).partition]))
+
+
+@router.get("/topics/{topic}/partitions/{partition}/offsets", **described(Offsets))
+def describe_offsets(request: Request, topic: str, partition: int) -> Response:
+    caller = caller_of(request)
+    place = place_in(caller.topic(topic), partition)
+    return respond(request, Offsets(*caller.admin.topics.watermarks([place])[place]))
+
+
+def _partition(one: metadata.Partition) -> Partition:
+    replicas = [Replica(node, node == one.leader, node in one.in_sync) for node in one.replicas]
+    return Partition(one.number, -1 if one.leader is None else one.leader, replicas)

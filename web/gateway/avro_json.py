@@ -1,0 +1,167 @@
+"""Avro's own encoding as JSON, which REST proxies use.
+
+A union names its branch: {"string": "a"}; a value without the name takes the first branch that fits. Bytes are texts in Latin-1.
+A logical type is the type beneath it, so nothing is rounded. A decimal can also be given as a number.
+"""
+
+import io
+import json
+import math
+from collections.abc import Mapping
+from decimal import Decimal
+from fractions import Fraction
+from typing import Any
+
+import fastavro
+
+from quorumlog.admin.schemas.avro_parsed import ParsedAvro
+from quorumlog.admin.schemas.avro_values import BITS, KINDS
+
+NOT_FINITE = {"NaN": math.nan, "Infinity": math.inf, "-Infinity": -math.inf}
+EXPONENT_MAX = 1_000
+SHOWN_MAX = 60
+
+
+class AvroJson:
+    """For one schema. Both methods raise ValueError, and other errors of fastavro."""
+
+    def __init__(self, text: str, used: Mapping[str, str]) -> None:
+        self._parsed = ParsedAvro(_without_logical_types(text), {name: _without_logical_types(one) for name, one in used.items()})
+        self._type = self._parsed.schema["fields"][0]["type"]
+
+    def encode(self, text: bytes) -> bytes:
+        value = self._native(json.loads(text, parse_float=Decimal), self._type)
+        if self._parsed.is_bytes:
+            return bytes(value)
+        fastavro.schemaless_writer(made := io.BytesIO(), self._parsed.schema, {"value": value})
+        return made.getvalue()
+
+    def decode(self, data: bytes) -> Any:
+        source = io.BytesIO(self._parsed.readable(data))
+        found: Any = fastavro.schemaless_reader(source, self._parsed.schema, None, return_named_type=True)
+        if source.read(1):
+            raise ValueError("it is longer than its schema says")
+        return self._spelled(found["value"], self._type)
+
+    def _defined(self, schema: Any) -> dict[str, Any]:
+        found: dict[str, Any] = self._parsed.names.get(schema, {"type": schema}) if isinstance(schema, str) else schema
+        return found
+
+    def _name(self, branch: Any) -> str:
+        defined = self._defined(branch)
+        return str(defined["name"] if defined["type"] in ("record", "error", "enum", "fixed") else defined["type"])
+
+    def _native(self, value: Any, schema: Any) -> Any:
+        if isinstance(schema, list):
+            return self._branch(value, schema)
+        schema = self._defined(schema)
+        match schema["type"], value:
+            case ("null", None) | ("boolean", bool()) | ("string", str()):
+                return value
+            case _, bool():
+                pass
+            case "int" | "long", int() | Decimal():
+                if -(limit := 1 << BITS[schema["type"]]) <= value < limit and value == int(value):
+                    return int(value)
+            case "float" | "double", int() | float() | Decimal():
+                if math.isfinite(number := float(value)):
+                    return number
+            case "float" | "double", str() if value in NOT_FINITE:
+                return NOT_FINITE[value]
+            case "enum", str() if value in schema["symbols"]:
+                return value
+            case "bytes" | "fixed", str():
+                return _bytes(value, schema)
+            case "bytes" | "fixed", int() | Decimal() if "precision" in schema:
+                return _decimal(Decimal(value), schema)
+            case "array", list():
+                return [self._native(one, schema["items"]) for one in value]
+            case "map", dict():
+                return {name: self._native(one, schema["values"]) for name, one in value.items()}
+            case "record" | "error", dict():
+                return self._record(value, schema)
+        raise ValueError(f"{_shown(value)} is no {self._name(schema)}")
+
+    def _record(self, value: dict[str, Any], schema: dict[str, Any]) -> dict[str, Any]:
+        if unknown := value.keys() - {field["name"] for field in schema["fields"]}:
+            raise ValueError(f"{schema['name']} has no field {min(unknown)!r}")
+        made = {}
+        for field in schema["fields"]:
+            if (name := field["name"]) not in value and "default" not in field:
+                raise ValueError(f"the field {name!r} is missing")
+            try:
+                made[name] = self._native(value[name] if name in value else field["default"], field["type"])
+            except ValueError as error:
+                raise ValueError(f"{name}: {error}") from None
+        return made
+
+    def _branch(self, value: Any, branches: list[Any]) -> tuple[str, Any]:
+        named = {self._name(one): one for one in branches}
+        if isinstance(value, dict) and len(value) == 1 and (name := next(iter(value))) in named:
+            return name, self._native(value[name], named[name])
+        problem = f"{_shown(value)} is none of {', '.join(named)}"
+        for name, branch in named.items():
+            try:
+                return name, self._native(value, branch)
+            except ValueError as error:
+                problem = str(error) if name != "null" and len(named.keys() - {"null"}) == 1 else problem
+        raise ValueError(problem)
+
+    def _spelled(self, value: Any, schema: Any) -> Any:
+        if value is None:
+            return None
+        if isinstance(schema, list):
+            name, value = value if isinstance(value, tuple) else (self._kind_in(value, schema), value)
+            return {name: self._spelled(value, next(one for one in schema if self._name(one) == name))}
+        schema = self._defined(schema)
+        match value:
+            case bytes():
+                return value.decode("latin-1")
+            case float() if not math.isfinite(value):
+                return json.dumps(value)
+            case list():
+                return [self._spelled(one, schema["items"]) for one in value]
+            case dict() if schema["type"] == "map":
+                return {name: self._spelled(one, schema["values"]) for name, one in value.items()}
+            case dict():
+                return {field["name"]: self._spelled(value[field["name"]], field["type"]) for field in schema["fields"]}
+        return value
+
+    def _kind_in(self, value: Any, branches: list[Any]) -> str:
+        """fastavro names only the branches that have a name. Of int and long, or float and double, the wider one is chosen."""
+        names = {self._name(one) for one in branches}
+        kinds = {name: KINDS[name] for name in ("boolean", "long", "int", "double", "float", "string", "array", "map")}
+        return next((name for name, kind in kinds.items() if name in names and isinstance(value, kind)), "bytes")
+
+
+def _without_logical_types(text: str) -> str:
+    def plain(found: dict[str, Any]) -> dict[str, Any]:
+        if isinstance(found.get("type"), str) and found.pop("logicalType", None) != "decimal":
+            found.pop("precision", None)  # it remains the sign of a decimal
+        return found
+
+    return json.dumps(json.loads(text, object_hook=plain))
+
+
+def _bytes(text: str, schema: dict[str, Any]) -> bytes:
+    made = text.encode("latin-1")
+    if len(made) != schema.get("size", len(made)):
+        raise ValueError(f"{_shown(text)} has {len(made)} bytes, not {schema['size']}")
+    if "precision" in schema and abs(int.from_bytes(made, signed=True)) >= 10 ** min(schema["precision"], 3 * len(made) + 1):
+        raise ValueError(f"the bytes {_shown(text)} are a decimal with too many digits; write a number without quotation marks")
+    return made
+
+
+def _decimal(number: Decimal, schema: dict[str, Any]) -> bytes:
+    precision, scale = schema["precision"], schema.get("scale", 0)
+    if max(abs(number.adjusted()), scale) < EXPONENT_MAX:
+        unscaled = Fraction(number) * 10**scale
+        if unscaled.denominator == 1 and len(str(abs(unscaled))) <= precision:
+            return int(unscaled).to_bytes(schema.get("size", int(unscaled).bit_length() // 8 + 1), signed=True)
+    raise ValueError(f"{_shown(number)} is no decimal with {precision} digits, {scale} of them after the point")
+
+
+def _shown(value: Any) -> str:
+    if isinstance(value, dict | list):
+        return "an object" if isinstance(value, dict) else "an array"
+    return (str(value) if isinstance(value, Decimal) else json.dumps(value))[:SHOWN_MAX]

@@ -1,0 +1,186 @@
+"""The users of the gateway. Each login has clients and caches of its own, so the cluster decides what it may do."""
+
+import contextlib
+import re
+import threading
+import time
+from collections.abc import AsyncIterator, Iterator
+from dataclasses import dataclass, field
+
+from anyio import to_thread
+
+from quorumlog.admin import Admin, AdminError, NotFound, Servers, TopicPartition
+from quorumlog.admin.metadata import Topic
+from quorumlog.web.cluster import refusal_of_login
+from quorumlog.web.recent import Recent
+from quorumlog.web.settings import Listening
+
+from .failures import Code, Rejected
+from .instances import Instances
+from .places import Places
+from .producing import Producers
+from .schemas import Schemas
+
+CLIENT_ID = "quorumlog-gateway"
+TIMEOUT_S = 10.0
+CALLERS_MAX = 100
+IDLE_S = 300.0
+VERIFIED_S = 10.0
+LOGINS_AT_ONCE_MAX = 4
+INSTANCES_MAX, INSTANCES_OF_USER_MAX = 200, 50
+READS_MAX, READS_OF_USER_MAX = 100, 25
+TOPIC_NAME = "[A-Za-z0-9._-]{1,249}"
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    user: str
+    password: str = field(repr=False)
+
+
+class Caller:
+    """One login; or everybody, if the cluster has no logins. Owned by `Callers`."""
+
+    def __init__(self, servers: Servers, instances: Places, reads: Places) -> None:
+        self.user = servers.security.user if servers.security.uses_sasl else None
+        self.admin = _admin(servers)
+        self.producers = Producers(self.admin)
+        self.schemas = Schemas(self.admin)
+        self.instances = Instances(self.admin, instances, self.user)
+        self.reads = reads
+        self.requests = 0  # in progress
+        self.used_s = time.monotonic()
+        self.is_ended = False
+        self._verified = Recent()
+
+    @property
+    def is_unused(self) -> bool:
+        return not self.requests and not self.instances
+
+    @property
+    def is_trusted(self) -> bool:
+        """Whether `verify` would return at once."""
+        return not self.is_ended and (self.user is None or bool(self._verified.peek("login", VERIFIED_S)))
+
+    def verify(self, max_age_s: float | None = None) -> None:
+        """Open connections outlive a password, so it is tried again now and then. Raises Rejected and AdminError."""
+        if self.user is not None:
+            self._verified("login", VERIFIED_S if max_age_s is None else max_age_s, self._log_in)
+        if self.is_ended:
+            raise Rejected(Code.RETRIABLE, "the gateway has closed the clients of this login; try again")
+
+    def _log_in(self) -> bool:
+        with _admin(self.admin.servers) as admin:
+            if (reason := refusal_of_login(admin)) is not None:
+                self.is_ended = True
+                raise Rejected(Code.LOGIN, reason)
+        return True
+
+    def topic(self, name: str) -> Topic:
+        if not re.fullmatch(TOPIC_NAME, name):
+            raise NotFound(f"{name!r} is no name of a topic")
+        return self.admin.topics.describe(name)
+
+    def close(self) -> None:
+        self.is_ended = True
+        self.instances.close()
+        self.producers.close()
+        self.admin.close()
+
+
+def place_in(topic: Topic, partition: int) -> TopicPartition:
+    try:
+        return topic.places([partition])[0]
+    except NotFound as error:
+        raise Rejected(Code.NO_PARTITION, str(error)) from None
+
+
+class Callers:
+    """Owned by the gateway. Passwords stay in its memory while they are in use."""
+
+    def __init__(self, settings: Listening) -> None:
+        self._settings = settings
+        self._instances = Places("consumer instances", INSTANCES_MAX, INSTANCES_OF_USER_MAX)
+        self._reads = Places("reads by offset and streams", READS_MAX, READS_OF_USER_MAX)
+        self._callers: dict[Login | None, Caller] = {}
+        self._ended: list[Caller] = []  # to be closed after their last request
+        self._lock = threading.Lock()
+        self._logins = threading.Semaphore(LOGINS_AT_ONCE_MAX)
+
+    @contextlib.asynccontextmanager
+    async def calling(self, login: Login | None) -> AsyncIterator[Caller]:
+        """For the time of one request. Raises Rejected and AdminError."""
+        if not self._settings.needs_login:
+            login = None
+        elif login is None:
+            raise Rejected(Code.LOGIN, "send your user and password for the cluster, as HTTP Basic authentication")
+        known = self._take(login)
+        caller = await to_thread.run_sync(self._admit, login) if known is None else known
+        try:
+            if not caller.is_trusted:
+                await to_thread.run_sync(caller.verify)
+            yield caller
+        finally:
+            with self._lock:
+                caller.requests -= 1
+                caller.used_s = time.monotonic()
+
+    def _take(self, login: Login | None, new: Caller | None = None) -> Caller | None:
+        with self._lock:
+            if login in self._callers and self._callers[login].is_ended:
+                self._ended.append(self._callers.pop(login))
+            if new is not None and login not in self._callers:
+                self._make_room()
+                self._callers[login] = new
+            if (caller := self._callers.get(login)) is not None:
+                caller.requests += 1
+            return caller
+
+    def _admit(self, login: Login | None) -> Caller:
+        """A login that the cluster refuses takes no place."""
+        servers = self._settings.servers if login is None else self._settings.servers_of(login.user, login.password)
+        with self._turn():
+            if (known := self._take(login)) is not None:
+                return known
+            new = Caller(servers, self._instances, self._reads)
+            new.verify()
+            for other in [one for key, one in self._callers.copy().items() if one.user == new.user and key != login]:
+                with contextlib.suppress(Rejected, AdminError):
+                    other.verify(max_age_s=0)  # with a former password, its instances must leave their groups
+            return self._take(login, new) or new
+
+    @contextlib.contextmanager
+    def _turn(self) -> Iterator[None]:
+        if not self._logins.acquire(timeout=TIMEOUT_S):
+            raise Rejected(429, "too many logins are in progress; try again")
+        try:
+            yield
+        finally:
+            self._logins.release()
+
+    def _make_room(self) -> None:
+        if len(self._callers) >= CALLERS_MAX:
+            unused = [login for login, one in self._callers.items() if one.is_unused]
+            if not unused:
+                raise Rejected(429, f"{CALLERS_MAX} users have requests or consumer instances; try again later")
+            self._ended.append(self._callers.pop(min(unused, key=lambda login: self._callers[login].used_s)))
+
+    def close_ended(self) -> None:
+        """Those that are idle, were displaced, or whose password is no longer valid."""
+        with self._lock:
+            for login, one in list(self._callers.items()):
+                if one.is_ended or (one.is_unused and time.monotonic() - one.used_s > IDLE_S):
+                    self._ended.append(self._callers.pop(login))
+            closing = [one for one in self._ended if not one.requests]
+            self._ended = [one for one in self._ended if one.requests]
+        for one in closing:
+            one.close()
+
+    def end_all(self) -> None:
+        """Polls and streams notice it within a second."""
+        for one in self._callers.copy().values():
+            one.is_ended = True
+
+
+def _admin(servers: Servers) -> Admin:
+    return Admin(servers, timeout_s=TIMEOUT_S, client_id=CLIENT_ID)

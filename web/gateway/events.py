@@ -1,0 +1,80 @@
+"""CloudEvents 1.0, from the binding for HTTP to that for Kafka. The body, and so the mode, stays as it is."""
+
+import datetime
+import re
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import unquote
+
+import msgspec
+from starlette.datastructures import Headers
+
+from .failures import Rejected
+from .formats import compact
+
+STRUCTURED = "application/cloudevents+json"
+REQUIRED = ("specversion", "id", "source", "type")
+VERSIONS = ("1.0", "0.3")
+TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
+
+
+def read_event(media_type: str, headers: Headers, body: bytes) -> tuple[bytes | None, list[tuple[str, bytes]]]:
+    """The key that `partitionkey` names, and the headers of the record. Nothing if the request is no event."""
+    if media_type == STRUCTURED:
+        attributes, kept = _structured(body), {}
+    elif media_type.startswith("application/cloudevents"):
+        raise Rejected(415, f"{media_type} is not supported: send one event in each request, as {STRUCTURED} or in binary mode")
+    elif not (attributes := (kept := _binary(headers))):
+        return None, []
+    _check(attributes)
+    key = attributes.get("partitionkey")
+    return None if key is None else str(key).encode(), [(f"ce_{name}", value.encode()) for name, value in kept.items()]
+
+
+def _structured(body: bytes) -> dict[str, Any]:
+    try:
+        members = msgspec.json.decode(compact(body), type=dict[str, msgspec.Raw])
+        attributes = {name: msgspec.json.decode(one) for name, one in members.items() if name not in ("data", "data_base64")}
+    except (ValueError, msgspec.DecodeError) as error:
+        raise Rejected(400, f"the CloudEvent is no object of JSON: {error}") from None
+    return {name: value for name, value in attributes.items() if value is not None}
+
+
+def _binary(headers: Headers) -> dict[str, Any]:
+    found = {}
+    for name, value in headers.items():
+        if name.startswith("ce-"):
+            if name[3:] in found:
+                raise Rejected(400, f"the header {name} occurs twice")
+            try:
+                found[name[3:]] = unquote(unquoted(value.encode("latin-1").decode()), errors="strict")
+            except UnicodeError:
+                raise Rejected(400, f"the header {name} is not UTF-8") from None
+    return found
+
+
+def unquoted(value: str) -> str:
+    """The value of a header can be a quoted string."""
+    return re.sub(r"\\(.)", r"\1", value[1:-1]) if re.fullmatch(r'"([^"\\]|\\.)*"', value) else value
+
+
+def _check(attributes: Mapping[str, Any]) -> None:
+    for name in REQUIRED:
+        if not isinstance(attributes.get(name), str) or not attributes[name]:
+            raise Rejected(400, f"a CloudEvent needs the attribute {name}, as a text")
+    if attributes["specversion"] not in VERSIONS:
+        raise Rejected(400, f"specversion is {attributes['specversion']!r}; allowed are {' and '.join(VERSIONS)}")
+    for name, value in attributes.items():
+        if not re.fullmatch("[a-z0-9]+", name):
+            raise Rejected(400, f"the name of the attribute {name!r} may have only the characters a-z and 0-9")
+        if not isinstance(value, str | int):
+            raise Rejected(400, f"the attribute {name} must be a text, a whole number or a boolean")
+    if "time" in attributes and not _is_time(str(attributes["time"]).upper()):
+        raise Rejected(400, f"time is {attributes['time']!r}; expected a time like 2030-01-31T12:00:00Z")
+
+
+def _is_time(text: str) -> bool:
+    try:
+        return bool(TIME.fullmatch(text) and datetime.datetime.fromisoformat(text))
+    except ValueError:
+        return False

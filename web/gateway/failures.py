@@ -1,0 +1,88 @@
+"""The one form in which the gateway reports an error, with the codes of REST Proxy v2."""
+
+from collections.abc import Mapping
+from enum import IntEnum
+
+import msgspec
+from fastapi.exceptions import RequestValidationError
+from starlette.exceptions import HTTPException
+from starlette.responses import Response
+
+from quorumlog.admin import AdminError, ErrorCode, InvalidInput, NotFound, PartialFailure, Unsupported
+from quorumlog.admin.schemas.registry import Refusal
+
+MESSAGE_MAX = 2_000
+HEADERS = {401: {"WWW-Authenticate": 'Basic realm="quorumlog", charset="UTF-8"'}, 429: {"Retry-After": "1"}}
+
+
+class Code(IntEnum):
+    """The first three digits are the HTTP status. Other errors have their status as their code."""
+
+    LOGIN = 40101
+    NOT_PERMITTED = 40301
+    NO_TOPIC = 40401
+    NO_PARTITION = 40402
+    NO_INSTANCE = 40403
+    OTHER_FORMAT = 40601
+    REGISTRY = 40801
+    NAME_TAKEN = 40902
+    ILLEGAL_STATE = 40903
+    NO_DEDUPLICATION = 40910
+    OUT_OF_RANGE = 41601
+    NO_KEY_SCHEMA = 42201
+    NO_VALUE_SCHEMA = 42202
+    NOT_CONVERTED = 42203
+    INVALID_SETTING = 42204
+    INVALID_SCHEMA = 42205
+    REFUSED = 50002
+    RETRIABLE = 50003
+
+
+class Failure(msgspec.Struct):
+    """The body of each error."""
+
+    error_code: int
+    message: str
+
+
+class Rejected(Exception):
+    def __init__(self, code: int, message: str, headers: Mapping[str, str] | None = None) -> None:
+        super().__init__(message)
+        self.status = 503 if code == Code.RETRIABLE else int(str(code)[:3])
+        self.failure = Failure(code, message[:MESSAGE_MAX].encode(errors="backslashreplace").decode())
+        self._headers = headers or HEADERS.get(self.status)
+
+    def response(self) -> Response:
+        return Response(msgspec.json.encode(self.failure), self.status, self._headers, "application/json")
+
+
+def rejection(error: Exception) -> Rejected:
+    match error:
+        case Rejected():
+            return error
+        case AdminError():
+            return Rejected(_code(error), str(error))
+        case RequestValidationError():
+            first = error.errors()[0]
+            return Rejected(404 if first["loc"][0] == "path" else 400, f"{first['loc'][1]}: {first['msg']}")
+        case HTTPException():
+            return Rejected(error.status_code, str(error.detail), error.headers)
+    return Rejected(500, f"a bug in the gateway ({type(error).__name__}): its log has the details")
+
+
+def _code(error: AdminError) -> int:
+    if isinstance(error, PartialFailure):
+        return _code(next(iter(error.errors.values())))
+    if isinstance(error, Refusal):
+        return Code.NOT_PERMITTED if error.status in (401, 403) else Code.REGISTRY
+    if error.is_not_permitted:
+        return Code.NOT_PERMITTED
+    if isinstance(error, NotFound) or error.code is ErrorCode.unknown_topic_or_partition:
+        return Code.NO_TOPIC
+    if isinstance(error, InvalidInput) or error.code in (ErrorCode.invalid_record, ErrorCode.invalid_topic_exception):
+        return 422
+    if error.code in (ErrorCode.message_too_large, ErrorCode.record_list_too_large, ErrorCode.offset_metadata_too_large):
+        return 413
+    if isinstance(error, Unsupported):
+        return 501
+    return Code.RETRIABLE if error.is_retriable else Code.REFUSED

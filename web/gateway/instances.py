@@ -1,0 +1,179 @@
+"""Consumer instances of REST Proxy v2: their life, and the turns that requests take at their consumers."""
+
+import contextlib
+import logging
+import threading
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from quorumlog.admin import Admin, AdminError
+from quorumlog.admin.records import clients
+
+from .failures import Code, Rejected
+from .formats import Format
+from .member import Member
+from .places import Places
+
+IDLE_S = 300.0
+JOIN_S = 10.0  # a new group waits three seconds for further members
+TURN_S = 15.0
+TEND_S = 0.2
+FETCH_S = 0.05
+PATTERN_AGE_S = 5.0
+ONE_WAY = "an instance has either topics, or a pattern, or assigned partitions; delete its subscription first"
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class Wishes:
+    """A request for records waits `timeout_s` for `bytes_min`. `settings` are those of librdkafka."""
+
+    form: Format
+    timeout_s: float
+    bytes_min: int
+    settings: Mapping[str, Any]
+
+
+class Instance:
+    """Its thread tends the consumer, and closes it when the instance is deleted or idle."""
+
+    def __init__(self, admin: Admin, wishes: Wishes, on_closed: Callable[[], None]) -> None:
+        self.wishes = wishes
+        self._admin, self._on_closed = admin, on_closed
+        self._member = Member(admin.servers, wishes.settings)
+        self._matches: Callable[[str], object] | None = None  # the pattern of the subscription
+        self._used_s = self._matched_s = time.monotonic()
+        self._turn = threading.Lock()
+        self._ended = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="consumer instance", daemon=True)
+        self._thread.start()
+
+    @contextlib.contextmanager
+    def member(self) -> Iterator[Member]:
+        """For one short step of a request. Raises Rejected and AdminError."""
+        if not self._turn.acquire(timeout=TURN_S):
+            raise Rejected(Code.RETRIABLE, f"another request has used this instance for {TURN_S:g} s")
+        try:
+            if self._ended.is_set():
+                raise Rejected(Code.NO_INSTANCE, "the consumer instance has been deleted")
+            self._used_s = time.monotonic()
+            with clients.translated(self._admin.servers):
+                yield self._member
+        finally:
+            self._turn.release()
+
+    def subscribe(self, topics: Sequence[str], matches: Callable[[str], object] | None) -> None:
+        topics = topics if matches is None else self._matching(matches)
+        with self.member() as member:
+            if member.assigned and not member.topics:
+                raise Rejected(Code.ILLEGAL_STATE, ONE_WAY)
+            self._matches = matches
+            member.subscribe(topics)
+
+    def unsubscribe(self) -> None:
+        with self.member() as member:
+            self._matches = None
+            member.confirm()
+            member.subscribe(()) if member.topics else member.assign(())
+
+    def check_unsubscribed(self, member: Member) -> None:
+        if member.topics or self._matches is not None:
+            raise Rejected(Code.ILLEGAL_STATE, ONE_WAY)
+
+    def await_group(self) -> None:
+        """Once after a subscription, so that the first request for records does not return before the member has partitions."""
+        deadline_s = time.monotonic() + JOIN_S
+        while True:
+            with self.member() as member:
+                member.is_joining &= time.monotonic() < deadline_s
+                if not member.is_joining:
+                    return
+                member.fetch(FETCH_S)
+
+    def await_records(self, bytes_min: int, bytes_max: int) -> bool:
+        """One short wait. True if there are enough records, and no more arrive at once."""
+        with self.member() as member:
+            if member.size >= bytes_max or member.has_failed:
+                return True
+            if member.size < bytes_min:
+                member.fetch(FETCH_S)
+                return False
+            return not member.fetch(0)
+
+    def end(self) -> None:
+        self._ended.set()
+
+    def join(self) -> None:
+        self._thread.join(TURN_S)
+
+    def _matching(self, matches: Callable[[str], object]) -> list[str]:
+        self._matched_s = time.monotonic()
+        return [name for name, topic in self._admin.topics.all().items() if not topic.is_internal and matches(name)]
+
+    def _run(self) -> None:
+        try:
+            while not self._ended.wait(TEND_S) and time.monotonic() - self._used_s < IDLE_S:
+                self._tend()
+        except Exception:
+            log.exception("a consumer instance has failed, and is deleted")
+        finally:
+            self._ended.set()
+            try:
+                with self._turn:
+                    self._member.close()
+            finally:
+                self._on_closed()
+
+    def _tend(self) -> None:
+        if (matches := self._matches) is not None and time.monotonic() - self._matched_s > PATTERN_AGE_S:
+            with contextlib.suppress(AdminError):  # the topics stay as they are until the cluster responds
+                topics = self._matching(matches)
+                with self._turn:
+                    if self._matches is matches:
+                        self._member.subscribe(topics)
+        with self._turn:
+            self._member.tend()
+
+
+class Instances:
+    """Those of one caller. Other callers do not see them, and can use the same names."""
+
+    def __init__(self, admin: Admin, places: Places, user: str | None) -> None:
+        self._admin, self._places, self._user = admin, places, user
+        self._named: dict[tuple[str, str], Instance] = {}
+        self._lock = threading.Lock()
+
+    def __len__(self) -> int:
+        return len(self._named)
+
+    def create(self, group: str, name: str, wishes: Wishes) -> None:
+        def forget() -> None:
+            with self._lock:
+                del self._named[group, name]
+            self._places.release(self._user)
+
+        with self._lock:
+            if (group, name) in self._named:
+                raise Rejected(Code.NAME_TAKEN, f"group {group!r} already has a consumer instance {name!r}")
+            self._places.take(self._user)
+            try:
+                self._named[group, name] = Instance(self._admin, wishes, forget)
+            except BaseException:
+                self._places.release(self._user)
+                raise
+
+    def find(self, group: str, name: str) -> Instance:
+        if (instance := self._named.get((group, name))) is None:
+            reasons = f"it was deleted, was idle for {IDLE_S:g} s, or belongs to another gateway or login"
+            raise Rejected(Code.NO_INSTANCE, f"group {group!r} has no consumer instance {name!r} here: {reasons}")
+        return instance
+
+    def close(self) -> None:
+        instances = list(self._named.copy().values())
+        for one in instances:
+            one.end()
+        for one in instances:
+            one.join()

@@ -1,0 +1,170 @@
+"""The consumer of an instance, and the records that it has fetched but not yet delivered.
+
+A rebalance waits until each member polls. `tend` polls between requests, so an idle instance does not stop its group.
+"""
+
+import contextlib
+import time
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+import confluent_kafka
+from confluent_kafka import OFFSET_STORED, KafkaError, KafkaException, Message
+
+from quorumlog.admin import AdminError, Servers, TopicPartition
+from quorumlog.admin.records import clients
+from quorumlog.admin.records.reading import BATCH_MAX, frugal, place_of
+
+from .failures import Code, Rejected
+from .formats import RESPONSE_BYTES_MAX, Record, size_of
+
+UNPOLLED_S = 1.0
+MISSING = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC)  # a subscription waits for such a topic
+SETTINGS = {
+    "client.id": "quorumlog-gateway",
+    "session.timeout.ms": 15_000,
+    "heartbeat.interval.ms": 1_000,
+    "topic.metadata.refresh.interval.ms": 10_000,
+    "fetch.wait.max.ms": 100,
+    "enable.auto.offset.store": False,
+}
+Partitions = Sequence[confluent_kafka.TopicPartition]
+
+
+class Member:
+    """Owned by an instance, which lets one thread use it at a time. Methods raise KafkaException."""
+
+    def __init__(self, servers: Servers, settings: Mapping[str, Any]) -> None:
+        self._servers = servers
+        self._consumer = clients.consumer(servers, frugal(servers) | SETTINGS | dict(settings))
+        self.topics: list[str] = []
+        self.assigned: list[TopicPartition] = []
+        self.is_joining = False  # for the first time since the subscription
+        self.size = 0  # of the records that wait
+        self._waiting = deque[Message]()
+        self._next: dict[TopicPartition, int] = {}  # the offsets to deliver, as far as they are known
+        self._problem: Exception | None = None
+        self._paused: Partitions = []
+        self._polled_s = time.monotonic()
+
+    @property
+    def has_failed(self) -> bool:
+        return self._problem is not None
+
+    def subscribe(self, topics: Iterable[str]) -> None:
+        if (wanted := sorted(set(topics))) == self.topics:
+            return
+        self.topics, self.is_joining, self._problem = wanted, bool(wanted), None
+        if wanted:
+            self._consumer.subscribe(wanted, on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_lost)
+        else:
+            self._consumer.unsubscribe()
+            self._on_lost(None, [])
+
+    def assign(self, places: Iterable[TopicPartition]) -> None:
+        """Partitions that the member already had continue where they were."""
+        self._drop_waiting()
+        self.assigned = sorted(set(places))
+        self._next = {place: self._next[place] for place in self.assigned if place in self._next}
+        self._consumer.assign([confluent_kafka.TopicPartition(*one, self._next.get(one, OFFSET_STORED)) for one in self.assigned])
+
+    def seek(self, offsets: Mapping[TopicPartition, int]) -> None:
+        """By a new assignment: librdkafka refuses to seek before it has begun to fetch."""
+        self.check_assigned(offsets)
+        self._next |= offsets
+        self._problem = None
+        self.assign(self.assigned)
+
+    def check_assigned(self, places: Iterable[TopicPartition]) -> None:
+        if others := set(places) - set(self.assigned):
+            raise Rejected(Code.ILLEGAL_STATE, f"{min(others)} is not assigned to this instance")
+
+    def _on_assign(self, _consumer: object, partitions: Partitions) -> None:
+        self.is_joining = False
+        self.assign(TopicPartition(one.topic, one.partition) for one in partitions)
+
+    def _on_revoke(self, _consumer: object, _partitions: Partitions) -> None:
+        self._drop_waiting()
+        self.assigned = []
+
+    def _on_lost(self, consumer: object, partitions: Partitions) -> None:
+        self._on_revoke(consumer, partitions)
+        self._next.clear()
+
+    def _drop_waiting(self) -> None:
+        self._waiting.clear()
+        self.size = 0
+        self._resume()
+
+    def _resume(self) -> None:
+        if self._paused:
+            self._consumer.resume(list(self._paused))
+            self._paused = []
+
+    def tend(self) -> None:
+        """Poll, also if there is no room for records. A pause discards what librdkafka has prefetched, so it comes late."""
+        if self.size >= RESPONSE_BYTES_MAX and not self._paused:
+            if time.monotonic() - self._polled_s < UNPOLLED_S:
+                return
+            self._paused = self._consumer.assignment()
+            self._consumer.pause(self._paused)
+        self.fetch(0)
+
+    def fetch(self, timeout_s: float) -> bool:
+        """Whether records have arrived. `consume` waits until it has its whole number, so only the first one is waited for."""
+        if self.size < RESPONSE_BYTES_MAX:
+            self._resume()
+        found = self._consumer.consume(BATCH_MAX, 0) or self._consumer.consume(1, timeout_s)
+        self._polled_s = time.monotonic()
+        assigned = set(self.assigned)
+        for message in found:
+            if (error := message.error()) is not None:
+                self.is_joining = False
+                self._problem = self._problem if error.code() in MISSING else self._failure(error)
+            elif (place := place_of(message)) in assigned:
+                self._next.setdefault(place, message.offset() or 0)
+                self._waiting.append(message)
+                self.size += size_of(message)
+        return bool(found)
+
+    def _failure(self, error: KafkaError) -> Exception:
+        if error.code() == KafkaError._AUTO_OFFSET_RESET:
+            return Rejected(Code.ILLEGAL_STATE, f"auto.offset.reset is none, so set a position: {error.str()}")
+        return clients.failure(error, self._servers)
+
+    def deliver(self, bytes_max: int, show: Callable[[Message], Record]) -> list[Record]:
+        """At least one record, if one waits. A record that cannot be shown stays the first, and fails the next request."""
+        if not self._waiting and self._problem is not None:
+            problem, self._problem = self._problem, None
+            raise problem
+        records: list[Record] = []
+        while self._waiting and ((size := size_of(self._waiting[0])) <= bytes_max or not records):
+            try:
+                records.append(record := show(self._waiting[0]))
+            except (Rejected, AdminError):
+                if records:
+                    break
+                raise
+            self._next[place_of(self._waiting.popleft())] = record.offset + 1
+            self.size -= size
+            bytes_max -= size
+        return records
+
+    def positions(self) -> Partitions:
+        """Behind the delivered records."""
+        return [confluent_kafka.TopicPartition(*place, self._next[place]) for place in self.assigned if place in self._next]
+
+    def confirm(self) -> None:
+        """The client has what was delivered, so an automatic commit may include it."""
+        if positions := self.positions():
+            with contextlib.suppress(KafkaException):  # a rebalance has begun; the next request stores them
+                self._consumer.store_offsets(offsets=list(positions))
+
+    def commit(self, offsets: Partitions) -> None:
+        for one in self._consumer.commit(offsets=list(offsets), asynchronous=False) if offsets else ():
+            if one.error is not None:
+                raise KafkaException(one.error)
+
+    def close(self) -> None:
+        self._consumer.close()

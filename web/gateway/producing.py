@@ -1,0 +1,196 @@
+"""The producers of one caller. The event loop takes their acknowledgments: a thread would wait for the GIL for each record."""
+
+import asyncio
+import threading
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from anyio import to_thread
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
+
+from quorumlog.admin import Admin, AdminError, ErrorCode, Refused, Unavailable
+from quorumlog.admin.metadata import Topic
+from quorumlog.admin.records import clients
+from quorumlog.web.recent import Recent
+
+from .failures import Rejected
+
+TOPIC_AGE_S = 2.0
+TOPICS_MAX = 1_000
+DELIVERY_S = 30.0  # longer than a fail-over
+POLL_S = 0.001
+ALONE = 1  # the size of batches with one record
+SETTINGS = {
+    "client.id": "quorumlog-gateway",
+    "acks": "all",
+    "enable.idempotence": True,
+    "partitioner": "murmur2_random",  # as in Java, and so in Confluent's proxy
+    "linger.ms": 1,
+    "socket.nagle.disable": True,
+    "message.max.bytes": 16 << 20,  # more than a body: the topic has the limit
+    "message.timeout.ms": int(1000 * DELIVERY_S),
+    "queue.buffering.max.kbytes": 64 << 10,
+    "allow.auto.create.topics": False,
+}
+Headers = list[tuple[str, Any]]
+Outgoing = tuple[bytes | None, bytes | None, int | None, Headers | None]  # key, value, partition, headers
+Outcome = Message | AdminError
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """`settings` is None if the caller may not describe them."""
+
+    topic: Topic
+    settings: dict[str, str] | None
+
+    @property
+    def batch_size(self) -> int:
+        """One of three, so that a caller has at most three producers."""
+        fitting = clients.batch_size(None if self.settings is None else int(self.settings["max.message.bytes"]))
+        return max(size for size in (ALONE, clients.CAUTIOUS_BATCH_BYTES, clients.BATCH_BYTES) if size <= fitting)
+
+
+class Producers:
+    """Owned by a caller."""
+
+    def __init__(self, admin: Admin) -> None:
+        self._admin = admin
+        self._targets = Recent(TOPICS_MAX)
+        self._senders: dict[int, _Sender] = {}  # by the size of their batches
+        self._lock = threading.Lock()
+
+    def known(self, name: str) -> Target | None:
+        """Without a request to the cluster."""
+        target: Target | None = self._targets.peek(name, TOPIC_AGE_S)
+        return target
+
+    def target(self, topic: Topic) -> Target:
+        return self._targets(topic.name, 0, lambda: Target(topic, self._settings(topic.name)))
+
+    def _settings(self, name: str) -> dict[str, str] | None:
+        try:
+            return self._admin.configs.of_topic(name)
+        except AdminError as error:
+            if error.is_not_permitted:
+                return None
+            raise
+
+    async def send(self, target: Target, records: Sequence[Outgoing], *, is_alone: bool = False) -> list[Outcome]:
+        """With `is_alone`, no batch has other records: only then is a duplicate acknowledged with the offset of its original."""
+        size = ALONE if is_alone else target.batch_size
+        sender = self._senders.get(size)
+        if sender is None or not sender.is_ready_for(target.topic):
+            sender = await to_thread.run_sync(self._prepared, size, target.topic)
+        return await sender.send(target.topic.name, records)
+
+    def _prepared(self, size: int, topic: Topic) -> "_Sender":
+        with self._lock:
+            if size not in self._senders or self._senders[size].is_broken:
+                self._senders[size] = _Sender(clients.producer(self._admin.servers, SETTINGS | {"batch.size": size}))
+            sender = self._senders[size]
+        sender.learn(topic)
+        return sender
+
+    def close(self) -> None:
+        self._senders.clear()  # this destroys them; no request waits for one
+
+
+class _Sender:
+    """One producer. It is polled while requests wait for it."""
+
+    def __init__(self, producer: Producer) -> None:
+        self._producer = producer
+        self._shapes: dict[str, tuple[object, int]] = {}  # the id of each topic, and its number of partitions
+        self._requests = 0
+        self._timer: asyncio.TimerHandle | None = None
+        self._fatal: AdminError | None = None
+
+    @property
+    def is_broken(self) -> bool:
+        return self._fatal is not None
+
+    def is_ready_for(self, topic: Topic) -> bool:
+        return not self.is_broken and self._shapes.get(topic.name) == (topic.id, len(topic.partitions))
+
+    def learn(self, topic: Topic) -> None:
+        """librdkafka would use a former number of partitions for minutes."""
+        try:
+            self._producer.list_topics(topic.name, DELIVERY_S / 3)
+        except KafkaException as error:
+            self._fatal = _failure(error.args[0])
+            raise self._fatal from None
+        self._shapes[topic.name] = topic.id, len(topic.partitions)
+
+    async def send(self, topic: str, records: Sequence[Outgoing]) -> list[Outcome]:
+        receipts, produce = _Receipts(len(records)), self._producer.produce
+        for index, (key, value, partition, headers) in enumerate(records):
+            note = partial(receipts.note, index)
+            try:
+                produce(topic, value, key, -1 if partition is None else partition, note, headers=headers)
+            except BufferError:
+                if not index:
+                    raise Rejected(429, "too many records of this user wait for the cluster; none was sent") from None
+                receipts.fail_from(index, Unavailable("not sent: too many records of this user wait for the cluster"))
+                break
+            except KafkaException as error:
+                self._poll_once()  # it reports the cause of a fatal error
+                receipts.fail_from(index, self._fatal or _failure(error.args[0]))
+                break
+        await self._wait(receipts)
+        unknown = self._fatal or Unavailable("the record was not acknowledged in time; it may have been stored")
+        return [unknown if one is None else one for one in receipts.outcomes]
+
+    async def _wait(self, receipts: "_Receipts") -> None:
+        self._requests += 1
+        try:
+            if self._timer is None:
+                self._poll()
+            await asyncio.wait([receipts.complete], timeout=DELIVERY_S + 5)
+        finally:
+            self._requests -= 1
+
+    def _poll(self) -> None:
+        self._timer = asyncio.get_running_loop().call_later(POLL_S, self._poll) if self._requests else None
+        self._poll_once()
+
+    def _poll_once(self) -> None:
+        try:
+            self._producer.poll(0)
+        except KafkaException as error:
+            self._fatal = self._fatal or _failure(error.args[0])
+
+
+class _Receipts:
+    """The outcomes of the records of one request."""
+
+    def __init__(self, count: int) -> None:
+        self.outcomes: list[Outcome | None] = [None] * count
+        self.complete = asyncio.get_running_loop().create_future()
+        self._missing = count
+
+    def note(self, index: int, error: KafkaError | None, message: Message) -> None:
+        if error is None:
+            self.outcomes[index] = message
+        elif error.code() not in (KafkaError._PURGE_QUEUE, KafkaError._PURGE_INFLIGHT):  # those follow a fatal error
+            self.outcomes[index] = _failure(error)
+        self._missing -= 1
+        if not self._missing:
+            self.complete.set_result(None)
+
+    def fail_from(self, index: int, error: AdminError) -> None:
+        count = len(self.outcomes) - index
+        self.outcomes[index:] = [error] * count
+        self._missing -= count
+        if not self._missing:
+            self.complete.set_result(None)
+
+
+def _failure(error: KafkaError) -> AdminError:
+    if error.code() > 0:  # the others are librdkafka's own
+        return Refused(error.code(), error.str())
+    if error.code() in (KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION):
+        return Refused(ErrorCode.unknown_topic_or_partition, error.str())
+    return Unavailable(f"{error.str()} ({error.name()}); the record may have been stored")
