@@ -10,11 +10,12 @@ from urllib.parse import urlencode
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
-from quorumlog.admin.errors import AdminError, InvalidInput
+from quorumlog.admin.errors import AdminError, InvalidInput, Refused
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.records.positions import LATEST, Goal
 from quorumlog.admin.resets import offsets_of, plan_reset
 from quorumlog.admin.shares import SHARE
+from quorumlog.wire.codes import ErrorCode
 
 from .stored import (
     OLD_SECRET,
@@ -139,13 +140,22 @@ def rotate(admin: Admin, name: str, *, overlap_ms: int, secret: str | None = Non
 def delete(admin: Admin, name: str) -> None:
     """With its group, but not its dead letters. The subscription goes last, so that a deletion that fails can be repeated."""
     pause(admin, name)
-    deadline = time.monotonic() + LEAVING_S
-    while (group := admin.groups.find(name)) is not None and group.members and time.monotonic() < deadline:
-        time.sleep(POLL_S)
-    if group is not None:
-        admin.groups.delete(name)
+    _delete_group(admin, name)
     _clear(admin, Resource.group(name))
     _clear(admin, resource_of(name))
+
+
+def _delete_group(admin: Admin, name: str) -> None:
+    deadline = time.monotonic() + LEAVING_S
+    while (group := admin.groups.find(name)) is not None:
+        try:
+            if not group.members or time.monotonic() > deadline:
+                admin.groups.delete(name)
+                break
+        except Refused as error:  # a gateway that had not seen the pause may have joined
+            if error.code is not ErrorCode.non_empty_group or time.monotonic() > deadline:
+                raise
+        time.sleep(POLL_S)
 
 
 def _check_name_is_free(admin: Admin, name: str) -> None:

@@ -18,7 +18,7 @@ from typing import TypeVar
 from quorumlog.admin import Admin, AdminError, NotFound
 from quorumlog.admin.metadata import read_metadata
 from quorumlog.admin.subscriptions.member import Acknowledgment, Locked, Member, Session
-from quorumlog.admin.subscriptions.stored import Secrets, Subscription
+from quorumlog.admin.subscriptions.stored import RUNNING, Secrets, Subscription, find_subscription
 
 from .feed import Feed
 from .flow import OVERLOADED, PAUSE_MAX_S, Flow, retry_after_s
@@ -81,8 +81,9 @@ class Delivery:
         async with asyncio.TaskGroup() as self._tasks:
             while not self._is_stopped and not self._is_cut_off:
                 try:
-                    await self._follow_leaders(member, self._tasks)
                     interval_s = await self.in_thread(member.heartbeat)
+                    if self._feeds or await self.in_thread(self._is_still_running):
+                        await self._follow_leaders(member, self._tasks)
                 except AdminError as error:
                     self.on_cluster_error(error)
                 else:
@@ -92,6 +93,11 @@ class Delivery:
             await self._drain()
         with contextlib.suppress(AdminError):
             await self.in_thread(member.leave)
+
+    def _is_still_running(self) -> bool:
+        """Checked as a member. Before that, the group may have been deleted, and a new one would begin at the topic's start."""
+        found = find_subscription(self._admin, self.subscription.name)
+        return found is not None and (found.id, found.state) == (self.subscription.id, RUNNING)
 
     @property
     def _is_cut_off(self) -> bool:

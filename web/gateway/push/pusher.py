@@ -28,6 +28,7 @@ from .receiver import Receiver, Resolver, resolve_by_system
 from .reports import Reports
 
 POLL_S = 1.0
+POLLED_MAX = 100  # subscriptions in that time
 REQUEST_S = 5.0
 STOP_S = 15.0
 log = logging.getLogger(__name__)
@@ -87,7 +88,7 @@ class Pusher:
             await self._store_reports()
             if (wanted := await asyncio.to_thread(self._read)) is not None:
                 self._adjust(wanted)
-            await asyncio.to_thread(self._stopping.wait, self._poll_s)
+            await asyncio.to_thread(self._stopping.wait, self._poll_s * max(1, len(self._running) / POLLED_MAX))
         self._adjust({})
         await asyncio.gather(*(one.task for one in self._running.values()))
         await self._store_reports()

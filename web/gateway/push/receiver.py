@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import cache
+from ipaddress import ip_address
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -125,11 +126,7 @@ class Receiver:
         return Response(head.status_code, dict(head.headers).get(b"retry-after", b"").decode("latin-1"))
 
     async def _connect(self) -> Line:
-        try:
-            async with asyncio.timeout(CONNECT_S):
-                resolved = await asyncio.get_running_loop().run_in_executor(self._lookups, self._resolve, self._host)
-        except (OSError, UnicodeError):
-            raise Unreachable(f"the name {self._host} cannot be resolved") from None
+        resolved = await self._addresses()
         permitted = dict.fromkeys(filter(None, (self._allowed.permitted(one, self._port) for one in resolved)))
         reason = "it has no address that --push-allow of the gateway permits"
         tls, name = (_tls_context(), self._host.rstrip(".")) if self._uses_tls else (None, None)
@@ -141,6 +138,15 @@ class Receiver:
             except OSError as error:
                 reason = _reason(error)
         raise Unreachable(f"no connection to {self._authority}: {reason}")
+
+    async def _addresses(self) -> Sequence[str]:
+        with contextlib.suppress(ValueError):
+            return [str(ip_address(self._host))]
+        try:
+            async with asyncio.timeout(CONNECT_S):
+                return await asyncio.get_running_loop().run_in_executor(self._lookups, self._resolve, self._host)
+        except (OSError, UnicodeError):
+            raise Unreachable(f"the name {self._host} cannot be resolved") from None
 
     def _keep(self, line: Line) -> None:
         line.idle_since = asyncio.get_running_loop().time()

@@ -1,0 +1,140 @@
+"""The allow-list, the flow, the reports and the message. These compute: nothing here opens a socket."""
+
+from types import SimpleNamespace
+from urllib.parse import unquote_to_bytes
+
+import h11
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from quorumlog.admin import InvalidInput
+from quorumlog.admin.subscriptions.member import Locked, Place, Record
+from quorumlog.web.gateway.push.allow import AllowList
+from quorumlog.web.gateway.push.flow import PAUSE_MAX_S, Flow, retry_after_s
+from quorumlog.web.gateway.push.message import is_wanted, message_of
+from quorumlog.web.gateway.push.reports import Reports
+
+SUBSCRIPTION = SimpleNamespace(name="s", topic="t", topic_id="id", content_type="text/plain")
+INWARD = """
+    127.0.0.1 ::1 ::ffff:127.0.0.1 ::127.0.0.1 ::ffff:0:127.0.0.1 64:ff9b::127.0.0.1 2002:7f00:1:: 0.0.0.0 :: ::ffff:0.0.0.0
+    169.254.1.1 ::ffff:169.254.1.1 64:ff9b::169.254.1.1 fe80::1%eth0 224.0.0.1 255.255.255.255 ff02::1
+    2001:0:102:304::80ff:fffe
+"""
+
+
+@pytest.mark.parametrize("address", INWARD.split())
+def test_wide_entries_do_not_include_the_machine_or_its_link(address):
+    assert AllowList(["public", "0.0.0.0/0", "::/0"]).permitted(address, 80) is None
+
+
+@pytest.mark.parametrize(
+    ("entries", "address", "port", "permitted"),
+    [
+        ("10.2.0.0/16", "10.2.3.4", 80, "10.2.3.4"),
+        ("10.2.0.0/16", "::ffff:10.2.3.4", 80, "10.2.3.4"),
+        ("10.2.0.0/16", "10.3.0.1", 80, None),
+        ("10.2.0.0/16", "64:ff9b::10.2.3.4", 80, None),
+        ("10.2.0.0/16, 64:ff9b::/96", "64:ff9b::10.2.3.4", 80, "64:ff9b::a02:304"),
+        ("::/0", "::ffff:10.2.3.4", 80, None),
+        ("127.0.0.1:8080", "127.0.0.1", 8080, "127.0.0.1"),
+        ("127.0.0.1:8080", "127.0.0.1", 8081, None),
+        ("[::1]:8080", "::1", 8080, "::1"),
+        ("fd00::/8", "fd00::5", 1, "fd00::5"),
+        ("public:443", "1.2.3.4", 443, "1.2.3.4"),
+        ("public:443", "1.2.3.4", 80, None),
+        *[("public", one, 80, None) for one in ("10.0.0.1", "100.64.0.1", "192.0.0.9", "fd00::1", "fec0::1", "2002:a00:1::")],
+    ],
+)
+def test_an_address_needs_an_entry(entries, address, port, permitted):
+    found = AllowList([entries]).permitted(address, port)
+    assert (found and str(found)) == permitted
+
+
+@pytest.mark.parametrize("entry", ["", "hook.test", "10.0.0.1/8", "10.0.0.0/8:0", "10.0.0.0/8:70000", "*", "http://10.0.0.1"])
+def test_a_wrong_entry_is_refused(entry):
+    with pytest.raises(InvalidInput):
+        AllowList([entry])
+
+
+def test_the_limit_doubles_until_an_overload_and_then_grows_slowly():
+    flow = Flow(32)
+    for _ in range(100):
+        flow.on_success()
+    assert flow.room(30, 0) == 2
+    for _ in range(32):
+        flow.on_overload(began_at=0, now=1)
+    assert (flow.limit, flow.room(0, 1)) == (16, 16)
+    for _ in range(17):
+        flow.on_success()
+    assert flow.limit == 17
+
+
+def test_a_receiver_that_stays_overloaded_gets_one_request_after_growing_pauses():
+    flow, now = Flow(32), 0.0
+    for _ in range(20):
+        flow.on_overload(began_at=now, now=now)
+        pause_s, now = flow.paused_until - now, flow.paused_until
+    assert (pause_s, flow.room(0, now - 1), flow.stock(now - 1), flow.room(0, now)) == (pytest.approx(PAUSE_MAX_S), 0, 0, 1)
+    flow.on_success()
+    flow.on_overload(began_at=now, now=now, retry_after_s=7)
+    assert flow.paused_until == now + 7
+
+
+def test_the_stock_follows_the_rate():
+    flow = Flow(32)
+    for _ in range(100):
+        flow.on_finished(10.5)
+    assert [flow.stock(now) for now in (10.6, 11.5, 12.5)] == [100, 100, 4]
+
+
+@pytest.mark.parametrize(
+    ("header", "seconds"),
+    [("120", 120), ("9" * 5000, 3600), ("Thu, 01 Jan 1970 00:02:00 GMT", 20), ("Thu, 01 Jan 1970 00:00:00 GMT", 0)]
+    + [(one, 0) for one in ("", "-1", "nan", "²", "soon", "Thu, 01 Jan 99999999999 00:00:00 GMT")],
+    ids=lambda one: str(one)[:30],
+)
+def test_retry_after(header, seconds):
+    assert retry_after_s(header, 100) == seconds
+
+
+def test_failures_that_go_on_are_reported_ever_more_rarely_but_410_at_once():
+    reports, times = Reports(), []
+    for now in range(100):
+        reports.on_failure("again")
+        times += [now] if reports.take(now) else []
+    assert times == [0, 2, 6, 14, 30, 62]
+    reports.on_gone("gone")
+    reports.on_failure("later")
+    assert reports.take(100) == ("gone", True)
+
+
+def headers_of(**fields):
+    return message_of(SUBSCRIPTION, Locked(Place(0, 0), 1, Record(**fields)), ["whsec_" + "A" * 32], 0).headers
+
+
+NAMES = st.sampled_from(["ce_specversion", "ce_id", "ce_id\n", "Content-Type", "traceparent", "host", "webhook-id", "a\r\nb: c"])
+VALUES = st.none() | st.binary() | st.sampled_from([b"a/b\r\nhost: x", b"a/b\n", b" a/b ", b"a/b"])
+
+
+@given(st.lists(st.tuples(NAMES | st.text(), VALUES)), VALUES)
+def test_no_header_of_a_record_becomes_one_of_its_choice(headers, key):
+    own = {name for name, _ in headers_of(key=b"")}
+    sent = headers_of(key=key, headers=tuple(headers))
+    h11.Request(method="POST", target="/", headers=[("host", "h"), *sent])
+    fixed = [name for name, _ in sent if not name.startswith("quorumlog-header-")]
+    assert len(fixed) == len(set(fixed))
+    assert all(name in own or name == "traceparent" or name.startswith("ce-") for name in fixed)
+    assert all(text.isascii() and text.isprintable() for header in sent for text in header)
+
+
+@given(st.binary())
+def test_keys_and_headers_can_be_decoded(data):
+    sent = dict(headers_of(key=data, headers=(("h", data),)))
+    assert unquote_to_bytes(sent["quorumlog-key"]) == unquote_to_bytes(sent["quorumlog-header-h"]) == data
+
+
+def test_a_filter_needs_each_name_with_one_of_its_values():
+    record = Record(headers=(("a", b"1"), ("a", b"2"), ("b", None)))
+    assert is_wanted(record, [("a", "2"), ("a", "3"), ("b", "*")])
+    assert not any(is_wanted(record, [("a", "1"), other]) for other in [("b", ""), ("c", "*"), ("A", "1")])

@@ -1,0 +1,265 @@
+"""Subscriptions from the command to the receiver, on one cluster in memory with one gateway."""
+
+import contextlib
+import itertools
+import json
+import threading
+
+import pytest
+from click.testing import CliRunner
+from cloudevents.core.bindings import http, kafka
+from cloudevents.core.v1.event import CloudEvent
+from confluent_kafka import Producer
+from standardwebhooks import Webhook, WebhookVerificationError
+
+from quorumlog.admin import Admin
+from quorumlog.cli.main import quorumlog
+from quorumlog.testing import Cluster
+from quorumlog.web.gateway.push import AllowList, Pusher, delivery, feed
+from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response, until
+
+NUMBERS = itertools.count()
+
+
+def long(test):
+    return pytest.mark.slow(pytest.mark.nightly(test))
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        Cluster(nodes=1, settings={"group_share_min_record_lock_duration_ms": "1000"}) as running,
+        Pusher(running.bootstrap_servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1) as pusher,
+    ):
+        patch.setattr(feed, "IDLE_WAIT_S", 0.1)  # each deletion waits for it
+        yield running
+        pusher.check()
+
+
+class Trial:
+    """A topic and a subscription of the same name."""
+
+    def __init__(self, cluster, stack):
+        self.cluster, self.stack, self.name = cluster, stack, f"trial{next(NUMBERS)}"
+        cluster.create_topic(self.name, partitions=2)
+        self.producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+
+    def run(self, command, *words, status=0):
+        named = [] if command == "list" else [self.name]
+        result = CliRunner().invoke(quorumlog, ["subscriptions", command, *named, *words, "-b", self.cluster.bootstrap_servers])
+        assert result.exit_code == status, result.output
+        return json.loads(result.stdout) if "json" in words else result.output
+
+    def subscribe(self, *options, **hook):
+        self.hook = self.stack.enter_context(Hook(**hook))
+        self.stack.callback(self.end)
+        words = ["--topic", self.name, "--url", self.hook.url, "--backoff", "10ms", "--output", "json", *options]
+        self.secret = self.run("create", *words)["secret"]
+        return self.hook
+
+    def end(self):
+        """Before the receiver's port is free again."""
+        self.hook.closing.set()
+        if any(one["name"] == self.name for one in self.run("list", "--output", "json")):
+            self.run("delete")
+
+    def write(self, *values, **fields):
+        for value in values:
+            self.producer.produce(self.name, value, **fields)
+        assert self.producer.flush(30) == 0
+
+    def status(self):
+        return self.run("describe", "--output", "json")
+
+    def wait_for(self, **wanted):
+        return until(lambda: (found := self.status()).items() >= wanted.items() and found)
+
+    def failure(self):
+        return until(lambda: self.status()["last_failure"])["reason"]
+
+
+@pytest.fixture
+def trial(cluster):
+    with contextlib.ExitStack() as stack:
+        yield Trial(cluster, stack)
+
+
+def test_records_arrive_signed_and_events_as_cloudevents(trial):
+    trial.write("before the subscription")
+    hook = trial.subscribe()
+    event = CloudEvent(
+        {"type": "paid", "source": "/shop", "subject": 'Zoë "5 %"', "datacontenttype": "application/json"}, {"a": 1}
+    )
+    for message in (kafka.to_binary_event(event), kafka.to_structured_event(event)):
+        trial.write(message.value, headers=dict(message.headers), partition=0)
+    for request in hook.wait_for(2):
+        Webhook(trial.secret).verify(request.body, dict(request.headers))
+        arrived = http.from_http_event(http.HTTPMessage(dict(request.headers), request.body))
+        assert (arrived.get_attributes(), arrived.get_data(), request.path) == (event.get_attributes(), {"a": 1}, "/in?a=1")
+    trial.wait_for(backlog=0, gateways=1, last_failure=None)
+    assert len(hook.requests) == 2
+    assert trial.secret not in trial.run("describe") + str(trial.run("list", "--output", "json"))
+
+
+def test_a_failing_record_holds_back_only_its_key_and_becomes_a_dead_letter(trial):
+    hook = trial.subscribe("--ordered", "--attempts", "3", respond=lambda request: 500 if request.body == b"bad" else 200)
+    trial.write("first", "bad", "last", key="k")
+    trial.wait_for(backlog=0, failed=1)
+    assert hook.bodies() == ["first", "bad", "bad", "bad", "last"]
+    assert [one.headers["quorumlog-attempt"] for one in hook.requests] == ["1", "1", "2", "3", "1"]
+    assert len({one.headers["webhook-id"] for one in hook.requests}) == 3
+    assert "status 500" in trial.failure()
+    assert [one.value for one in trial.cluster.records(f"dlq.{trial.name}")] == [b"bad"]
+
+
+def test_a_request_that_hangs_stops_no_other_record(trial):
+    hook = trial.subscribe(respond=lambda request: hook.hang(request) if request.body == b"slow" else 200)
+    trial.write("slow", partition=0)
+    hook.wait_for(1)
+    trial.write(*map(str, range(100)), partition=0)
+    trial.wait_for(backlog=1, in_flight=1)
+    assert len(hook.requests) == 101
+
+
+def test_the_filter_leaves_records_out_and_finishes_them(trial):
+    hook = trial.subscribe("--filter", "type=order.*", "--filter", "type=a b&c")
+    for kind in ("order.paid", "user.new", "a b&c"):
+        trial.write(kind, headers={"type": kind})
+    trial.write("none")
+    trial.wait_for(backlog=0)
+    assert sorted(hook.bodies()) == ["a b&c", "order.paid"]
+
+
+def test_410_disables_until_it_is_resumed(trial):
+    hook = trial.subscribe(respond=lambda _: 410)
+    trial.write("kept")
+    assert "410" in trial.wait_for(state="disabled", backlog=1, gateways=0)["last_failure"]["reason"]
+    hook.respond = lambda _: 200
+    trial.run("resume")
+    trial.wait_for(state="running", backlog=0, last_failure=None)
+    assert hook.bodies() == ["kept", "kept"]
+
+
+def test_after_a_rotation_both_secrets_sign_for_the_overlap(trial):
+    hook = trial.subscribe()
+
+    def is_signed_by(secret):
+        count = len(hook.requests)
+        trial.write("{}")
+        request = hook.wait_for(count + 1)[-1]
+        with contextlib.suppress(WebhookVerificationError):
+            return Webhook(secret).verify(request.body, dict(request.headers)) == {}
+        return False
+
+    second = trial.run("rotate", "--output", "json")["secret"]
+    until(lambda: is_signed_by(second))
+    assert is_signed_by(trial.secret)
+    third = trial.run("rotate", "--overlap", "0s", "--output", "json")["secret"]
+    until(lambda: is_signed_by(third))
+    assert not is_signed_by(second)
+
+
+def test_a_creation_that_is_refused_leaves_no_subscription(trial):
+    def refusal(*words):
+        return trial.run("create", "--topic", trial.name, *words, status=1)
+
+    with Hook() as hook:
+        assert "an http or https URL" in refusal("--url", hook.url.replace("http", "ftp"))
+        assert "no user, password or fragment" in refusal("--url", hook.url.replace("//", "//a:b@"))
+        assert "allow 2 to 10" in refusal("--url", hook.url, "--attempts", "11")
+        assert "dlq.missing" in refusal("--url", hook.url, "--dead-letters", "dlq.missing")
+        assert "there is no subscription" in trial.run("describe", status=1)
+    assert "exists already" in refusal("--url", trial.subscribe().url)
+
+
+@long
+def test_retry_after_is_obeyed(trial):
+    hook = trial.subscribe(respond=lambda _: response(429, "Retry-After: 2") if len(hook.requests) == 1 else 200)
+    trial.write("one")
+    first, second = hook.wait_for(2)
+    assert second.at - first.at >= 2
+
+
+@long
+def test_an_outage_uses_no_attempts(trial):
+    hook = trial.subscribe("--attempts", "2", listens=False)
+    trial.write("one")
+    assert "connection refused" in trial.failure()
+    assert "no gateway" in trial.run("describe")
+    hook.listen()
+    assert hook.wait_for(1)[0].headers["quorumlog-attempt"] == "1"
+
+
+@long
+def test_a_gateway_that_is_cut_off_returns_its_records(trial, monkeypatch):
+    monkeypatch.setattr(delivery, "UNREACHABLE_S", 0.5)
+    hook = trial.subscribe(respond=lambda _: [response(200, "connection: close")])
+    trial.write("one")
+    trial.wait_for(backlog=0)
+    with Hook(listens=False, port=hook.port) as later:
+        hook.__exit__()
+        trial.write("two")
+        trial.wait_for(gateways=0, in_flight=0, backlog=1)
+        later.listen()
+        assert later.wait_for(1)[0].headers["quorumlog-attempt"] == "2"
+        trial.run("delete")
+
+
+@long
+def test_locks_are_renewed_while_a_request_is_open(trial):
+    trial.cluster.configure_group(trial.name, {"share.record.lock.duration.ms": "3000"})
+    hook = trial.subscribe("--concurrency", "1", respond=lambda _: threading.Event().wait(4) or 200)
+    trial.write("one", "two", partition=0)
+    trial.wait_for(backlog=0)
+    assert [one.headers["quorumlog-attempt"] for one in hook.requests] == ["1", "1"]
+
+
+@long
+def test_pause_and_another_url_keep_the_position(trial):
+    hook = trial.subscribe()
+    trial.write("one")
+    trial.wait_for(backlog=0)
+    trial.run("pause")
+    trial.wait_for(gateways=0)
+    trial.write("two")
+    with Hook() as other:
+        trial.run("alter", "--url", other.url)
+        trial.run("resume")
+        trial.wait_for(backlog=0)
+        trial.run("delete")
+    assert (hook.bodies(), other.bodies()) == (["one"], ["two"])
+    with Admin(trial.cluster.bootstrap_servers) as admin:
+        assert admin.groups.find(trial.name) is None
+
+
+@long
+def test_a_later_topic_of_the_same_name_is_pushed_only_after_resume(trial):
+    hook = trial.subscribe()
+    trial.wait_for(gateways=1)
+    trial.cluster.delete_topic(trial.name)
+    trial.cluster.create_topic(trial.name, partitions=2)
+    trial.write("of another owner")
+    until(lambda: "created again" in trial.failure())
+    assert not hook.requests
+    trial.run("resume")
+    assert hook.wait_for(1)[0].body == b"of another owner"
+
+
+@long
+def test_transactions_compression_tombstones_and_huge_headers(trial):
+    hook = trial.subscribe()
+    producer = Producer(
+        {"bootstrap.servers": trial.cluster.bootstrap_servers, "transactional.id": "t", "compression.type": "zstd"}
+    )
+    producer.init_transactions()
+    for value, end in (("aborted", producer.abort_transaction), ("committed" * 100_000, producer.commit_transaction)):
+        producer.begin_transaction()
+        producer.produce(trial.name, value, partition=0)
+        producer.flush(30)
+        end()
+    trial.write(None, key="gone", partition=0)
+    trial.write("huge", headers={"h": "x" * 70_000}, partition=0)
+    trial.wait_for(backlog=0, failed=1)
+    assert sorted(hook.bodies()) == ["", "committed" * 100_000]
+    assert "allowed are 65536" in trial.failure()

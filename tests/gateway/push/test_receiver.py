@@ -1,0 +1,101 @@
+"""Connections to receivers. If a guard were broken, a request would still reach only a socket of its test."""
+
+import datetime
+import itertools
+import ssl
+
+import pytest
+import uvloop
+
+from quorumlog.local.certificates import listener_pair, make_certificates
+from quorumlog.web.gateway.push import receiver
+from quorumlog.web.gateway.push.allow import AllowList
+from quorumlog.web.gateway.push.message import Message
+from quorumlog.web.gateway.push.receiver import NoResponse, Receiver, Unreachable
+from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response
+
+
+def post(url, *, times=1, allowed=LOOPBACK, resolver=resolve, timeout_s=30):
+    async def statuses():
+        target = Receiver(url, AllowList([allowed]), resolver)
+        try:
+            return [(await target.post(Message([], b"x"), timeout_s)).status for _ in range(times)]
+        finally:
+            target.close()
+
+    return uvloop.run(statuses())
+
+
+@pytest.mark.parametrize("resolved", [LOOPBACK, f"::ffff:{LOOPBACK}"])
+@pytest.mark.parametrize("allowed", ["public", "0.0.0.0/0", "::/0", f"{LOOPBACK}:1"])
+def test_an_address_that_is_not_allowed_gets_no_connection(resolved, allowed):
+    with Hook() as hook:
+        for url in (hook.url, hook.url.replace("hook.test", LOOPBACK)):
+            with pytest.raises(Unreachable, match="--push-allow"):
+                post(url, allowed=allowed, resolver=lambda _: [resolved])
+        assert post(hook.url, resolver=lambda _: [resolved]) == [204]
+        assert hook.connections == 1
+
+
+def test_each_connection_resolves_and_checks_again():
+    answers = iter([[LOOPBACK], ["127.0.0.2"]])
+    with Hook(lambda _: [response(200, "connection: close")]) as hook, Hook(host="127.0.0.2", port=hook.port) as inward:
+        with pytest.raises(Unreachable, match="--push-allow"):
+            post(hook.url, times=2, resolver=lambda _: next(answers))
+        assert post(hook.url, resolver=lambda _: ["127.0.0.2", LOOPBACK]) == [200]
+        assert (hook.connections, inward.connections) == (2, 0)
+
+
+def test_no_redirect_is_followed_and_no_proxy_is_used(monkeypatch):
+    with Hook() as other, Hook(lambda _: response(307, f"location: http://{LOOPBACK}:{other.port}/")) as hook:
+        for name in ("http_proxy", "HTTP_PROXY", "ALL_PROXY"):
+            monkeypatch.setenv(name, f"http://{LOOPBACK}:{other.port}")
+        assert post(hook.url, times=2) == [307, 307]
+        assert (hook.connections, other.connections) == (1, 0)
+
+
+def endless(head, piece):
+    return lambda _: itertools.chain([head], itertools.repeat(piece))
+
+
+@pytest.mark.parametrize(
+    ("respond", "reason"),
+    [
+        (endless(b"HTTP/1.1 200 X\r\n", b"a: b\r\n" * 100), "more than 65536 bytes"),
+        (endless(b"", b"HTTP/1.1 100 X\r\n\r\n" * 100), "more than 65536 bytes"),
+        (lambda _: [b"secret banner\r\n\r\n"], "^the response is not HTTP/1.1$"),
+        (lambda _: [], "ended before the response"),
+    ],
+)
+def test_a_response_without_a_status_is_a_failure(respond, reason):
+    with Hook(respond) as hook, pytest.raises(NoResponse, match=reason):
+        post(hook.url)
+
+
+def test_a_response_is_bounded_in_time():
+    def drip(_):
+        yield b"HTTP/1.1 200 X\r\na: "
+        while not hook.closing.wait(0.02):
+            yield b"b"
+
+    with Hook(drip) as hook, pytest.raises(NoResponse, match=r"within 0\.2 s"):
+        post(hook.url, timeout_s=0.2)
+
+
+@pytest.mark.parametrize("respond", [endless(b"HTTP/1.1 200 X\r\n\r\n", b"b" * 1000), lambda _: [response(200)]])
+def test_the_status_counts_with_an_endless_body_or_a_connection_that_closes(respond):
+    with Hook(respond) as hook:
+        assert post(hook.url, times=5) == [200] * 5
+
+
+def test_tls_checks_the_authority_and_the_name(tmp_path, monkeypatch):
+    make_certificates(tmp_path, cluster_id="c", wishes=[wish := listener_pair(["hook.test"])], life=datetime.timedelta(days=1))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / f"{wish.file_name}.crt", tmp_path / f"{wish.file_name}.key")
+    with Hook(tls=context) as hook:
+        with pytest.raises(Unreachable, match="certificate is not trusted"):
+            post(hook.url)
+        monkeypatch.setattr(receiver, "_tls_context", lambda: ssl.create_default_context(cafile=tmp_path / "ca.crt"))
+        assert post(hook.url, times=2) == [204, 204]
+        with pytest.raises(Unreachable, match="mismatch"):
+            post(hook.url.replace("hook", "other"))

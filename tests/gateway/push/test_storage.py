@@ -1,0 +1,112 @@
+"""What the cluster stores of a subscription, and who may change and see it. Only one test has a gateway, and so a receiver."""
+
+import pytest
+from confluent_kafka import Producer
+
+from quorumlog.admin import Admin, AdminError
+from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
+from quorumlog.admin.subscriptions import control, stored
+from quorumlog.admin.subscriptions.status import status_of
+from quorumlog.metadata.configs.subscription import with_paused_subscriptions
+from quorumlog.metadata.image import Image
+from quorumlog.metadata.machine import dump_image, load_image
+from quorumlog.metadata.records import ConfigRecord, ResourceKind
+from quorumlog.metadata.replay import replay
+from quorumlog.testing import Cluster
+from quorumlog.web.gateway.push import AllowList, Pusher
+from tests.cluster.listeners import cluster_with
+from tests.gateway.push.receivers import LOOPBACK, Hook, resolve
+
+URL = "http://hook.test/"
+
+
+def wish(name, topic, url=URL, **more):
+    return control.Wish(name, topic, control.Endpoint(url), **more)
+
+
+def test_a_snapshot_has_the_secret_and_a_back_up_has_none():
+    image = Image("c")
+    for key, value in {"url": URL, "state": "running", "signing.secret": "whsec_a", "signing.old.secret": "whsec_b"}.items():
+        image = replay(image, ConfigRecord(ResourceKind.SUBSCRIPTION, "s", key, value))
+    assert load_image(dump_image(image)).subscription_configs == image.subscription_configs
+    assert "whsec" not in repr(image)
+    assert dict(with_paused_subscriptions(image).subscription_configs["s"]) == {"url": URL, "state": "paused"}
+
+
+def test_the_controller_refuses_what_would_evade_the_checks():
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        control.create(admin, wish("s", cluster.create_topic("orders")))
+        control.pause(admin, "s")
+        for changes, reason in [
+            ({"url": "http://other.test/"}, "must give topic again"),
+            ({"state": "running"}, "must give topic again"),
+            ({"topic": "other"}, "cannot change"),
+            ({"topic": "orders", "id": "0" * 32}, "exists already"),
+            ({"topic": "orders", "signing.secret": "hunter2"}, r"'s': a secret is whsec_ and 24 to 64 bytes in base64 \("),
+            ({"topic": "orders", "signing.secret": None, "state": "running"}, "has no secret"),
+            ({"topic": "orders", "url": "http://a.test:99999/"}, "needs a host"),
+            ({"topic": "orders", "url": "http://a.test/\r\nb"}, "without blanks"),
+            ({"topic": "orders", "filter": "a"}, "is not NAME=VALUE"),
+        ]:
+            with pytest.raises(AdminError, match=reason):
+                admin.configs.alter(stored.resource_of("s"), changes)
+        assert admin.configs.describe(stored.resource_of("s"))["signing.secret"].value is None
+        control.delete(admin, "s")
+        with pytest.raises(AdminError, match="does not exist"):
+            stored.report_failure(admin, "s", "too late")
+        assert stored.subscription_names(admin) == []
+
+
+@pytest.mark.slow
+@pytest.mark.process
+def test_a_user_gets_only_topics_that_it_may_read_and_sees_only_its_own():
+    topic, group, whole = ResourceType.TOPIC, ResourceType.GROUP, ResourceType.CLUSTER
+    rules = [
+        *[("ann", kind, "ann.", Operation.ALL) for kind in (topic, group)],
+        ("ann", topic, "dlq.ann.", Operation.ALL),
+        ("ann", topic, "payroll", Operation.DESCRIBE),
+        ("viewer", group, "ann.", Operation.DESCRIBE_CONFIGS),
+        ("pusher", topic, "ann.", Operation.READ),
+        *[("pusher", group, "ann.", one) for one in (Operation.READ, Operation.ALTER_CONFIGS)],
+    ]
+    acls = [Acl(kind, PatternType.PREFIXED, name, f"User:{user}", "*", may, Permission.ALLOW) for user, kind, name, may in rules]
+    acls.append(
+        Acl(whole, PatternType.LITERAL, "kafka-cluster", "User:pusher", "*", Operation.DESCRIBE_CONFIGS, Permission.ALLOW)
+    )
+    with (
+        cluster_with({"SECURED": "SASL_PLAINTEXT"}, nodes=1, super_users="User:ANONYMOUS") as cluster,
+        Admin(cluster.bootstrap_servers) as root,
+        Hook() as hook,
+    ):
+
+        def user(name):
+            root.users.create(name, "secret")
+            login = {"security.protocol": "SASL_PLAINTEXT", "sasl.username": name, "sasl.password": "secret"}
+            return Admin({"bootstrap.servers": cluster.bootstrap("SECURED"), **login})
+
+        root.acls.create(acls)
+        for name in ("payroll", "ann.orders"):
+            root.topics.create(name, partitions=1)
+        control.create(root, wish("theirs", "payroll", hook.url))
+        control.create(root, wish("ann.planted", "payroll", hook.url))
+        with user("ann") as ann, user("viewer") as viewer, user("pusher") as pusher:
+            secret = control.create(ann, wish("ann.hook", "ann.orders", hook.url))
+            for attempt in (
+                lambda: control.create(ann, wish("ann.theft", "payroll", hook.url)),
+                lambda: control.alter(ann, "ann.planted", control.Endpoint(hook.url + "b")),
+                lambda: ann.configs.alter(stored.resource_of("ann.planted"), {"topic": " payroll ", "url": hook.url + "b"}),
+                lambda: control.pause(ann, "theirs"),
+                lambda: Pusher(ann.servers, AllowList([LOOPBACK]), resolve=resolve).__enter__(),
+            ):
+                with pytest.raises(AdminError, match="AUTHORIZATION_FAILED"):
+                    attempt()
+            assert [one.name for one in stored.visible_subscriptions(ann)] == ["ann.hook", "ann.planted"]
+            assert stored.read_secrets(ann, ["theirs"])[0] == stored.read_secrets(viewer, ["ann.hook"])[0] == {}
+            assert stored.read_secrets(pusher, ["ann.hook"])[0]["ann.hook"].current == secret
+            with Pusher(pusher.servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1):
+                producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+                producer.produce("ann.orders", "one")
+                assert producer.flush(30) == 0
+                assert hook.wait_for(1)[0].body == b"one"
+                assert status_of(ann, stored.read_subscription(ann, "ann.hook")).gateways == 1
+                control.delete(ann, "ann.hook")
