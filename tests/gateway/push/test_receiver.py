@@ -91,11 +91,11 @@ def test_the_status_counts_with_an_endless_body_or_a_connection_that_closes(resp
 def test_tls_checks_the_authority_and_the_name(tmp_path, monkeypatch):
     make_certificates(tmp_path, cluster_id="c", wishes=[wish := listener_pair(["hook.test"])], life=datetime.timedelta(days=1))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(tmp_path / f"{wish.file_name}.crt", tmp_path / f"{wish.file_name}.key")
+    context.load_cert_chain(tmp_path / f"{wish.file_name}.pem", tmp_path / f"{wish.file_name}.key")
     with Hook(tls=context) as hook:
         with pytest.raises(Unreachable, match="certificate is not trusted"):
             post(hook.url)
-        monkeypatch.setattr(receiver, "_tls_context", lambda: ssl.create_default_context(cafile=tmp_path / "ca.crt"))
+        monkeypatch.setattr(receiver, "_tls_context", lambda: ssl.create_default_context(cafile=tmp_path / "ca.pem"))
         assert post(hook.url, times=2) == [204, 204]
         with pytest.raises(Unreachable, match="mismatch"):
             post(hook.url.replace("hook", "other"))

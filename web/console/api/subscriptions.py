@@ -1,0 +1,48 @@
+"""Push subscriptions: their states, their backlogs and their last failures."""
+
+import time
+from dataclasses import dataclass
+
+from fastapi import APIRouter
+
+from quorumlog.admin import Unsupported
+from quorumlog.admin.subscriptions.status import Status, statuses_of
+from quorumlog.admin.subscriptions.stored import visible_subscriptions
+
+from .common import Int64, Viewing
+
+router = APIRouter(tags=["Subscriptions"])
+
+MAX_AGE_S = 2.0
+
+
+@dataclass(frozen=True, slots=True)
+class PushSubscription:
+    """`backlog` is null if a leader does not respond. `failed` counts the dead letters."""
+
+    name: str
+    topic: str
+    url: str
+    state: str
+    gateways: int
+    backlog: Int64 | None
+    failed: Int64
+    last_failure: str | None
+    last_failure_age_s: float | None
+
+
+@router.get("/subscriptions")
+def list_subscriptions(viewer: Viewing) -> list[PushSubscription]:
+    """List the push subscriptions whose groups the user may describe."""
+    admin = viewer.admin
+    try:
+        found = viewer.recent("subscriptions", MAX_AGE_S, lambda: statuses_of(admin, visible_subscriptions(admin)))
+    except Unsupported:
+        return []
+    return [_subscription(one) for one in found]
+
+
+def _subscription(one: Status) -> PushSubscription:
+    failure = one.last_failure
+    reason, age_s = (failure.reason, max(0.0, time.time() - failure.at_ms / 1000)) if failure else (None, None)
+    return PushSubscription(one.name, one.topic, one.url, one.state, one.gateways, one.backlog, one.failed, reason, age_s)
