@@ -112,6 +112,7 @@ nightly: $(INSTALLED) ## what is too long for CI: fresh seeds, planted bugs, all
 	CI=true $(BIN)/python -m tests.streams --engine all
 	CI=true $(MAKE) chaos MINUTES=10
 	$(BIN)/python -m tests.chaos.queue_soak
+	$(BIN)/python -m tests.gateway.push.soak
 	CI=true $(MAKE) million
 	CI=true $(MAKE) reactions foreign-suites tutorials pages
 

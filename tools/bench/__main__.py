@@ -21,6 +21,7 @@ from tools.bench import (
     groups,
     mirror,
     opening,
+    push,
     report,
     schemas,
     security,
@@ -178,6 +179,7 @@ main.add_command(fairness.command)
 main.add_command(sick_command)
 main.add_command(tiering.command)
 main.add_command(mirror.command)
+main.add_command(push.command)
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # as an exception, which takes the clusters down

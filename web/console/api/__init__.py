@@ -3,7 +3,35 @@
 Change here: a route. A new module is added to AREAS.
 """
 
-from . import access, cluster, groups, letters, mirrors, operations, records, schemas, search, session, topics, transactions
+from . import (
+    access,
+    cluster,
+    groups,
+    letters,
+    mirrors,
+    operations,
+    records,
+    schemas,
+    search,
+    session,
+    subscriptions,
+    topics,
+    transactions,
+)
 
-AREAS = (session, search, cluster, operations, mirrors, topics, records, groups, letters, transactions, schemas, access)
+AREAS = (
+    session,
+    search,
+    cluster,
+    operations,
+    mirrors,
+    topics,
+    records,
+    groups,
+    subscriptions,
+    letters,
+    transactions,
+    schemas,
+    access,
+)
 ROUTERS = tuple(area.router for area in AREAS)

@@ -6,6 +6,7 @@ import { Letters } from "./letters/index.js";
 import { Records } from "./records/index.js";
 import { Group } from "./groups/group.js";
 import { Groups } from "./groups/list.js";
+import { Subscriptions } from "./groups/subscriptions.js";
 import { Schemas } from "./schemas/index.js";
 import { Schema } from "./schemas/subject.js";
 import { Topics } from "./topics/list.js";
@@ -18,6 +19,7 @@ export const SECTIONS = {
   topics: "Topics",
   records: "Records",
   groups: "Groups",
+  subscriptions: "Subscriptions",
   letters: "Dead letters",
   transactions: "Transactions",
   schemas: "Schemas",
@@ -31,6 +33,7 @@ export const PAGES = {
   topic: { view: Topic, section: "topics" },
   groups: { view: Groups, section: "groups" },
   group: { view: Group, section: "groups" },
+  subscriptions: { view: Subscriptions, section: "subscriptions" },
   transactions: { view: Transactions, section: "transactions" },
   transaction: { view: Transaction, section: "transactions" },
   schemas: { view: Schemas, section: "schemas" },
