@@ -160,7 +160,7 @@ def test_the_first_poll_has_records_and_the_group_continues_behind_them(rest, to
     rest.post(f"/consumers/{topic}", {"name": "a"}, fails=40902)
     rest.post(f"{first}/subscription", {"topic_pattern": f"{topic[:-1]}."})
     assert rest.get(f"{first}/subscription") == {"topics": [topic]}
-    assert [one["value"] for one in rest.get(f"{first}/records", timeout=30_000, max_bytes=1)] == [1]
+    assert [one["value"] for one in rest.get(f"{first}/records", timeout=0, max_bytes=1)] == [1]
     rest.post(f"{first}/assignments", {"partitions": [place(topic)]}, fails=40903)
     rest.get(f"{first}/records", headers={"Accept": type_of("avro")}, fails=40601)
     rest.send("DELETE", first)

@@ -17,7 +17,7 @@ from .member import Member
 from .places import Places
 
 IDLE_S = 300.0
-JOIN_S = 10.0  # a new group waits three seconds for further members
+START_S = 10.0  # a new group waits three seconds for further members
 TURN_S = 15.0
 TEND_S = 0.2
 FETCH_S = 0.05
@@ -83,15 +83,21 @@ class Instance:
         if member.topics or self._matches is not None:
             raise Rejected(Code.ILLEGAL_STATE, ONE_WAY)
 
-    def await_group(self) -> None:
-        """Once after a subscription, so that the first request for records does not return before the member has partitions."""
-        deadline_s = time.monotonic() + JOIN_S
+    def await_start(self) -> None:
+        """Once after a subscription, an assignment or a seek, so that the first response is empty only if the log is."""
+        deadline_s = time.monotonic() + START_S
         while True:
             with self.member() as member:
-                member.is_joining &= time.monotonic() < deadline_s
-                if not member.is_joining:
+                member.is_starting &= time.monotonic() < deadline_s
+                if not member.is_starting:
                     return
                 member.fetch(FETCH_S)
+
+    def await_partitions(self) -> None:
+        with self.member() as member:
+            if member.assigned:
+                return
+        self.await_start()
 
     def await_records(self, bytes_min: int, bytes_max: int) -> bool:
         """One short wait. True if there are enough records, and no more arrive at once."""

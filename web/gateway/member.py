@@ -28,6 +28,7 @@ SETTINGS = {
     "topic.metadata.refresh.interval.ms": 10_000,
     "fetch.wait.max.ms": 100,
     "enable.auto.offset.store": False,
+    "enable.partition.eof": True,
 }
 Partitions = Sequence[confluent_kafka.TopicPartition]
 
@@ -40,7 +41,8 @@ class Member:
         self._consumer = clients.consumer(servers, frugal(servers) | SETTINGS | dict(settings))
         self.topics: list[str] = []
         self.assigned: list[TopicPartition] = []
-        self.is_joining = False  # for the first time since the subscription
+        self.is_starting = False  # since the client has chosen what to read, neither a record nor all ends have arrived
+        self._unheard = set[TopicPartition]()  # assigned partitions that have not reported their end
         self.size = 0  # of the records that wait
         self._waiting = deque[Message]()
         self._next: dict[TopicPartition, int] = {}  # the offsets to deliver, as far as they are known
@@ -55,7 +57,7 @@ class Member:
     def subscribe(self, topics: Iterable[str]) -> None:
         if (wanted := sorted(set(topics))) == self.topics:
             return
-        self.topics, self.is_joining, self._problem = wanted, bool(wanted), None
+        self.topics, self.is_starting, self._problem = wanted, bool(wanted), None
         if wanted:
             self._consumer.subscribe(wanted, on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_lost)
         else:
@@ -63,9 +65,14 @@ class Member:
             self._on_lost(None, [])
 
     def assign(self, places: Iterable[TopicPartition]) -> None:
+        self._read(places)
+        self.is_starting, self._problem = bool(self.assigned), None
+
+    def _read(self, places: Iterable[TopicPartition]) -> None:
         """Partitions that the member already had continue where they were."""
         self._drop_waiting()
-        self.assigned = sorted(set(places))
+        self._unheard = set(places)
+        self.assigned = sorted(self._unheard)
         self._next = {place: self._next[place] for place in self.assigned if place in self._next}
         self._consumer.assign([confluent_kafka.TopicPartition(*one, self._next.get(one, OFFSET_STORED)) for one in self.assigned])
 
@@ -73,7 +80,6 @@ class Member:
         """By a new assignment: librdkafka refuses to seek before it has begun to fetch."""
         self.check_assigned(offsets)
         self._next |= offsets
-        self._problem = None
         self.assign(self.assigned)
 
     def check_assigned(self, places: Iterable[TopicPartition]) -> None:
@@ -81,8 +87,8 @@ class Member:
             raise Rejected(Code.ILLEGAL_STATE, f"{min(others)} is not assigned to this instance")
 
     def _on_assign(self, _consumer: object, partitions: Partitions) -> None:
-        self.is_joining = False
-        self.assign(TopicPartition(one.topic, one.partition) for one in partitions)
+        self._read(TopicPartition(one.topic, one.partition) for one in partitions)
+        self.is_starting &= bool(partitions)
 
     def _on_revoke(self, _consumer: object, _partitions: Partitions) -> None:
         self._drop_waiting()
@@ -119,14 +125,24 @@ class Member:
         self._polled_s = time.monotonic()
         assigned = set(self.assigned)
         for message in found:
-            if (error := message.error()) is not None:
-                self.is_joining = False
+            error, place = message.error(), place_of(message)
+            if error is not None and error.code() == KafkaError._PARTITION_EOF:
+                self._reach_end(place, message.offset() or 0)
+            elif error is not None:
+                self.is_starting = False
                 self._problem = self._problem if error.code() in MISSING else self._failure(error)
-            elif (place := place_of(message)) in assigned:
+            elif place in assigned:
+                self.is_starting = False
                 self._next.setdefault(place, message.offset() or 0)
                 self._waiting.append(message)
                 self.size += size_of(message)
         return bool(found)
+
+    def _reach_end(self, place: TopicPartition, offset: int) -> None:
+        if place in self._unheard:
+            self._unheard.remove(place)
+            self._next.setdefault(place, offset)  # after a rebalance, `latest` would mean a later offset
+            self.is_starting &= bool(self._unheard)
 
     def _failure(self, error: KafkaError) -> Exception:
         if error.code() == KafkaError._AUTO_OFFSET_RESET:

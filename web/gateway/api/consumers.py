@@ -198,7 +198,7 @@ def read_records(
     bytes_max = min(max_bytes, RESPONSE_BYTES_MAX) if max_bytes > 0 else RESPONSE_BYTES_MAX
     with found.member() as member:
         member.confirm()
-    found.await_group()
+    found.await_start()
     deadline_s = time.monotonic() + _seconds(timeout, wishes.timeout_s)
     while True:
         is_over = found.await_records(wishes.bytes_min, bytes_max) or time.monotonic() >= deadline_s
@@ -254,14 +254,14 @@ def seek(request: Request, found: Found) -> None:
 def seek_to_edge(request: Request, found: Found, edge: Literal["beginning", "end"]) -> None:
     """Without partitions, all assigned ones."""
     wanted = [one.place for one in body_of(request, Places).partitions or ()]
-    found.await_group()
+    found.await_partitions()
     with found.member() as member:
         places = wanted or member.assigned
     _seek(request, found, {}, dict.fromkeys(places, EARLIEST if edge == "beginning" else LATEST))
 
 
 def _seek(request: Request, found: Instance, offsets: dict[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
-    found.await_group()
+    found.await_partitions()
     with found.member() as member:
         member.check_assigned([*offsets, *times])
     topics, committed = caller_of(request).admin.topics, found.wishes.settings["isolation.level"] == "read_committed"

@@ -3,9 +3,11 @@
 import re
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import ExitStack
 from typing import Annotated
 
 import msgspec
+from anyio import from_thread
 from confluent_kafka import Message
 from fastapi import APIRouter, Depends, Header, Query, Request, Response
 from starlette.responses import StreamingResponse
@@ -41,24 +43,28 @@ class Page(msgspec.Struct):
     next_offset: int
 
 
-def _reader(request: Request) -> Iterator[Reader]:
-    """It is closed after the response, however that ends."""
+def _place(request: Request) -> Iterator[ExitStack]:
+    """One of the places for readers. The stack is closed after the response, however that ends."""
     caller = caller_of(request)
     caller.reads.take(caller.user)
-    try:
-        with Reader(caller.admin.servers, frugal(caller.admin.servers) | SETTINGS) as reader:
-            yield reader
-    finally:
-        caller.reads.release(caller.user)
+    with ExitStack() as stack:
+        stack.callback(caller.reads.release, caller.user)
+        yield stack
 
 
-Reading = Annotated[Reader, Depends(_reader)]
+def _batches(stack: ExitStack, caller: Caller, wanted: Mapping[TopicPartition, Span], quiet_s: float | None) -> Batches:
+    """The consumer is made only now: once connected, librdkafka looks for the leaders of new partitions only each second."""
+    servers = caller.admin.servers
+    return stack.enter_context(Reader(servers, frugal(servers) | SETTINGS)).batches(wanted, quiet_s)
+
+
+Reading = Annotated[ExitStack, Depends(_place)]
 
 
 @router.get("/topics/{topic}/partitions/{partition}/records", **described(Page, as_types=[JSON]))
 def read_page(
     request: Request,
-    reader: Reading,
+    stack: Reading,
     topic: str,
     partition: int,
     offset: Start = "earliest",
@@ -71,16 +77,17 @@ def read_page(
     place = place_in(caller.topic(topic), partition)
     page = Page([], (span := _spans(caller, {place: offset})[place]).start)
     if span.count:
-        _fill(page, caller, reader.batches({place: span}, TIMEOUT_S), form, count, span.end)
+        _fill(page, caller, _batches(stack, caller, {place: span}, TIMEOUT_S), form, count, span.end)
     if not page.records and timeout:
-        _fill(page, caller, _first_batch(caller, reader, {place: Span(page.next_offset, ENDLESS)}, deadline_s), form, count, 0)
+        coming = _batches(stack, caller, {place: Span(page.next_offset, ENDLESS)}, None)
+        _fill(page, caller, _first_batch(request, coming, deadline_s), form, count, 0)
     return respond(request, page, JSON)
 
 
-def _first_batch(caller: Caller, reader: Reader, wanted: Mapping[TopicPartition, Span], deadline_s: float) -> Batches:
-    for batch in reader.batches(wanted, None):
-        caller.verify()
-        if batch or time.monotonic() >= deadline_s:
+def _first_batch(request: Request, batches: Batches, deadline_s: float) -> Batches:
+    for batch in batches:
+        caller_of(request).verify()
+        if batch or time.monotonic() >= deadline_s or from_thread.run(request.is_disconnected):
             yield batch
             return
 
@@ -104,7 +111,7 @@ def _fill(page: Page, caller: Caller, batches: Batches, form: Format, count: int
 @router.get("/topics/{topic}/events", **described(str, as_types=[EVENTS]))
 def stream_events(
     request: Request,
-    reader: Reading,
+    stack: Reading,
     topic: str,
     partition: Annotated[list[int] | None, Query(description="By default all")] = None,
     offset: Start = "latest",
@@ -119,7 +126,7 @@ def stream_events(
         raise Rejected(400, f"a stream has at most {PARTITIONS_MAX} partitions, not {len(places)}: choose some with partition")
     starts = _resumed(last_event_id, places) if last_event_id else dict.fromkeys(places, offset)
     wanted = {place: Span(span.start, ENDLESS) for place, span in _spans(caller, starts).items()}
-    chunks = _until_failure(_events(caller, found, reader.batches(wanted, None), wanted, form))
+    chunks = _until_failure(_events(caller, found, stack, wanted, form))
     return StreamingResponse(chunks, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})
 
 
@@ -132,13 +139,13 @@ def _resumed(event_id: str, places: list[TopicPartition]) -> dict[TopicPartition
 
 
 def _events(
-    caller: Caller, topic: Topic, batches: Batches, wanted: Mapping[TopicPartition, Span], form: Format
+    caller: Caller, topic: Topic, stack: ExitStack, wanted: Mapping[TopicPartition, Span], form: Format
 ) -> Iterator[bytes]:
     """It ends if the topic gets partitions, so that the client reconnects. Empty chunks let the server notice a disconnect."""
     offsets = {place.partition: b"%d:%d" % (place.partition, wanted[place].start) for place in sorted(wanted)}
     yield b"id: %s\n\n" % b",".join(offsets.values())  # a client that reconnects before the first record misses none
     checked_s = time.monotonic()
-    for batch in batches:
+    for batch in _batches(stack, caller, wanted, None):
         caller.verify()
         chunk = bytearray()
         try:
