@@ -31,5 +31,4 @@ def test_the_page_shows_states_and_the_last_failure(serve, subscribed, browse):
     page = tab.open("subscriptions")
     expect(page.get_by_role("row").filter(has_text="https://shipping.test/<b>")).to_contain_text("no gateway")
     expect(page.get_by_text("billing: status 410 <i>")).to_be_visible()
-    page.screenshot(path="/tmp/push.png")
     tab.check()

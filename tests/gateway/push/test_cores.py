@@ -109,6 +109,15 @@ def test_failures_that_go_on_are_reported_ever_more_rarely_but_410_at_once():
     assert reports.take(100) == ("gone", True)
 
 
+def test_trouble_of_the_cluster_is_reported_only_if_it_lasts():
+    reports = Reports()
+    for now in (0, 5, 100, 120):
+        reports.on_trouble("no leader", now)
+    assert reports.take(120) is None
+    reports.on_trouble("no leader", 140)
+    assert reports.take(140) == ("no leader", False)
+
+
 def headers_of(**fields):
     return message_of(SUBSCRIPTION, Locked(Place(0, 0), 1, Record(**fields)), ["whsec_" + "A" * 32], 0).headers
 

@@ -82,7 +82,7 @@ class Delivery:
             while not self._is_stopped and not self._is_cut_off:
                 try:
                     interval_s = await self.in_thread(member.heartbeat)
-                    if self._feeds or await self.in_thread(self._is_still_running):
+                    if bool(self._feeds) or await self.in_thread(self._is_still_running):
                         await self._follow_leaders(member, self._tasks)
                 except AdminError as error:
                     self.on_cluster_error(error)
@@ -107,7 +107,6 @@ class Delivery:
         name = self.subscription.topic
         metadata = await self.in_thread(partial(read_metadata, self._admin.transport, [name]))
         if (topic := metadata.topics.get(name)) is None:
-            self._reports.on_failure(str(metadata.errors[name]))
             raise metadata.errors[name]
         if str(topic.id) != self.subscription.topic_id:
             raise NotFound(f"topic {name!r} was deleted and created again; `quorumlog subscriptions resume` pushes the new one")
@@ -156,9 +155,10 @@ class Delivery:
         self._dispatch()
 
     def on_cluster_error(self, error: AdminError) -> None:
-        """Errors that pass, as in a fail-over, are not reported."""
         self._needs_attention.set()
-        if not error.is_retriable:
+        if error.is_retriable:
+            self._reports.on_trouble(str(error), self._loop.time())
+        else:
             self._reports.on_failure(str(error))
 
     # --- the requests

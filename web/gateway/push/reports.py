@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 INTERVAL_MIN_S, INTERVAL_MAX_S = 2.0, 300.0
+PASSING_S = 30.0  # longer than a fail-over
 
 
 class Report(NamedTuple):
@@ -17,6 +18,15 @@ class Reports:
         self._newest: Report | None = None
         self._due_at = float("-inf")
         self._interval_s = INTERVAL_MIN_S
+        self._trouble_began_at = self._trouble_seen_at = float("-inf")
+
+    def on_trouble(self, reason: str, now: float) -> None:
+        """An error of the cluster that may pass. It is a failure only if it lasts."""
+        if now - self._trouble_seen_at > PASSING_S:
+            self._trouble_began_at = now
+        self._trouble_seen_at = now
+        if now - self._trouble_began_at > PASSING_S:
+            self.on_failure(reason)
 
     def on_failure(self, reason: str) -> None:
         if self._newest is None or not self._newest.disables:
