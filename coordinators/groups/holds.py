@@ -17,7 +17,7 @@ WAITS_MAX = 10_000
 
 @dataclass(frozen=True, slots=True)
 class _Wait:
-    since: float
+    ends_at: float
     members: frozenset[str]  # a group with none of them has begun again
 
 
@@ -41,10 +41,15 @@ class Holds:
         wait = self._waits.pop((group_id, topic), None)
         if certain == possible:
             return certain
-        since = now if wait is None or wait.members.isdisjoint(members) else wait.since
-        is_over = now - since >= int(image.topic_configs[topic].get(GROWTH_WAIT, WAIT_MS)) / 1000
-        self._remember(group_id, topic, _Wait(now if certain and not is_over else since, frozenset(members)))
-        return certain if is_over else possible
+        if wait is not None and not wait.members.isdisjoint(members):
+            ends_at = wait.ends_at
+        elif certain:
+            return possible
+        else:
+            ends_at = now + int(image.topic_configs[topic].get(GROWTH_WAIT, WAIT_MS)) / 1000
+        if now >= ends_at or not certain:
+            self._remember(group_id, topic, _Wait(ends_at, frozenset(members)))
+        return certain if now >= ends_at else possible
 
     def _remember(self, group_id: str, topic: str, wait: _Wait) -> None:
         self._waits[group_id, topic] = wait
