@@ -71,7 +71,7 @@ class Answer:
 class Member:
     """Lives from the first heartbeat until it leaves.
 
-    It ignores its assignment, and reads all partitions. So nothing waits for the end of the session of a member that was killed.
+    It reads the partitions of all members. So nothing waits for the end of the session of a member that was killed.
     """
 
     def __init__(self, admin: Admin, group: str, topic: str) -> None:
@@ -90,16 +90,26 @@ class Member:
         self._epoch = response.member_epoch
         return float(response.heartbeat_interval_ms / 1000)
 
+    def partitions(self) -> set[int]:
+        """Those that any member has. After a growth in order, none has a new one before its parent is finished."""
+        response = self._request(ApiKey.SHARE_GROUP_DESCRIBE, {"group_ids": [self.group]})
+        members = checked(response.groups[0], f"group {self.group!r}").members
+        topics = [one for member in members for one in member.assignment.topic_partitions if one.topic_name == self._topic]
+        return {number for topic in topics for number in topic.partitions}
+
     def leave(self) -> None:
         """One attempt. Raises AdminError."""
         self._send(LEAVE_EPOCH)
 
     def _send(self, epoch: int) -> Struct:
+        body = {"group_id": self.group, "member_id": self.id, "member_epoch": epoch, "subscribed_topic_names": [self._topic]}
+        return self._request(ApiKey.SHARE_GROUP_HEARTBEAT, body)
+
+    def _request(self, api: ApiKey, body: Mapping[str, object]) -> Struct:
         transport = self.admin.transport
         if isinstance(node := transport.coordinators([self.group])[self.group], AdminError):
             raise node
-        body = {"group_id": self.group, "member_id": self.id, "member_epoch": epoch, "subscribed_topic_names": [self._topic]}
-        return checked(transport.send(ApiKey.SHARE_GROUP_HEARTBEAT, body, node=node), f"group {self.group!r}")
+        return checked(transport.send(api, body, node=node), f"group {self.group!r}")
 
 
 class Session:

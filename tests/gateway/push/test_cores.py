@@ -122,7 +122,9 @@ def headers_of(**fields):
     return message_of(SUBSCRIPTION, Locked(Place(0, 0), 1, Record(**fields)), ["whsec_" + "A" * 32], 0).headers
 
 
-NAMES = st.sampled_from(["ce_specversion", "ce_id", "ce_id\n", "Content-Type", "traceparent", "host", "webhook-id", "a\r\nb: c"])
+NAMES = st.sampled_from(
+    ["ce_specversion", "ce_id", "ce_id\n", "Content-Type", "traceparent", "host", "webhook-id", "a\r\nb: c", "\udcff"]
+)
 VALUES = st.none() | st.binary() | st.sampled_from([b"a/b\r\nhost: x", b"a/b\n", b" a/b ", b"a/b"])
 
 

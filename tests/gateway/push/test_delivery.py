@@ -247,6 +247,24 @@ def test_a_later_topic_of_the_same_name_is_pushed_only_after_resume(trial):
 
 
 @long
+def test_after_a_growth_in_order_a_new_partition_waits_for_its_parent(trial):
+    release = threading.Event()
+    hook = trial.subscribe("--ordered", respond=lambda request: (request.body != b"old" or release.wait(60)) and 200)
+    trial.write("old", partition=0)
+    hook.wait_for(1)
+    words = ["topics", "grow", trial.name, "4", "--keep-order", "--wait-for-producers", "0s"]
+    result = CliRunner().invoke(quorumlog, [*words, "-b", trial.cluster.bootstrap_servers])
+    assert result.exit_code == 0, result.output
+    trial.producer = Producer({"bootstrap.servers": trial.cluster.bootstrap_servers})
+    trial.write("child", partition=2)
+    trial.write("other child", partition=3)
+    until(lambda: "other child" in hook.bodies())
+    assert "child" not in hook.bodies()
+    release.set()
+    until(lambda: "child" in hook.bodies())
+
+
+@long
 def test_transactions_compression_tombstones_and_huge_headers(trial):
     hook = trial.subscribe()
     producer = Producer(

@@ -5,6 +5,7 @@ from confluent_kafka import Producer
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
+from quorumlog.admin.features import Direction
 from quorumlog.admin.subscriptions import control, stored
 from quorumlog.admin.subscriptions.status import status_of
 from quorumlog.metadata.configs.subscription import with_paused_subscriptions
@@ -51,6 +52,8 @@ def test_the_controller_refuses_what_would_evade_the_checks():
             with pytest.raises(AdminError, match=reason):
                 admin.configs.alter(stored.resource_of("s"), changes)
         assert admin.configs.describe(stored.resource_of("s"))["signing.secret"].value is None
+        with pytest.raises(AdminError, match="has no push subscriptions"):
+            admin.features.update(2, Direction.SAFE_DOWNGRADE)
         control.delete(admin, "s")
         with pytest.raises(AdminError, match="does not exist"):
             stored.report_failure(admin, "s", "too late")

@@ -110,9 +110,10 @@ class Delivery:
             raise metadata.errors[name]
         if str(topic.id) != self.subscription.topic_id:
             raise NotFound(f"topic {name!r} was deleted and created again; `quorumlog subscriptions resume` pushes the new one")
+        assigned = await self.in_thread(member.partitions)
         led: dict[str, list[int]] = {}
         for place, leader in topic.leaders().items():
-            if leader in metadata.brokers:
+            if leader in metadata.brokers and place.partition in assigned:
                 led.setdefault(metadata.brokers[leader].address, []).append(place.partition)
         for address in led.keys() - self._feeds.keys():
             self._feeds[address] = Feed(self, partial(Session, member, address, topic.id))

@@ -72,7 +72,7 @@ def _headers_of(record: Record, content_type: str) -> Iterator[Header]:
         ):
             single[name.lower()] = value.decode()
         else:
-            yield f"quorumlog-header-{quote(name, '', errors='replace')}", quote(value, UNESCAPED)
+            yield f"quorumlog-header-{quote(name, '', errors='surrogateescape')}", quote(value, UNESCAPED)
     yield from single.items()
 
 
