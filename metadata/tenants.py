@@ -6,7 +6,6 @@ A limit belongs to the prefix and not to a client, so it also binds administrato
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from functools import cached_property
 
 from quorumlog.wire.acls import WILDCARD
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -137,24 +136,25 @@ class PartitionCounts:
     """The partitions of each tenant, for the time of one request."""
 
     def __init__(self, image: Image) -> None:
-        self._image = image
+        self._tenants = tenants_of(image)
+        self._counts = partitions_by_tenant(image)
 
     def add(self, topic: str, count: int, replica_count: int) -> None:
         """Raises POLICY_VIOLATION if the topic's tenant may not have these. Then nothing is counted."""
-        if (tenant := tenants_of(self._image).owner(topic)) is None:
+        if (tenant := self._tenants.owner(topic)) is None:
             return
         if replica_count > (most := tenant.numbers.get(REPLICAS_MAX, replica_count)):
             raise _exceeded(tenant, f"{topic} would have {replica_count} replicas; {REPLICAS_MAX} is {most}")
         _check_partitions(tenant, self._counts[tenant.name] + count)
         self._counts[tenant.name] += count
 
-    @cached_property
-    def _counts(self) -> Counter[str]:
-        tenants, counts = tenants_of(self._image), Counter[str]()
-        for name, topic in self._image.topics.items():
-            if (tenant := tenants.owner(name)) is not None:
-                counts[tenant.name] += len(topic.partitions)
-        return counts
+
+def partitions_by_tenant(image: Image) -> Counter[str]:
+    tenants, counts = tenants_of(image), Counter[str]()
+    for name, topic in image.topics.items() if tenants.by_name else ():
+        if (tenant := tenants.owner(name)) is not None:
+            counts[tenant.name] += len(topic.partitions)
+    return counts
 
 
 def _check_partitions(tenant: Tenant, count: int) -> None:

@@ -63,6 +63,7 @@ from .coordination.markers import MarkerSender, MarkerWriter
 from .coordination.schedules import Schedules
 from .coordination.schema_checks import SchemaChecks
 from .coordination.schemas import SchemaRegistry
+from .coordination.tenant_storage import TenantStorage
 from .coordination.transactions import TransactionCoordinator
 from .coordination.verifier import Verifier
 from .handlers.shared.freshness import OUTDATED
@@ -93,7 +94,6 @@ from .replication.messages import SERVICE as REPLICATION
 from .replication.replicas import Replicas
 from .replication.scrubber import Scrubber
 from .replication.slow_nodes import SlowNodes
-from .replication.tenant_storage import TenantStorage
 from .sharing.dead_letters import DeadLetters
 from .sharing.inspections import Inspections
 from .sharing.positions import PositionKeeper

@@ -232,6 +232,13 @@ class Authorizer:
         """The decision with the rule that made it. Of several, the first in order."""
         return self._decide(sorted(self._current_rules().about(*question[3:])), question)
 
+    def may_manage_tenants(self, client: Client) -> bool:
+        """Whether the client can change the settings of the cluster also when there are tenants."""
+        question = (str(client.principal), client.host, Operation.ALTER_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME)
+        return decide_among_tenants(
+            self._current_rules().about(*question[3:]), self.policy, question, Relation.OUTSIDER
+        ).is_allowed
+
     def tenant_of(self, client: Client) -> Tenant | None:
         """The tenant to which the client is confined. A super user is confined to none."""
         principal = str(client.principal)

@@ -4,6 +4,7 @@
     a tenant's user, another topic               reading, if an ACL names this user and not all topics
     a tenant's user, anything else               denied
     another user, a name with a tenant's prefix  as the ACLs that name this user say
+    another user, the cluster, users or tokens   the same, because permissions for these reach into each tenant
 
 So neither `allow_without_acl` nor an ACL for `User:*` crosses the border of a tenant.
 """
@@ -27,7 +28,7 @@ class Relation(Enum):
     NONE = auto()  # neither belongs to a tenant
     OWNER = auto()
     GUEST = auto()  # a tenant's user, outside its prefix
-    OUTSIDER = auto()  # another user, inside a tenant's prefix
+    OUTSIDER = auto()  # another user, and something of a tenant or of all
 
 
 def tenant_of(tenants: Tenants, principal: str) -> Tenant | None:
@@ -38,7 +39,8 @@ def tenant_of(tenants: Tenants, principal: str) -> Tenant | None:
 def relation_of(tenants: Tenants, principal: str, resource_type: ResourceType, name: str) -> Relation:
     own, owner = tenant_of(tenants, principal), tenants.owner(name) if resource_type in PREFIXED else None
     if own is None:
-        return Relation.NONE if owner is None else Relation.OUTSIDER
+        is_shared = resource_type not in PREFIXED and bool(tenants.by_name)
+        return Relation.OUTSIDER if owner is not None or is_shared else Relation.NONE
     return Relation.OWNER if own is owner else Relation.GUEST
 
 

@@ -1,7 +1,7 @@
 """The settings of a tenant, and to which tenant a name or a user belongs. A tenant exists as long as it has settings."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
 from immutables import Map
@@ -65,9 +65,11 @@ class Tenant:
     name: str
     prefix: str
     users: tuple[str, ...]
-    numbers: Mapping[str, int]  # the limits that it has, and the default numbers of partitions and replicas
-    topic_defaults: Mapping[str, str]
-    keeps_compacted: bool
+    numbers: Mapping[str, int] = field(
+        default_factory=dict
+    )  # the limits that it has, and the default numbers of partitions and replicas
+    topic_defaults: Mapping[str, str] = field(default_factory=dict)
+    keeps_compacted: bool = False
 
 
 class Tenants:

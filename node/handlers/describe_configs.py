@@ -29,7 +29,7 @@ from .shared.replica_states import replica_states
 from .shared.share_deliveries import requests_deliveries, share_deliveries
 from .shared.store_state import store_state
 from .shared.subscriptions import describe_subscription
-from .shared.tenant_state import tenant_entries
+from .shared.tenants import tenant_entries
 from .shared.waiting_records import waiting_records
 
 

@@ -22,6 +22,7 @@ from ..coordination.groups import GroupCoordinator
 from ..coordination.markers import MarkerWriter
 from ..coordination.schedules import Schedules
 from ..coordination.schema_checks import SchemaChecks
+from ..coordination.tenant_storage import TenantStorage
 from ..coordination.transactions import TransactionCoordinator
 from ..coordination.verifier import Verifier
 from ..measures.traffic import Traffic
@@ -31,7 +32,6 @@ from ..replication.disk_space import DiskSpace
 from ..replication.isr_updates import IsrUpdates
 from ..replication.replicas import Replicas
 from ..replication.scrubber import Scrubber
-from ..replication.tenant_storage import TenantStorage
 from ..sharing.inspections import Inspections
 from ..sharing.shares import Shares
 from ..tiering.tiering import Tiering

@@ -13,6 +13,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ...kafka.services import ControllerServices
 from .decisions import decided, text_weight
 from .subscriptions import check_may_subscribe
+from .tenants import check_may_manage_tenants
 from .timeouts import UNSTATED_S
 
 TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32
@@ -64,6 +65,8 @@ async def alter(
             changes = changes_of(resource, kind)
             if kind is ResourceKind.SUBSCRIPTION:
                 check_may_subscribe(services, client, changes)
+            if kind is ResourceKind.TENANT:
+                check_may_manage_tenants(services, client)
             understood.append(changes)
         except ClusterError as error:
             results.append(_response(resource.resource_type, resource.resource_name, error.code, error.message))

@@ -194,6 +194,19 @@ def test_only_an_acl_for_the_user_shares_a_topic_and_only_for_reading():
     on_stage(scenario)
 
 
+def test_only_named_users_keep_permissions_that_reach_into_tenants():
+    async def scenario(stage):
+        allows, stranger = stage.node.services.authorizer.allows, user("stranger")
+        assert not allows(stranger, Operation.DELETE, ResourceType.CLUSTER)
+        assert not allows(stranger, Operation.CREATE_TOKENS, ResourceType.USER, "User:ann")
+        for tenant, member in (("acme", "ann"), ("beta", "bob")):
+            await alter(stage, TENANT, tenant, {"prefix": None, f"user.{member}": None})
+        assert allows(stranger, Operation.DELETE, ResourceType.CLUSTER)
+        assert "would lose" in await alter(stage, TENANT, "new", {"prefix": "new."}, "stranger")
+
+    on_stage(scenario)
+
+
 def test_a_tenant_sees_itself_and_changes_nothing():
     async def scenario(stage):
         async def described(name, key):

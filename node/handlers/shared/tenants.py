@@ -14,12 +14,23 @@ from quorumlog.metadata.configs.setting import ConfigDescription
 from quorumlog.metadata.configs.tenant import describe_tenant_config
 from quorumlog.security.client import Client
 from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...kafka.authorization import not_permitted
-from ...kafka.services import RecordServices
+from ...kafka.services import Basics, RecordServices
 from .states import list_state, state_named
 
 USAGE, TENANTS = "quorumlog.tenant.usage", "quorumlog.tenants"
+
+
+def check_may_manage_tenants(services: Basics, client: Client) -> None:
+    """Raises POLICY_VIOLATION if the first tenant would lock its creator out."""
+    if not services.authorizer.may_manage_tenants(client):
+        raise ClusterError(
+            ErrorCode.policy_violation,
+            f"{client.principal} would lose its permissions for the cluster: with tenants, only super users and the users that "
+            "an ACL names have them. Create such ACLs first",
+        )
 
 
 def tenant_entries(services: RecordServices, client: Client, name: str, names: Sequence[str] | None) -> list[ConfigDescription]:

@@ -21,10 +21,10 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
 from ..controller.cluster_view import ClusterView
-from ..coordination.schedules import Schedules
 from ..peers.parsing import parsed
+from ..replication.replicas import Replicas
 from ..tasks import wait_at_most
-from .replicas import Replicas
+from .schedules import Schedules
 
 METHOD = "ExchangeStoredBytes"
 ROUND_S, CALL_TIMEOUT_S = 1.0, 0.5
