@@ -134,6 +134,9 @@ class Machine:
                 overrides[setting] = values[self.node_id - 1]
         if self._world.plan.access is not None:
             overrides |= {"authorization": "acl", "allow_everyone_if_no_acl_found": "true"}
+        if self._world.plan.tenants is not None:
+            overrides |= {"authorization": "acl", "allow_everyone_if_no_acl_found": "true", "auto_create_topics": "true"}
+            overrides["super_users"] = "User:ANONYMOUS"
         return load_config(environment={}, overrides=overrides)
 
     def draw_sync_s(self) -> float:

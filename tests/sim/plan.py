@@ -11,6 +11,7 @@ from tests.sim.clients.group_plan import GroupsPlan
 from tests.sim.clients.plan import WorkloadPlan
 from tests.sim.clients.schedule_plan import SchedulesPlan
 from tests.sim.clients.share_plan import SharesPlan
+from tests.sim.clients.tenant_plan import TenantsPlan
 from tests.sim.clients.transaction_plan import TransactionsPlan
 from tests.sim.steps import COORDINATOR, HERE, STEPS
 
@@ -70,6 +71,7 @@ class Plan:
     schedules: SchedulesPlan | None = None  # delayed records beside it
     shares: SharesPlan | None = None  # share groups beside it
     mirror: "MirrorPlan | None" = None  # a second cluster, which this one copies
+    tenants: TenantsPlan | None = None  # tenants beside it
 
     def without_faults(self, numbers: set[int]) -> "Plan":
         return replace(self, faults=tuple(fault for number, fault in enumerate(self.faults) if number not in numbers))
@@ -85,6 +87,9 @@ class Plan:
 
     def without_access(self, numbers: set[int]) -> "Plan":
         return self if self.access is None else replace(self, access=self.access.without(numbers))
+
+    def without_tenants(self, numbers: set[int]) -> "Plan":
+        return self if self.tenants is None else replace(self, tenants=self.tenants.without(numbers))
 
     def without_schedules(self, numbers: set[int]) -> "Plan":
         return self if self.schedules is None else replace(self, schedules=self.schedules.without(numbers))

@@ -15,6 +15,7 @@ from tests.sim.clients.plan import ClientPlan, Op, WorkloadPlan
 from tests.sim.clients.schedule_plan import draw_schedule_settings, draw_schedules
 from tests.sim.clients.share_plan import draw_share_settings, draw_shares
 from tests.sim.clients.steady_plan import draw_steady
+from tests.sim.clients.tenant_plan import draw_tenants
 from tests.sim.clients.tiering_plan import draw_tiering_settings, with_tiering
 from tests.sim.clients.transaction_plan import OUTPUT, draw_input, draw_more, draw_transaction_settings, draw_transactions
 from tests.sim.clients.workload import draw_workload
@@ -186,6 +187,12 @@ def draw_access_plan(seed: int) -> Plan:
     return replace(plan, workload=workload, access=draw_access(rng, nodes, lasts_s))
 
 
+def draw_tenants_plan(seed: int) -> Plan:
+    """The same kinds of clusters and faults, with two tenants that are at their limits."""
+    rng, plan = _draw_apart(seed, "tenants", lambda _: {})
+    return replace(plan, tenants=draw_tenants(rng, plan.heal_at_s))
+
+
 def draw_scrub_plan(seed: int) -> Plan:
     """Old segments rot, and nodes check theirs: at the end none may be damaged."""
     rng, plan = _draw_apart(seed, "scrub", lambda rng: {"scrub_interval_s": 1, "segment_bytes": rng.choice((1024, 4096))})
@@ -235,6 +242,7 @@ DRAWINGS: dict[str, Callable[[int], Plan]] = {
     "delays": draw_delays_plan,
     "shares": draw_shares_plan,
     "access": draw_access_plan,
+    "tenants": draw_tenants_plan,
     "scrub": draw_scrub_plan,
     "voters": draw_voters_plan,
     "sick": draw_sick_plan,

@@ -23,6 +23,7 @@ class Shrinker:
         self._leave_out(lambda plan: len(plan.groups.ops) if plan.groups else 0, Plan.without_group_operations)
         self._leave_out(lambda plan: len(plan.transactions.ops) if plan.transactions else 0, Plan.without_transactions)
         self._leave_out(lambda plan: len(plan.access.ops) if plan.access else 0, Plan.without_access)
+        self._leave_out(lambda plan: len(plan.tenants.ops) if plan.tenants else 0, Plan.without_tenants)
         self._leave_out(lambda plan: len(plan.schedules.ops) if plan.schedules else 0, Plan.without_schedules)
         self._leave_out(lambda plan: len(plan.shares.sends) if plan.shares else 0, Plan.without_shares)
         if self.plan.mirror is not None:

@@ -66,6 +66,7 @@ def test_each_workload_keeps_its_promises_under_faults(workload: str) -> None:
         ("shares", "2..6"),  # members of share groups accept, release, reject and forget records
         ("delays", "2..6"),  # records are delayed and cancelled, while retention and compaction pass them
         ("access", "2..6"),  # rules come and go, and each node serves and refuses by those that it has
+        ("tenants", "2..4"),  # users try to exceed the limits and the prefixes of their tenants
         ("scrub", "2..6"),  # closed segments rot, and at the end every replica is intact
         ("voters", "2..8"),  # an operator adds and removes voters of the metadata quorum
         ("tiering", "2..5"),  # topics are tiered, and the object store fails

@@ -18,12 +18,14 @@ from collections.abc import Callable
 from contextvars import Context, copy_context
 from typing import Any, cast
 
+from quorumlog.security.principal import Principal
 from tests.fakes.loop import SimLoop
 from tests.sim.pipe import Delay, Direction, Link, Pipe, Sign
 
 __all__ = ["ClientStream", "Delay", "Direction", "SimServer", "SimTransport", "SimWire"]
 
 KAFKA_PORT = 9092
+CERTIFIED = "user-"  # a client whose name begins with this is that user, as if it had a certificate
 CONNECTIONS_MAX = 10_000
 DEFAULT_DELAY = Delay(0.0001, 0.001)
 HIGH_MARK_BYTES = 64 << 10  # of what a transport holds unsent; asyncio's default
@@ -399,6 +401,8 @@ class SimTransport(asyncio.Transport):
         self._server.on_transport_made()
         self._protocol = self._server.factory()
         self._protocol.connection_made(self)
+        if (name := self.get_extra_info("peername")[0]).startswith(CERTIFIED):
+            self._protocol.client.principal = Principal(name)
 
     # --- asyncio.Transport
 

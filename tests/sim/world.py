@@ -34,6 +34,7 @@ from tests.sim.clients.group_workload import GroupWorkload
 from tests.sim.clients.operator import Operator, is_balanced_continuously, placements, still_uneven, still_used
 from tests.sim.clients.schedule_workload import ScheduleWorkload
 from tests.sim.clients.share_workload import ShareWorkload
+from tests.sim.clients.tenant_workload import TenantWorkload
 from tests.sim.clients.transaction_workload import TransactionWorkload
 from tests.sim.clients.workload import Hang, Workload
 from tests.sim.faults import End, find_victim, strike
@@ -43,6 +44,7 @@ from tests.sim.invariants.schedules import DelayedOnce
 from tests.sim.invariants.shards import ShardWatch
 from tests.sim.invariants.shares import judge_shares
 from tests.sim.invariants.sight import Sight, Violation
+from tests.sim.invariants.tenants import TenantWatch
 from tests.sim.invariants.tiers import TierWatch
 from tests.sim.invariants.watch import Watch
 from tests.sim.machine import Machine
@@ -118,6 +120,8 @@ class World:
         self._shards = ShardWatch()
         self._placed: tuple[dict[tuple[str, int], tuple[int, ...]], float] = {}, 0.0  # replicas, and since when
         self._access_watch = AccessWatch()
+        self._tenants: TenantWorkload | None = None
+        self._tenant_watch = TenantWatch()
         self.delays = DelayWatch() if plan.bounds_delays else None
 
     @property
@@ -144,6 +148,7 @@ class World:
         self._groups = clients.main.context.run(self._make_groups)
         self._transactions = clients.main.context.run(self._make_transactions)
         self._access = clients.main.context.run(self._make_access)
+        self._tenants = clients.main.context.run(self._make_tenants)
         self._schedules = clients.main.context.run(self._make_schedules)
         self._shares = clients.main.context.run(self._make_shares)
         for fault in self.plan.faults:
@@ -151,7 +156,7 @@ class World:
         running = self.loop.create_task(workload.run(), context=clients.main.context.copy())
         beside = [
             one.run()
-            for one in (self._groups, self._transactions, self._schedules, self._shares, self._access)
+            for one in (self._groups, self._transactions, self._schedules, self._shares, self._tenants, self._access)
             if one is not None
         ]
         tasks = [self.loop.create_task(one, context=clients.main.context.copy()) for one in beside]
@@ -208,6 +213,12 @@ class World:
         rng = random.Random(f"{self.plan.seed} access")
         watch = self._access_watch
         return AccessWorkload(self.plan.access, self.wire, sorted(self.machines), rng, lambda: self.loop.now, watch.on_answer)
+
+    def _make_tenants(self) -> TenantWorkload | None:
+        if self.plan.tenants is None:
+            return None
+        rng = random.Random(f"{self.plan.seed} tenants")
+        return TenantWorkload(self.plan.tenants, self.wire, sorted(self.machines), rng, lambda: self.loop.now, self._tenant_watch)
 
     def _make_schedules(self) -> ScheduleWorkload | None:
         if self.plan.schedules is None:
@@ -281,6 +292,9 @@ class World:
             await self._until(self._out_of_service, OUT_OF_SERVICE_WITHIN_S, "a node that is out of service is still used")
             await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
             await self._end_balance()
+        if self._tenants is not None:
+            await self.loop.create_task(self._tenants.finish(), context=clients.main.context.copy())
+            await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
         if self._tiers is not None:
             await self.loop.create_task(self._finish_tiering(self._tiers), context=clients.main.context.copy())
         await asyncio.sleep(1.0)
@@ -572,6 +586,8 @@ class World:
                 self._shards.look(sight)
             if self.plan.access is not None:
                 self._access_watch.look(sight)
+            if self.plan.tenants is not None:
+                self._tenant_watch.look(sight)
             if self.plan.schedules is not None:
                 self._delayed.look()
             for book in self._shares.books if self._shares is not None else ():

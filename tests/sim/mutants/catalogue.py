@@ -30,6 +30,7 @@ from .scrubbing import SCRUBBING
 from .shares import SHARES
 from .sickness import SICKNESS
 from .storage import STORAGE
+from .tenants import TENANTS
 from .tiering import TIERING
 from .transactions import TRANSACTIONS
 
@@ -46,6 +47,7 @@ CATALOGUE: tuple[Mutant, ...] = (
     *DEDUP,
     *DELAYS,
     *ACCESS,
+    *TENANTS,
     *SCHEMAS,
     *SCRUBBING,
     *SICKNESS,

@@ -83,6 +83,13 @@ def delays(seed: int) -> str | None:
     return run_seed(seed, "delays").failure
 
 
+def tenants(seed: int) -> str | None:
+    """The whole cluster, with tenants at their limits."""
+    from tests.sim.run import run_seed
+
+    return run_seed(seed, "tenants").failure
+
+
 def access(seed: int) -> str | None:
     """The whole cluster, with ACLs that change."""
     from tests.sim.run import run_seed
@@ -186,6 +193,7 @@ JUDGES: dict[str, Judge] = {
     "shares": shares,
     "delays": delays,
     "access": access,
+    "tenants": tenants,
     "scrub": scrub,
     "voters": voters,
     "sick": sick,

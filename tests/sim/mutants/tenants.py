@@ -1,0 +1,70 @@
+"""Bugs of tenants: a way around a limit, or across a border."""
+
+from .mutant import Mutant, edit
+
+TENANTS: tuple[Mutant, ...] = (
+    Mutant(
+        name="remembers-the-old-tenant",
+        breaks="A user that leaves a tenant loses its topics with the next request.",
+        needs="A user that asks the same node for the same before and after its move.",
+        edits=(
+            edit(
+                "quorumlog.security.authorizer:Authorizer._current_rules",
+                "78b094a39e34",
+                ("self._tenants = tenants\n        self._remembered.clear()", "self._tenants = tenants"),
+            ),
+        ),
+        seeds=20,
+        judge="tenants",
+    ),
+    Mutant(
+        name="counts-topics-for-partitions",
+        breaks="A tenant has at most partitions.max partitions.",
+        needs="A tenant near its limit that creates or grows a topic.",
+        edits=(edit("quorumlog.metadata.tenants:partitions_by_tenant", "e6e477c03527", ("len(topic.partitions)", "1")),),
+        seeds=20,
+        judge="tenants",
+    ),
+    Mutant(
+        name="deleted-retention-escapes",
+        breaks="A topic of a tenant keeps records for at most retention.ms.max.",
+        needs="A user that deletes a setting of retention.",
+        edits=(
+            edit(
+                "quorumlog.metadata.tenants:settle_topic",
+                "f2d90eddc528",
+                ("_fix_retention(draft,", "before is None and _fix_retention(draft,"),
+            ),
+        ),
+        seeds=20,
+        judge="tenants",
+    ),
+    Mutant(
+        name="counts-only-its-own-disk",
+        breaks="stored.bytes.max applies to the whole cluster.",
+        needs="A tenant that fills partitions on several nodes.",
+        edits=(
+            edit(
+                "quorumlog.node.coordination.tenant_storage:TenantStorage._round",
+                "bc4d0e289439",
+                ("(self._node_id, *others)", "(self._node_id,)"),
+            ),
+        ),
+        seeds=20,
+        judge="tenants",
+    ),
+    Mutant(
+        name="snapshot-drops-tenants",
+        breaks="A snapshot of the metadata holds all tenants.",
+        needs="A node that starts from a snapshot.",
+        edits=(
+            edit(
+                "quorumlog.metadata.machine:records_that_make",
+                "ceb34932634f",
+                ("sorted(image.access.tenants)", "sorted(image.access.tenants)[1:]"),
+            ),
+        ),
+        seeds=40,
+        judge="tenants",
+    ),
+)
