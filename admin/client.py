@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from .quorum import Quorum
     from .quotas import Quotas
     from .shares import Shares
+    from .tenants import Tenants
     from .tokens import Tokens
     from .transactions import Transactions
     from .users import Users
@@ -91,6 +92,13 @@ class Admin:
         from .quotas import Quotas
 
         return Quotas(self.transport)
+
+    @cached_property
+    def tenants(self) -> "Tenants":
+        """Teams that share the cluster."""
+        from .tenants import Tenants
+
+        return Tenants(self)
 
     @cached_property
     def users(self) -> "Users":

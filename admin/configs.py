@@ -33,6 +33,7 @@ class Kind(IntEnum):
     CLIENT_METRICS = 16
     GROUP = 32
     MIRROR = 100  # only in quorumlog
+    TENANT = 101  # only in quorumlog
     SUBSCRIPTION = 102  # only in quorumlog
 
 

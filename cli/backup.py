@@ -136,7 +136,7 @@ def point_in_time(text: str) -> PointInTime:
 @click.option("--until", type=parsed(point_in_time), metavar="AGE|TIME", help="Only the records before this time.")
 @click.option("--set", "settings", multiple=True, type=assignment, metavar="KEY=VALUE", help="For each new topic. Repeatable.")
 @click.option("--no-groups", is_flag=True, help="Do not restore the offsets and settings of consumer groups.")
-@click.option("--rules", is_flag=True, help="Restore ACLs, quotas and the settings of the cluster and its brokers, too.")
+@click.option("--rules", is_flag=True, help="Restore ACLs, quotas, tenants and the settings of the cluster and its brokers, too.")
 @click.option("--allow-deletion", is_flag=True, help="Keep a topic's retention even if it deletes restored records.")
 @dry_run
 @client_options

@@ -78,6 +78,7 @@ COMMANDS = {
         "Write a file for a bug report.",
     ),
     "tail": ("quorumlog.cli.tail", "tail", "Print the last records of a topic, and follow it."),
+    "tenants": ("quorumlog.cli.tenants", "tenants", "Give teams their own prefix, users and limits."),
     "tokens": ("quorumlog.cli.access.tokens", "tokens", "Create and end credentials that expire."),
     "topics": ("quorumlog.cli.topics.commands", "topics", "Create, list, describe, change, delete and move topics."),
     "transactions": ("quorumlog.cli.transactions", "transactions", "List transactions, and abort hanging ones."),

@@ -105,6 +105,7 @@ class Settings:
     offsets: list[tuple[str, str, int, int, str]] = field(default_factory=list)  # group, topic, partition, offset, metadata
     # Group, topic, partition, start offset. Version 0.2 would restore them as consumer groups if they were among the others.
     share_starts: list[tuple[str, str, int, int]] = field(default_factory=list)
+    tenants: dict[str, Values] = field(default_factory=dict)  # their settings, by name
 
 
 class DiskError(AdminError):
@@ -142,7 +143,13 @@ class Catalogue:
         if not path.exists():
             return None
         content = read_document(path)
-        return Settings(content["resources"], content["inherited"], content["offsets"], content.get("share_starts", []))
+        return Settings(
+            content["resources"],
+            content["inherited"],
+            content["offsets"],
+            content.get("share_starts", []),
+            content.get("tenants", {}),
+        )
 
     def save_settings(self, settings: Settings) -> None:
         write_document(self.root / SETTINGS, asdict(settings))

@@ -23,6 +23,7 @@ from .objects import StoreError
 from .retention import CLUSTER_NAMES
 from .rules import add_rules
 from .settings import read_settings
+from .tenants import read_tenants
 
 T = TypeVar("T")
 INTERNAL = ("__consumer_offsets", "__transaction_state", "__share_group_state")
@@ -215,6 +216,7 @@ class Creation:
     def _add_settings(self, groups: Sequence[str]) -> None:
         earlier = self._settings.resources.get("broker", {})
         self._settings.resources = read_settings(self._admin, self._brokers, groups, self._notify)
+        self._settings.tenants = read_tenants(self._admin)
         for node in map(str, self._down):
             self._notify(f"broker {node} is down: the back-up has its settings only if an earlier run has read them")
             if node in earlier:

@@ -37,6 +37,7 @@ from .create import INTERNAL
 from .event_ids import IDS_MAX, WINDOW, unique_end
 from .rules import left_out, restore_rules
 from .settings import Change, apply_settings, plan_settings
+from .tenants import restore_tenants
 
 COPYING, RECORDS, DONE = "copying", "records", "done"
 UNKNOWN_ID = ""  # the command was interrupted before it knew the topic's id
@@ -131,6 +132,8 @@ class Restoration:
         if not self._choice.rules:
             if keys := sorted({key for resources in wanted.values() for values in resources.values() for key in values}):
                 self.notes.append(f"not restored without --rules: settings of the cluster and its brokers ({', '.join(keys)})")
+            if self._settings.tenants:
+                self.notes.append(f"not restored without --rules: the tenants {', '.join(self._settings.tenants)}")
             wanted = {}
         if self._choice.groups:
             wanted["group"] = {name: values for name, values in of_groups.items() if name in groups or not self._choice.patterns}
@@ -280,7 +283,13 @@ class Restoration:
         self._save()
         apply_settings(self._admin, [change for change in self._changes if not change.affects_retention])
         if self._choice.rules:
+            # Before the ACLs: one for all users would show the topics of a tenant that does not exist yet.
+            problems = restore_tenants(self._admin, (self._settings or Settings()).tenants)
             restore_rules(self.backup, self._admin)
+            if problems:
+                error = AdminError("everything is restored but some limits of tenants, which the restored topics exceed")
+                error.details = problems
+                raise error
 
     def _save(self) -> None:
         write_document(self._document, self._states)

@@ -17,7 +17,9 @@ from quorumlog.admin.acls import (
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError
-from quorumlog.security.authorizer import AccessPolicy, Decision, Question, allows_any, decide
+from quorumlog.metadata.configs.tenant import Tenant, Tenants
+from quorumlog.security.authorizer import AccessPolicy, Decision, Question, allows_any, decide, decide_among_tenants
+from quorumlog.security.tenancy import Relation, relation_of, tenant_of
 
 UNNAMED_HOST = "quorumlog.unnamed"  # an address that no ACL names
 EXCEPTIONS = ("super.users", "allow.everyone.if.no.acl.found")  # the settings that allow what no ACL allows
@@ -32,19 +34,43 @@ def explain_access(admin: Admin, question: Question) -> tuple[Decision, str]:
     user, host, operation, kind, name = question
     policy, rules = read_policy(admin), cache(admin.acls.describe)
     operations = OPERATIONS[kind] if operation is Operation.ALL else (operation,)
-    answers = [_explained(rules, policy, (user, host, one, kind, name)) for one in operations]
+    is_checked = policy is not None and policy.is_enforced and user not in policy.super_users
+    tenants = Tenants(Tenant(one.name, one.prefix, tuple(one.users)) for one in (admin.tenants.visible() if is_checked else ()))
+    questions = [(user, host, one, kind, name) for one in operations]
+    answers = [_explained(rules, policy, tenants, one) for one in questions]
     return next((answer for answer in answers if not answer[0].is_allowed), answers[0])
 
 
-def _explained(rules: Callable[[AclFilter], list[Acl]], policy: AccessPolicy | None, question: Question) -> tuple[Decision, str]:
+def _among_tenants(about: list[Acl], tenants: Tenants, question: Question) -> tuple[Decision, str] | None:
+    """None if neither the user nor the resource belongs to a tenant."""
+    user, _, operation, kind, name = question
+    relation, own = relation_of(tenants, user, kind, name), tenant_of(tenants, user)
+    if operation is Operation.IDEMPOTENT_WRITE:
+        return None if own is None else (Decision(True), f"{user} may write to the topics of its tenant, which is enough")
+    if relation is Relation.NONE:
+        return None
+    decision = decide_among_tenants(about, AccessPolicy(is_enforced=True), question, relation)
+    if decision.acl is not None:
+        return decision, sentence(decision.acl)
+    if own is None:
+        return decision, f"it concerns a tenant, so only an ACL that names {user} would count"
+    return decision, f"{user} belongs to the tenant {own.name}, which has the prefix {own.prefix!r}"
+
+
+def _explained(
+    rules: Callable[[AclFilter], list[Acl]], policy: AccessPolicy | None, tenants: Tenants, question: Question
+) -> tuple[Decision, str]:
     """As the node decides: by the ACLs for the resource, or by another permission that is enough, too."""
     user, host, operation, kind, name = question
     assumed, about = policy or AccessPolicy(is_enforced=True), rules(AclFilter(kind, PatternType.MATCH, name))
-    decision = decide(about, assumed, question)
+    of_tenants = _among_tenants(about, tenants, question)
+    decision = decide(about, assumed, question) if of_tenants is None else of_tenants[0]
     if not decision.is_allowed and kind is ResourceType.TOPIC and operation in BY_CLUSTER:
-        other, reason = _explained(rules, policy, (user, host, operation, ResourceType.CLUSTER, CLUSTER_NAME))
+        other, reason = _explained(rules, policy, tenants, (user, host, operation, ResourceType.CLUSTER, CLUSTER_NAME))
         if other.is_allowed:
             return other, f"{reason if other.acl else 'there is no ACL for the cluster'}, {BY_CLUSTER[operation]}"
+    if of_tenants is not None:
+        return of_tenants
     if not decision.is_allowed and operation is Operation.IDEMPOTENT_WRITE:
         of_topics = rules(AclFilter(ResourceType.TOPIC))
         if allows_any(of_topics, assumed, user, host, Operation.WRITE):

@@ -73,10 +73,6 @@ class Wish:
     dead_letters: str | None = None
     secret: str | None = field(default=None, repr=False)
 
-    @property
-    def dead_letter_topic(self) -> str:
-        return self.dead_letters or f"dlq.{self.name}"
-
     def group_settings(self) -> Values:
         return {
             "share.isolation.level": "read_committed",
@@ -175,7 +171,8 @@ def _prepare_group(admin: Admin, wish: Wish, topic: Topic) -> None:
     places, held = topic.places(), offsets_of(admin, wish.name)
     is_continued = wish.start is None and not held.keys().isdisjoint(places)
     offsets = {} if is_continued else plan_reset(admin, wish.start or LATEST, places, held, round(time.time() * 1000))
-    letters = wish.dead_letter_topic
+    prefix = next((one.prefix for one in admin.tenants.visible() if wish.name.startswith(one.prefix)), "")
+    letters = wish.dead_letters or f"{prefix}dlq.{wish.name.removeprefix(prefix)}"  # those of a tenant stay in its prefix
     if wish.dead_letters is None:
         admin.topics.create(letters, partitions=1, configs={"errors.deadletterqueue.group.enable": "true"}, exist_ok=True)
     # A partition without a position, as in a topic that was created again, is read from its start.

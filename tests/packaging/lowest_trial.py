@@ -57,6 +57,7 @@ dlq list ->
 topics create later --config quorumlog.delay.enable=true -> created later
 delays describe later ->
 mirror status ->
+tenants list ->
 subscriptions list ->
 users create alice --password-file password -> alice
 users list -> alice

@@ -27,6 +27,7 @@ from tools.bench import (
     security,
     table,
     targets,
+    tenants,
     tiering,
     validation,
 )
@@ -176,6 +177,7 @@ main.add_command(schemas.command)
 main.add_command(opening.command)
 main.add_command(security.command)
 main.add_command(fairness.command)
+main.add_command(tenants.command)
 main.add_command(sick_command)
 main.add_command(tiering.command)
 main.add_command(mirror.command)

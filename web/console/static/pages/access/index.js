@@ -5,10 +5,11 @@ import { Page, Tabs } from "../../parts/index.js";
 import { Acls } from "./acls.js";
 import { Explain } from "./explain.js";
 import { Quotas } from "./quotas.js";
+import { Tenants } from "./tenants.js";
 import { Users } from "./users.js";
 
-const TABS = { users: "Users", acls: "ACLs", explain: "Explain", quotas: "Quotas" };
-const VIEWS = { users: Users, acls: Acls, explain: Explain, quotas: Quotas };
+const TABS = { users: "Users", acls: "ACLs", explain: "Explain", quotas: "Quotas", tenants: "Tenants" };
+const VIEWS = { users: Users, acls: Acls, explain: Explain, quotas: Quotas, tenants: Tenants };
 
 export function Access({ tab, ...params }) {
   const current = Object.hasOwn(TABS, tab) ? tab : "users";

@@ -1,0 +1,190 @@
+"""Teams that share a cluster, each with its users, its prefix and its limits: `Admin.tenants`."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from quorumlog.metadata.configs import tenant as stored
+from quorumlog.wire.codes import ErrorCode
+
+from .configs import Kind, Resource, Settings, state_in
+from .errors import AdminError, InvalidInput, NotFound
+from .quotas import BYTE_RATES
+from .suggest import unknown
+from .units import bytes_per_s, duration_ms, size_bytes, size_text
+
+if TYPE_CHECKING:
+    from .client import Admin
+
+USAGE, NAMES = "quorumlog.tenant.usage", "quorumlog.tenants"  # states of a node
+LIMITS = (
+    stored.PARTITIONS_MAX,
+    stored.REPLICAS_MAX,
+    stored.RETENTION_MAX,
+    stored.KEEPS_COMPACTED,
+    stored.STORED_MAX,
+    *stored.RATES,
+)
+NUMBERS = (stored.DEFAULT_PARTITIONS, stored.DEFAULT_REPLICAS)  # defaults that are no settings of a topic
+DEFAULTS = (
+    *NUMBERS,
+    *(key.removeprefix(stored.TOPIC_DEFAULT) for key in stored.TENANT_SETTINGS if key.startswith(stored.TOPIC_DEFAULT)),
+)
+
+Values = Mapping[str, str | None]  # None removes one
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """In the whole cluster, about a second ago."""
+
+    topics: int
+    partitions: int
+    stored_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class Tenant:
+    """`usage` is None until the node has measured a new tenant."""
+
+    name: str
+    prefix: str
+    users: list[str]
+    limits: dict[str, str]
+    defaults: dict[str, str]  # of its new topics
+    usage: Usage | None
+
+
+class Tenants:
+    """Each method raises AdminError. The user of a tenant sees only its own."""
+
+    def __init__(self, admin: "Admin") -> None:
+        self._admin = admin
+
+    def names(self) -> list[str]:
+        state = self._admin.transport.persist(lambda: self._admin.configs.state(_resource(""), NAMES))
+        return [one["name"] for one in state or ()]
+
+    def all(self) -> list[Tenant]:
+        return self._described(self.names())
+
+    def visible(self) -> list[Tenant]:
+        """As `all`, but none if the cluster is no quorumlog, or if the client may not see any."""
+        try:
+            return self.all()
+        except AdminError as error:
+            if error.is_not_permitted or error.code is ErrorCode.invalid_request:
+                return []
+            raise
+
+    def describe(self, name: str) -> Tenant:
+        if not (found := self._described([name] if name in self.names() else [])):
+            raise NotFound(unknown("tenant", name, self.names()))
+        return found[0]
+
+    def create(
+        self,
+        name: str,
+        *,
+        prefix: str | None = None,
+        users: Collection[str] = (),
+        limits: Values | None = None,
+        defaults: Values | None = None,
+    ) -> None:
+        """The default prefix is the name and a dot. Topics that have the prefix already become the tenant's."""
+        if name in self.names():
+            raise InvalidInput(f"the tenant {name!r} exists already")
+        changes = _changes(users, (), limits or {}, defaults or {})
+        self._admin.configs.alter(_resource(name), changes | {stored.PREFIX: f"{name}." if prefix is None else prefix})
+
+    def alter(
+        self,
+        name: str,
+        *,
+        added_users: Collection[str] = (),
+        removed_users: Collection[str] = (),
+        limits: Values | None = None,
+        defaults: Values | None = None,
+    ) -> None:
+        """Make all changes or none."""
+        held = self.describe(name)
+        if strangers := [user for user in map(user_name, removed_users) if user not in held.users]:
+            raise InvalidInput(f"{strangers[0]!r} is no user of the tenant {name!r}")
+        self._admin.configs.alter(_resource(name), _changes(added_users, removed_users, limits or {}, defaults or {}))
+
+    def delete(self, name: str) -> None:
+        """Its topics, groups, subjects and users stay. From now on, only ACLs and quotas apply to them."""
+        self.describe(name)
+        self._admin.configs.alter(_resource(name), dict.fromkeys(self._admin.configs.describe(_resource(name))))
+
+    def topics(self, tenant: Tenant) -> list[str]:
+        return sorted(topic for topic in self._admin.metadata().topics if topic.startswith(tenant.prefix))
+
+    def _described(self, names: Sequence[str]) -> list[Tenant]:
+        resources, describe = [_resource(name) for name in names], self._admin.configs.describe_all
+        settings, states = (describe(resources), describe(resources, [USAGE])) if names else ({}, {})
+        return [
+            tenant_of(one.name, {key: setting.value or "" for key, setting in settings[one].items()}, _usage(states[one]))
+            for one in resources
+            if settings[one]  # or it was deleted meanwhile
+        ]
+
+
+def tenant_of(name: str, values: Mapping[str, str], usage: Usage | None = None) -> Tenant:
+    """From its settings, as the cluster stores them."""
+    users = [key.removeprefix(stored.USER) for key in values if key.startswith(stored.USER)]
+    defaults = {key: values[_key_of_default(key)] for key in DEFAULTS if _key_of_default(key) in values}
+    return Tenant(name, values[stored.PREFIX], users, {key: values[key] for key in LIMITS if key in values}, defaults, usage)
+
+
+def settings_of(tenant: Tenant) -> dict[str, str | None]:
+    """The reverse of `tenant_of`."""
+    return {stored.PREFIX: tenant.prefix} | _changes(tenant.users, (), tenant.limits, tenant.defaults)
+
+
+def limit_value(key: str, text: str) -> str:
+    """A limit as people write it: 7d, 50GB, 10MB/s, 25%. Raises InvalidInput."""
+    if key == stored.RETENTION_MAX and not text.strip().isdecimal():
+        return str(duration_ms(text))
+    if key == stored.STORED_MAX:
+        return str(size_bytes(text))
+    return str(bytes_per_s(text)) if key in BYTE_RATES else text.strip().removesuffix("%").removesuffix("/s")
+
+
+def limit_text(key: str, value: str) -> str:
+    """For people."""
+    if key == stored.STORED_MAX:
+        return size_text(int(value))
+    return f"{size_text(int(value))}/s" if key in BYTE_RATES else value
+
+
+def user_name(text: str) -> str:
+    """`User:alice`, as ACLs write it, is the user alice."""
+    return text.removeprefix("User:")
+
+
+def _changes(added: Collection[str], removed: Collection[str], limits: Values, defaults: Values) -> dict[str, str | None]:
+    for kind, keys, known in (("limit", limits, LIMITS), ("default", defaults, DEFAULTS)):
+        if strangers := [key for key in keys if key not in known]:
+            raise InvalidInput(unknown(kind, strangers[0], known))
+    if both := {*map(user_name, added)} & {*map(user_name, removed)}:
+        raise InvalidInput(f"the user {min(both)!r} would be added and removed")
+    return {
+        **{stored.USER + user_name(user): "true" for user in added},
+        **{stored.USER + user_name(user): None for user in removed},
+        **{key: None if text is None else limit_value(key, text) for key, text in limits.items()},
+        **{_key_of_default(key): value for key, value in defaults.items()},
+    }
+
+
+def _key_of_default(key: str) -> str:
+    return key if key in NUMBERS else stored.TOPIC_DEFAULT + key
+
+
+def _usage(states: Settings) -> Usage | None:
+    state = state_in({key: one.value for key, one in states.items()}, USAGE)
+    return None if state is None else Usage(state["topics"], state["partitions"], state["stored_bytes"])
+
+
+def _resource(name: str) -> Resource:
+    return Resource(Kind.TENANT, name)

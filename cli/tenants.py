@@ -1,0 +1,173 @@
+"""`quorumlog tenants`: teams that share a cluster, each with its users, its prefix and its limits."""
+
+from collections.abc import Callable
+from dataclasses import asdict
+from typing import Any
+
+import click
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.diagnosis import spelling
+from quorumlog.admin.diagnosis.access import read_policy
+from quorumlog.admin.settings.servers import Servers
+from quorumlog.admin.tenants import Tenant, limit_text, user_name
+from quorumlog.admin.units import size_text
+from quorumlog.admin.wording import some_of
+from quorumlog.cli.access.spelling import as_written_option, refuse
+from quorumlog.cli.options import admin_of, assignment, bootstrap_option, may_remove, removal_options
+from quorumlog.cli.output import output_option, print_data, print_rows, say
+
+Pairs = tuple[tuple[str, str], ...]
+
+
+def _pairs_option(name: str, help_text: str) -> Callable[[Any], Any]:
+    return click.option(f"--{name}", f"{name}s", metavar="KEY=VALUE", multiple=True, type=assignment, help=help_text)
+
+
+limit_option = _pairs_option("limit", "A limit, such as stored.bytes.max=50GB. Repeat it for several.")
+default_option = _pairs_option("default", "A setting of its new topics, num.partitions, or default.replication.factor.")
+
+
+@click.group()
+def tenants() -> None:
+    """Give teams their own prefix, users and limits.
+
+    \b
+    Limits in the whole cluster:
+      partitions.max, replication.factor.max, stored.bytes.max,
+      retention.ms.max, retention.exempts.compacted
+    Limits on each node, for all users of the tenant together:
+      producer_byte_rate, consumer_byte_rate, request_percentage,
+      controller_mutation_rate
+    """
+
+
+@tenants.command("create")
+@click.argument("name")
+@click.option("--prefix", help="Beginning of its topics, groups, transactional ids and subjects.  [default: NAME.]")
+@click.option("--user", "users", metavar="NAME", multiple=True, help="One of its users. Repeat it for several.")
+@limit_option
+@default_option
+@as_written_option
+@bootstrap_option
+def create_tenant(
+    name: str,
+    prefix: str | None,
+    users: tuple[str, ...],
+    limits: Pairs,
+    defaults: Pairs,
+    as_written: bool,
+    bootstrap_servers: Servers,
+) -> None:
+    """Create a tenant. Topics that have its prefix become its own.
+
+    \b
+    quorumlog tenants create shop --user ann --limit partitions.max=100
+    """
+    admin = admin_of(bootstrap_servers)
+    _check_users(admin, users, as_written=as_written)
+    admin.tenants.create(name, prefix=prefix, users=users, limits=dict(limits), defaults=dict(defaults))
+    tenant = admin.tenants.describe(name)
+    say(f"created the tenant {name} with the prefix {tenant.prefix!r}")
+    if topics := admin.tenants.topics(tenant):
+        say(f"it owns {some_of(topics)}; other users now need an ACL that names them")
+
+
+@tenants.command("list")
+@bootstrap_option
+@output_option
+def list_tenants(bootstrap_servers: Servers, output: str) -> None:
+    """List the tenants, and what they use."""
+    found = admin_of(bootstrap_servers).tenants.all()
+    rows = [_row(tenant) if output == "table" else asdict(tenant) for tenant in found]
+    print_rows(rows, output, columns=("tenant", "prefix", "users", "topics", "partitions", "stored"))
+
+
+@tenants.command("describe")
+@click.argument("name")
+@bootstrap_option
+@output_option
+def describe_tenant(name: str, bootstrap_servers: Servers, output: str) -> None:
+    """Show the users, the usage, the limits and the defaults of a tenant."""
+    tenant = admin_of(bootstrap_servers).tenants.describe(name)
+    if output != "table":
+        print_data(output, asdict(tenant))
+        return
+    lines = _row(tenant) | {"users": "; ".join(tenant.users) or "none"}
+    say(*(f"{key}: {'not measured yet' if value is None else value}" for key, value in lines.items()))
+    say(*(f"limit {key}: {limit_text(key, value)}" for key, value in tenant.limits.items()))
+    say(*(f"default {key}: {value}" for key, value in tenant.defaults.items()))
+
+
+@tenants.command("alter")
+@click.argument("name")
+@click.option("--add-user", "added", metavar="NAME", multiple=True, help="A user that joins it.")
+@click.option("--remove-user", "removed", metavar="NAME", multiple=True, help="A user that leaves it, and can still log in.")
+@limit_option
+@default_option
+@click.option("--delete-limit", "no_limits", metavar="KEY", multiple=True, help="A limit that ends.")
+@click.option("--delete-default", "no_defaults", metavar="KEY", multiple=True, help="A default that ends.")
+@as_written_option
+@bootstrap_option
+def alter_tenant(name: str, as_written: bool, bootstrap_servers: Servers, **wanted: Any) -> None:
+    """Change the users, limits or defaults of a tenant: all, or none.
+
+    \b
+    quorumlog tenants alter shop --add-user bob --limit retention.ms.max=30d
+    """
+    if not any(wanted.values()):
+        raise click.UsageError("give a user, a limit or a default to change")
+    admin = admin_of(bootstrap_servers)
+    _check_users(admin, wanted["added"], as_written=as_written)
+    limits, defaults = (_changes(wanted[kind], wanted[f"no_{kind}"]) for kind in ("limits", "defaults"))
+    admin.tenants.alter(name, added_users=wanted["added"], removed_users=wanted["removed"], limits=limits, defaults=defaults)
+    say(f"changed the tenant {name}")
+
+
+@tenants.command("delete")
+@click.argument("name")
+@click.option("--keep-topics", is_flag=True, help="Also if it has topics. They stay, without limits.")
+@removal_options
+@bootstrap_option
+def delete_tenant(name: str, keep_topics: bool, dry_run: bool, yes: bool, bootstrap_servers: Servers) -> None:
+    """Delete a tenant. No record, offset, schema or user is deleted."""
+    client = admin_of(bootstrap_servers).tenants
+    tenant = client.describe(name)
+    if not keep_topics and (topics := client.topics(tenant)):
+        raise click.ClickException(f"the tenant {name} still has {some_of(topics)}: delete its topics, or give --keep-topics")
+    if may_remove(f"the tenant {name}", dry_run=dry_run, yes=yes):
+        client.delete(name)
+        say(f"deleted the tenant {name}")
+        if tenant.users:
+            say(f"{some_of(tenant.users)} can still log in, and do what the ACLs allow")
+
+
+def _check_users(admin: Admin, users: tuple[str, ...], *, as_written: bool) -> None:
+    """A misspelled user, or a super user, would not be confined."""
+    policy = read_policy(admin) if users else None
+    for user in map(user_name, users):
+        if not as_written:
+            refuse(spelling.of_user(user))
+        if policy is not None and f"User:{user}" in policy.super_users:
+            raise click.ClickException(f"{user} is a super user, which no tenant can confine")
+
+
+def _changes(pairs: Pairs, deleted: tuple[str, ...]) -> dict[str, str | None]:
+    if both := dict(pairs).keys() & set(deleted):
+        raise click.UsageError(f"{min(both)} would be set and deleted")
+    return {**dict(pairs), **dict.fromkeys(deleted)}
+
+
+def _row(tenant: Tenant) -> dict[str, object]:
+    def of(used: str, key: str) -> str:
+        return f"{used} of {limit_text(key, tenant.limits[key])}" if key in tenant.limits else used
+
+    usage = tenant.usage
+    return {
+        "tenant": tenant.name,
+        "prefix": tenant.prefix,
+        "users": len(tenant.users),
+        "topics": usage and usage.topics,
+        "partitions": usage and of(str(usage.partitions), "partitions.max"),
+        "stored": usage and of(size_text(usage.stored_bytes), "stored.bytes.max"),
+    }

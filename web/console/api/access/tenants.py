@@ -1,0 +1,79 @@
+"""Tenants: their users, limits and usage. The user of a tenant sees only its own."""
+
+from dataclasses import dataclass
+from typing import Annotated
+
+from fastapi import APIRouter, Query
+from pydantic import Field
+
+from quorumlog.admin.tenants import Tenant
+from quorumlog.web.console.api.common import Body, Int64, Viewing
+
+router = APIRouter()
+
+Text = Annotated[str, Field(min_length=1, max_length=1_000)]
+Users = Annotated[tuple[Text, ...], Field(max_length=1_000)]
+Values = Annotated[dict[Text, Text | None], Field(max_length=100)]
+
+
+@dataclass(frozen=True, slots=True)
+class TenantRow:
+    """The last three are null until a new tenant is measured."""
+
+    name: str
+    prefix: str
+    users: list[str]
+    limits: dict[str, str]
+    defaults: dict[str, str]
+    topics: int | None
+    partitions: int | None
+    stored_bytes: Int64 | None
+
+
+class TenantValues(Body):
+    """Limits can have units, such as 50GB. Null removes a limit or a default."""
+
+    name: Text
+    limits: Values = Field(default_factory=dict)
+    defaults: Values = Field(default_factory=dict)
+
+
+class NewTenant(TenantValues):
+    """The default prefix is the name and a dot."""
+
+    prefix: Text | None = None
+    users: Users = ()
+
+
+class TenantChange(TenantValues):
+    added_users: Users = ()
+    removed_users: Users = ()
+
+
+@router.get("/tenants")
+def list_tenants(viewer: Viewing) -> list[TenantRow]:
+    """List the tenants, and what they use."""
+    return [_row(one) for one in viewer.admin.tenants.all()] if viewer.is_quorumlog() else []
+
+
+@router.post("/tenants")
+def create_tenant(viewer: Viewing, wanted: NewTenant) -> None:
+    """Create a tenant. Topics that have its prefix become its own."""
+    viewer.admin.tenants.create(wanted.name, **wanted.model_dump(exclude={"name"}))
+
+
+@router.put("/tenant")
+def alter_tenant(viewer: Viewing, wanted: TenantChange) -> None:
+    """Change users, limits and defaults of a tenant: all, or none."""
+    viewer.admin.tenants.alter(wanted.name, **wanted.model_dump(exclude={"name"}))
+
+
+@router.delete("/tenant")
+def delete_tenant(viewer: Viewing, name: Annotated[str, Query(min_length=1)]) -> None:
+    """Delete a tenant; its topics, groups, subjects and users stay."""
+    viewer.admin.tenants.delete(name)
+
+
+def _row(one: Tenant) -> TenantRow:
+    used = (None, None, None) if one.usage is None else (one.usage.topics, one.usage.partitions, one.usage.stored_bytes)
+    return TenantRow(one.name, one.prefix, one.users, one.limits, one.defaults, *used)

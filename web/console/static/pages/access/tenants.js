@@ -1,0 +1,69 @@
+// Teams with their own prefix, users and limits.
+import { send, useData } from "../../lib/api.js";
+import { bytes, count } from "../../lib/format.js";
+import { html } from "../../lib/ui.js";
+import { Action, Badge, Card, Empty, Field, Loaded, Table, Text } from "../../parts/index.js";
+
+const LIMITS = {
+  "partitions.max": "Partitions",
+  "stored.bytes.max": "Stored bytes, such as 50GB",
+  "retention.ms.max": "Retention, such as 7d",
+  producer_byte_rate: "Produced to each node, such as 10MB/s",
+  consumer_byte_rate: "Fetched from each node",
+};
+
+const used = (title, field, key, shown) => ({
+  title, number: true, value: (one) => Number(one[field]),
+  cell: ({ [field]: now, limits: { [key]: most } }) => html`
+    ${most && now !== null && Number(now) >= most && html`<${Badge} tone="warn">full<//>`} ${shown(now)}${most && ` of ${shown(most)}`}`,
+});
+const lines = (texts) => texts.map((text) => html`<div><${Text}>${text}<//></div>`);
+const COLUMNS = [
+  { title: "Tenant", value: (one) => one.name },
+  { title: "Prefix", value: (one) => one.prefix },
+  { title: "Users", cell: (one) => lines(one.users) },
+  used("Partitions", "partitions", "partitions.max", count),
+  used("Stored", "stored_bytes", "stored.bytes.max", bytes),
+  { title: "Limits and defaults", cell: (one) => lines(Object.entries({ ...one.limits, ...one.defaults }).map((pair) => pair.join("="))) },
+  { number: true, cell: (one) => html`<span class="row end"><${Changes} ...${one} /></span>` },
+];
+
+const fields = (bind) => html`
+  <${Field} label="Users, separated by semicolons" ...${bind("users")} />
+  ${Object.entries(LIMITS).map(([key, label]) => html`<${Field} label=${label} placeholder="No limit" ...${bind(key)} />`)}
+`;
+const usersOf = ({ users = "" }) => users.split(";").map((user) => user.trim()).filter(Boolean);
+const limitsOf = (values) => Object.fromEntries(Object.keys(LIMITS).map((key) => [key, values[key] || null]));
+
+export function Tenants() {
+  const tenants = useData("tenants", {}, { everyMs: 5_000 });
+  const form = (bind) => html`
+    <${Field} label="Name" required ...${bind("name")} />
+    <${Field} label="Prefix" placeholder="The name and a dot" ...${bind("prefix")} />${fields(bind)}
+  `;
+  const run = (values) =>
+    send("POST", "tenants", { name: values.name, prefix: values.prefix || null, users: usersOf(values), limits: limitsOf(values) });
+  return html`
+    <${Card} title="Tenants" hint="Their users manage the topics, groups and subjects with their prefix, and see no others."
+      actions=${tenants.data && html`<${Action} kind="primary" label="Create tenant" form=${form} run=${run} done="The tenant is created" />`}>
+      <${Loaded} from=${tenants}>
+        ${(rows) => html`<${Table} label="Tenants" columns=${COLUMNS} rows=${rows} rowKey=${(one) => one.name} sort="Tenant"
+          empty=${html`<${Empty} title="No tenants">Create one for each team that shares this cluster.<//>`} />`}
+      <//>
+    <//>
+  `;
+}
+
+function Changes({ name, users, limits }) {
+  const run = (values, wanted = usersOf(values)) => send("PUT", "tenant", {
+    name, limits: limitsOf(values), added_users: wanted, removed_users: users.filter((user) => !wanted.includes(user)),
+  });
+  return html`
+    <${Action} small label="Change" title=${`Change ${name}`} form=${fields} initial=${{ ...limits, users: users.join("; ") }}
+      run=${(values) => run(values)} done=${`${name} is changed`} />
+    <${Action} small kind="danger" label="Delete" title=${`Delete the tenant ${name}`} typed=${name}
+      run=${() => send("DELETE", "tenant", undefined, { name })} done=${`${name} is deleted`}>
+      <p>Its topics stay, without limits. Its users can still log in, and do what the ACLs allow.</p>
+    <//>
+  `;
+}
