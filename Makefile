@@ -90,6 +90,7 @@ million: $(INSTALLED) ## a million rows through change capture and the outbox wh
 POSTGRES_18 ?= /var/tmp/quorumlog-postgresql-18
 MYSQL ?= /var/tmp/quorumlog-mysql
 MONGODB ?= /var/tmp/quorumlog-mongodb
+SCHEMATHESIS ?= /var/tmp/quorumlog-schemathesis
 SEAWEEDFS ?= /var/tmp/quorumlog-seaweedfs
 
 nightly: $(INSTALLED) ## what is too long for CI: fresh seeds, planted bugs, all engines and connectors, then `make chaos million reactions foreign-suites tutorials pages`; a missing program is a failure
@@ -107,7 +108,8 @@ nightly: $(INSTALLED) ## what is too long for CI: fresh seeds, planted bugs, all
 	PATH="$(MONGODB)/bin:$$PATH" $(BIN)/python -m tests.connect.mongo_oracle --count 200
 	test -x $(SEAWEEDFS)/bin/weed || micromamba create -y -p $(SEAWEEDFS) -c conda-forge seaweedfs
 	CI=true QUORUMLOG_RESTORED_LINES=1000000 PATH="$$PATH:$(SEAWEEDFS)/bin" $(BIN)/python -m pytest -m '' tests/tiering/test_lost_disks.py
-	CI=true PATH="$$PATH:$(SEAWEEDFS)/bin" $(BIN)/python -m pytest -m nightly
+	test -x $(SCHEMATHESIS)/bin/schemathesis || { $(PYTHON) -m venv $(SCHEMATHESIS) && $(SCHEMATHESIS)/bin/pip install --quiet schemathesis==4.32.5; }
+	CI=true PATH="$$PATH:$(SEAWEEDFS)/bin:$(SCHEMATHESIS)/bin" $(BIN)/python -m pytest -m nightly
 	$(BIN)/python -m tests.tiering.on_kafka
 	CI=true $(BIN)/python -m tests.streams --engine all
 	CI=true $(MAKE) chaos MINUTES=10

@@ -61,3 +61,8 @@ services:
     environment:
       QUORUMLOG_SECURITY_PROTOCOL: SASL_SSL
       QUORUMLOG_CA_FILE: /var/lib/quorumlog/ca.pem
+
+  gateway: # each request has a user and a password
+    environment:
+      QUORUMLOG_SECURITY_PROTOCOL: SASL_SSL
+      QUORUMLOG_CA_FILE: /var/lib/quorumlog/ca.pem

@@ -9,8 +9,10 @@
 #   QUORUMLOG_REPLACED_DISK  "yes" lets a node back into the cluster whose volume was replaced by an empty one
 #   QUORUMLOG_AUTHORIZATION  "none" lets the nodes start without authentication although the cluster has users or ACLs
 #   QUORUMLOG_CONSOLE_PORT   the console's port on this host (default 19080)
+#   QUORUMLOG_GATEWAY_PORT   the gateway's port on this host (default 19082)
 #   QUORUMLOG_IMAGE          the image (default quorumlog:local, built from this directory)
 #
+# docker-compose --profile gateway up -d    adds the HTTP gateway (127.0.0.1:19082), see docs/gateway.md
 # docker-compose --profile monitoring up -d    adds Prometheus (127.0.0.1:9090) and Grafana (127.0.0.1:3000), see deploy/monitoring/
 # docker-compose --env-file deploy/tiered.env --profile tiered up -d    adds SeaweedFS for tiered storage, see docs/tiered-storage.md
 
@@ -101,6 +103,22 @@ services:
     volumes: ["console:/var/lib/quorumlog"]
     healthcheck:
       test: ["CMD", "python", "-c", "import urllib.request; urllib.request.urlopen('http://127.0.0.1:19080/', timeout=3)"]
+      interval: 15s
+    depends_on:
+      certs:
+        condition: service_completed_successfully
+
+  gateway: # as the console, with whose volume it gets the authority's certificate of a secured cluster
+    <<: *image
+    profiles: [gateway]
+    restart: unless-stopped
+    command: ["quorumlog", "gateway", "--host", "0.0.0.0", "--host-name", "gateway", "--dangerously-allow-unprotected-access"]
+    environment:
+      QUORUMLOG_BOOTSTRAP_SERVER: node-1:9092,node-2:9092,node-3:9092
+    ports: ["127.0.0.1:${QUORUMLOG_GATEWAY_PORT:-19082}:19082"]
+    volumes: ["console:/var/lib/quorumlog:ro"]
+    healthcheck:
+      test: ["CMD", "python", "-c", "import urllib.request; urllib.request.urlopen('http://127.0.0.1:19082/healthz', timeout=3)"]
       interval: 15s
     depends_on:
       certs:

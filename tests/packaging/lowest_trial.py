@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
 from pkgutil import walk_packages
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 import pytest
 
@@ -143,6 +143,21 @@ def test_the_console(quorumlog: Cluster) -> None:
         try:
             url = process.stdout.readline().split()[-1]
             for path, expected in (("static/app.js", "render"), ("api/openapi.json", "int64"), ("api/topics", topic)):
+                with urlopen(url + path, timeout=60) as response:
+                    assert expected in response.read().decode()
+        finally:
+            process.terminate()
+
+
+def test_the_gateway(quorumlog: Cluster) -> None:
+    topic = quorumlog.create_topic("posted", partitions=1)
+    words = [PROGRAM, "gateway", "--port", "0", "--bootstrap-server", quorumlog.bootstrap_servers]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            url = process.stdout.readline().split()[-1]
+            headers = {"Content-Type": "application/vnd.kafka.json.v2+json"}
+            urlopen(Request(f"{url}topics/{topic}", b'{"records": [{"value": 1.50}]}', headers), timeout=60).close()
+            for path, expected in (("openapi.json", "JsonRecord"), (f"topics/{topic}/partitions/0/records?format=json", "1.50")):
                 with urlopen(url + path, timeout=60) as response:
                     assert expected in response.read().decode()
         finally:

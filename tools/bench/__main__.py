@@ -18,6 +18,7 @@ from tools.bench import (
     dedup,
     delays,
     fairness,
+    gateway,
     groups,
     mirror,
     opening,
@@ -177,6 +178,7 @@ main.add_command(schemas.command)
 main.add_command(opening.command)
 main.add_command(security.command)
 main.add_command(fairness.command)
+main.add_command(gateway.command)
 main.add_command(tenants.command)
 main.add_command(sick_command)
 main.add_command(tiering.command)

@@ -17,6 +17,7 @@ from quorumlog.web.recent import Recent
 
 from .failures import Rejected
 
+WINDOW = "quorumlog.dedup.window.ms"
 TOPIC_AGE_S = 2.0
 TOPICS_MAX = 1_000
 DELIVERY_S = 30.0  # longer than a fail-over
@@ -25,7 +26,6 @@ ALONE = 1  # the size of batches with one record
 SETTINGS = {
     "client.id": "quorumlog-gateway",
     "acks": "all",
-    "enable.idempotence": True,
     "partitioner": "murmur2_random",  # as in Java, and so in Confluent's proxy
     "linger.ms": 1,
     "socket.nagle.disable": True,
@@ -47,8 +47,12 @@ class Target:
     settings: dict[str, str] | None
 
     @property
+    def deduplicates(self) -> bool:
+        return int((self.settings or {}).get(WINDOW, 0)) > 0
+
+    @property
     def batch_size(self) -> int:
-        """One of three, so that a caller has at most three producers."""
+        """One of three, so that a caller has few producers."""
         fitting = clients.batch_size(None if self.settings is None else int(self.settings["max.message.bytes"]))
         return max(size for size in (ALONE, clients.CAUTIOUS_BATCH_BYTES, clients.BATCH_BYTES) if size <= fitting)
 
@@ -59,7 +63,7 @@ class Producers:
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
         self._targets = Recent(TOPICS_MAX)
-        self._senders: dict[int, _Sender] = {}  # by the size of their batches
+        self._senders: dict[tuple[int, bool], _Sender] = {}  # by the size of their batches, and their idempotence
         self._lock = threading.Lock()
 
     def known(self, name: str) -> Target | None:
@@ -78,19 +82,23 @@ class Producers:
                 return None
             raise
 
-    async def send(self, target: Target, records: Sequence[Outgoing], *, is_alone: bool = False) -> list[Outcome]:
-        """With `is_alone`, no batch has other records: only then is a duplicate acknowledged with the offset of its original."""
-        size = ALONE if is_alone else target.batch_size
-        sender = self._senders.get(size)
+    async def send(self, target: Target, records: Sequence[Outgoing], *, has_event_ids: bool = False) -> list[Outcome]:
+        """Only in a batch of its own is a duplicate acknowledged with the offset of its original.
+
+        The topic then drops the producer's retries, too. With idempotence, each duplicate would use up an offset.
+        """
+        kind = (ALONE, False) if has_event_ids and target.deduplicates else (target.batch_size, True)
+        sender = self._senders.get(kind)
         if sender is None or not sender.is_ready_for(target.topic):
-            sender = await to_thread.run_sync(self._prepared, size, target.topic)
+            sender = await to_thread.run_sync(self._prepared, kind, target.topic)
         return await sender.send(target.topic.name, records)
 
-    def _prepared(self, size: int, topic: Topic) -> "_Sender":
+    def _prepared(self, kind: tuple[int, bool], topic: Topic) -> "_Sender":
+        settings = SETTINGS | {"batch.size": kind[0], "enable.idempotence": kind[1]}
         with self._lock:
-            if size not in self._senders or self._senders[size].is_broken:
-                self._senders[size] = _Sender(clients.producer(self._admin.servers, SETTINGS | {"batch.size": size}))
-            sender = self._senders[size]
+            if kind not in self._senders or self._senders[kind].is_broken:
+                self._senders[kind] = _Sender(clients.producer(self._admin.servers, settings))
+            sender = self._senders[kind]
         sender.learn(topic)
         return sender
 

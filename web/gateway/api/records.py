@@ -10,12 +10,12 @@ from quorumlog.admin import AdminError
 from quorumlog.admin.records.partitioners import MURMUR2
 from quorumlog.web.gateway.events import STRUCTURED, read_event, unquoted
 from quorumlog.web.gateway.failures import Code, Rejected
-from quorumlog.web.gateway.producing import Target
+from quorumlog.web.gateway.producing import WINDOW, Target
 
 from .common import JSON, caller_of, described, media_type_of, respond, target_of
 
 router = APIRouter(tags=["Without state"])
-EVENT_ID, WINDOW = "event-id", "quorumlog.dedup.window.ms"
+EVENT_ID = "event-id"
 KEY_LENGTH_MAX = 255
 BODIES = {
     "application/octet-stream": {"schema": {"type": "string", "format": "binary"}},
@@ -53,7 +53,7 @@ async def produce_body(
         if partition is None:  # each partition has its own event ids
             partition = MURMUR2.partition(event_id if record_key is None else record_key, len(target.topic.partitions))
     has_id = any(name == EVENT_ID for name, _ in headers)
-    (outcome,) = await caller.producers.send(target, [(record_key, body, partition, [*headers])], is_alone=has_id)
+    (outcome,) = await caller.producers.send(target, [(record_key, body, partition, [*headers])], has_event_ids=has_id)
     if isinstance(outcome, AdminError):
         raise outcome
     return respond(request, Stored(topic, outcome.partition() or 0, outcome.offset() or 0), JSON)
@@ -80,7 +80,7 @@ def _event_id(given: str, target: Target) -> bytes:
     if target.settings is None:
         reason = "the gateway must know whether it drops duplicates"
         raise Rejected(Code.NOT_PERMITTED, f"Idempotency-Key needs the permission DescribeConfigs for topic {name!r}: {reason}")
-    if int(target.settings.get(WINDOW, 0)) <= 0:
+    if not target.deduplicates:
         raise Rejected(
             Code.NO_DEDUPLICATION, f"topic {name!r} does not drop duplicates: set {WINDOW}, or send no Idempotency-Key"
         )
