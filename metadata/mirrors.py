@@ -15,6 +15,7 @@ from .draft import Draft
 from .image import Image, Mirrored, MirrorStop
 from .records import ConfigRecord, MirroredRecord, ResourceKind
 from .requests import CreateTopics, Done, MirrorTopic, NewTopic, ReportMirrored
+from .tenants import settle_topic
 from .topics import USE_DEFAULT, Partitions, create_topics
 
 REASON_LENGTH_MAX = 500
@@ -55,10 +56,12 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
     if old is None or old.source_id == NO_TOPIC_ID != request.source_id:  # the upgrade to Kafka 2.8 gives topics their ids
         new = replace(old or Mirrored(request.mirror, NO_TOPIC_ID), source_id=request.source_id)
         draft.add(MirroredRecord(draft.image.topics[name].topic_id, new))
+    before = draft.image
     for entry in request.configs:
         value = checked(setting_named(TOPIC_SETTINGS, entry.key, kind=ResourceKind.TOPIC), entry.value)
         if value != _held(draft.image, name, entry.key):
             draft.add(ConfigRecord(ResourceKind.TOPIC, name, entry.key, value))
+    settle_topic(draft, before, name)
     check_topic_config(draft.image, name, draft.config.broker_defaults)
     _follow_partitions(draft, request)
     return Done()

@@ -24,6 +24,7 @@ from .authentication import MESSAGE_BYTES_MAX
 from .clients import Clients
 from .dispatch import Dispatcher, Response
 from .gate import Gate
+from .throttling import Overdrawn
 from .wide_requests import UNDISTURBED_S
 
 logger = logging.getLogger(__name__)
@@ -209,7 +210,7 @@ class KafkaConnection(asyncio.Protocol):
         self._queued_bytes -= len(frame)
         try:
             self._start(api_key, frame, received)
-        except (BadRequest, DecodeError) as error:
+        except (BadRequest, DecodeError, Overdrawn) as error:
             self.refuse(error)
         except StorageError as error:
             self._on_fatal(error)
@@ -248,7 +249,7 @@ class KafkaConnection(asyncio.Protocol):
             if self.client.sasl is not None:
                 self._heed_authentication(self.client.sasl)
             self._pump()
-        except (BadRequest, DecodeError) as error:
+        except (BadRequest, DecodeError, Overdrawn) as error:
             self.refuse(error)
         except StorageError as error:
             self._on_fatal(error)

@@ -41,6 +41,10 @@ PAUSE_FOR_TIME_MAX_S = 1.0  # as in Kafka: a single slow request should not stop
 BYTE_RATES: dict[int, str] = {PRODUCE: PRODUCER_BYTE_RATE, FETCH: CONSUMER_BYTE_RATE, ApiKey.SHARE_FETCH: CONSUMER_BYTE_RATE}
 
 
+class Overdrawn(Exception):
+    """A tenant is so far beyond its rate that a new connection is closed. The message is for the log."""
+
+
 class Request(Protocol):
     """As much of a `Call` as quotas concern."""
 
@@ -164,12 +168,17 @@ class Throttling:
     # --- around the handler of a request
 
     def handle(self, api_key: int, call: Request, size: int, handler: Callable[[], Any]) -> Any:
-        """What the handler returns, with the time for which the client should pause. `size`: that of the request."""
+        """What the handler returns, with the time for which the client should pause. `size`: that of the request.
+
+        Raises Overdrawn.
+        """
         client = call.client
         if not client.has_moved_records and api_key in BYTE_RATES:
             client.has_moved_records = True
             # A pause follows its request, so a client could avoid each pause with a new connection.
             if (wait_s := self._use_of_tenant(BYTE_RATES[api_key], client, 0)) > 0:
+                if wait_s > BURST_S:  # waiting requests hold memory that all clients share
+                    raise Overdrawn(f"the tenant of {client.principal} is {wait_s:.0f} s ahead of its {BYTE_RATES[api_key]}")
                 client.is_alone = True
                 handler = partial(_after, wait_s, handler)
         if api_key == PRODUCE:

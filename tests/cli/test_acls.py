@@ -5,6 +5,7 @@ import pytest
 
 from quorumlog.admin.acls import Acl, AclFilter, Acls, Operation, PatternType, Permission, ResourceType
 from quorumlog.admin.diagnosis import access
+from quorumlog.admin.tenants import Tenants
 from quorumlog.cli.access import acls
 from quorumlog.metadata.access.acls import selected
 from quorumlog.security.authorizer import AccessPolicy
@@ -73,6 +74,7 @@ def test_the_reason_is_given(
 
     monkeypatch.setattr(access, "read_policy", lambda _admin: policy)
     monkeypatch.setattr(Acls, "describe", described)
+    monkeypatch.setattr(Tenants, "all", lambda _self: [])
     words = ("--user", user, "--host", host, "--operation", "read", "--resource", "topic:orders")
     result = run("acls", "explain", *words)
     assert result.output.startswith(expected)
@@ -88,6 +90,7 @@ def held(monkeypatch: pytest.MonkeyPatch) -> list[Acl]:
         monkeypatch.setattr(module, "read_policy", lambda _admin: ENFORCED)
     monkeypatch.setattr(Acls, "describe", lambda _self, wanted: selected(rules, wanted))
     monkeypatch.setattr(Acls, "create", lambda _self, wanted: rules.extend(wanted))
+    monkeypatch.setattr(Tenants, "all", lambda _self: [])
     return rules
 
 

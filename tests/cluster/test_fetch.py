@@ -478,6 +478,7 @@ def test_metrics_are_those_of_the_page(cluster: LocalCluster, topic: str, leader
         "throttled",
         "authentications",
         "certificate.expiry",
+        *(name for name in METRICS if name.startswith("tenant.")),
         *(name for name in METRICS if name.startswith(("remote.", "share.", "delays.", "mirror.")) and name != "share.sessions"),
     }
     assert declared.keys() - found.keys() == {METRICS[name].prometheus_name for name in unused}

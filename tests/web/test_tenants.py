@@ -11,8 +11,10 @@ from playwright.sync_api import expect
 from quorumlog.admin import Admin, AdminError, Security, Servers
 from quorumlog.admin.patience import poll
 from quorumlog.cli.main import quorumlog
-from quorumlog.testing import Cluster
+from quorumlog.node.telemetry.declared import METRICS
+from quorumlog.testing import Cluster, MemoryObjects
 from tests.cluster.listeners import cluster_with
+from tests.tiering.shop import QUICK, TIERED, until, wait_uploaded, write
 from tests.web.conftest import PASSWORD
 from tests.web.test_access_pages import confirm, fill, press
 
@@ -61,6 +63,7 @@ def test_the_commands_show_usage_and_name_what_is_wrong(shared):
     assert [one["name"] for one in json.loads(run(at, "tenants list --output json"))] == ["acme", "beta"]
     metrics = httpx2.get(f"http://{shared.nodes[0].http}/metrics", trust_env=False).text
     assert 'quorumlog_tenant_refused_batches_total{tenant="acme"} 1' in metrics
+    assert all(f"\n{metric.prometheus_name}" in metrics for name, metric in METRICS.items() if name.startswith("tenant."))
     for words, reason in (
         ("tenants create acme", "exists already"),
         ("tenants create other --prefix acme_", "overlaps"),
@@ -127,6 +130,25 @@ def test_tenants_come_back_from_a_back_up(shared, tmp_path):
         run(new.bootstrap_servers, f"backup restore {tmp_path} --rules")
         old, restored = (json.loads(run(one.bootstrap_servers, "tenants list --output json")) for one in (shared, new))
     assert [one | {"usage": None} for one in restored] == [one | {"usage": None} for one in old]
+
+
+@pytest.mark.nightly
+def test_a_bucket_counts_for_a_tenant_and_brings_it_back():
+    store, settings = MemoryObjects("memory://old"), {"authorization": "acl", **OPEN, **QUICK}
+    with Cluster(nodes=1, settings=settings, object_store=store) as old, Admin(old.bootstrap_servers) as admin:
+        admin.tenants.create("acme", users=["ann"], limits={"partitions.max": "1"})
+        old.create_topic("acme.t", partitions=1, configs=TIERED)
+        write(old, "acme.t", [(None, bytes(10_000))])
+        wait_uploaded(admin, "acme.t")
+        until(lambda: (usage := admin.tenants.describe("acme").usage) and usage.stored_bytes > 10_000, "the usage")
+    with (
+        Cluster(nodes=1, settings=settings, object_store=MemoryObjects(), restore_from=store) as new,
+        Admin(new.bootstrap_servers) as admin,
+    ):
+        assert admin.tenants.describe("acme").users == ["ann"]
+        until(lambda: (usage := admin.tenants.describe("acme").usage) and usage.stored_bytes > 10_000, "the bytes in the bucket")
+        with pytest.raises(AdminError, match=r"partitions\.max is 1"):
+            admin.topics.create("acme.more", partitions=1)
 
 
 @pytest.mark.nightly

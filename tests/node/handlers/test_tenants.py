@@ -8,6 +8,7 @@ import pytest
 
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.kafka.permissions import REFUSALS
+from quorumlog.node.kafka.throttling import Overdrawn
 from quorumlog.security.client import Client
 from quorumlog.security.principal import Principal
 from quorumlog.wire.acls import CLUSTER_NAME, OPERATIONS, Operation, ResourceType
@@ -337,6 +338,9 @@ def test_users_share_a_rate_that_new_connections_do_not_avoid():
         for name in ("ann", "amy") * 10:
             assert await produce(stage, user(name), "acme.t", 2_000) == ErrorCode.none
         assert 28 < loop.time() - started < 33  # 10 s are the reserve, and the pause after the last one is avoided
+        await produce(stage, user("ann"), "acme.t", 20_000)
+        with pytest.raises(Overdrawn, match="User:amy is 20 s ahead"):
+            await produce(stage, user("amy"), "acme.t")
         bob = user("bob")
         assert await produce(stage, bob, "beta.t", 100_000) == ErrorCode.none
         assert not bob.throttled_until
