@@ -11,7 +11,13 @@ from tests.machine import leave_out
 
 # The description cannot say which bodies fit a format or a schema, nor which names exist.
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance,use_after_free"
-PARAMETERS = '[parameters]\n"path.topic" = "fuzzed"\n"path.partition" = 0\n"path.group" = "g"\n"path.instance" = "i"\n"query.timeout" = 0\n'
+PARAMETERS = """[parameters]
+"path.topic" = "fuzzed"
+"path.partition" = 0
+"path.group" = "g"
+"path.instance" = "i"
+"query.timeout" = 0
+"""
 
 
 @pytest.mark.slow

@@ -230,3 +230,14 @@ def test_an_instance_expires_and_its_last_response_is_delivered_again(rest, topi
 @pytest.mark.parametrize("setting", [{"format": "xml"}, {"auto.offset.reset": "first"}, {"fetch.min.bytes": -2}, {"name": "a/b"}])
 def test_a_wrong_setting(rest, setting):
     rest.post("/consumers/g", setting, fails=42204)
+
+
+def test_an_assignment_directly_after_a_subscription_lasts(rest, topic):
+    rest.produce(topic, [1])
+    one = rest.instance(auto_commit_enable=False)
+    rest.post(f"{one}/subscription", {"topics": [topic]})
+    rest.poll(one, 1)
+    rest.send("DELETE", f"{one}/subscription")
+    rest.post(f"{one}/assignments", {"partitions": [place(topic)]})
+    assert rest.poll(one, 1)[0]["value"] == 1
+    assert rest.get(f"{one}/assignments") == {"partitions": [place(topic)]}

@@ -20,6 +20,7 @@ from .failures import Code, Rejected
 from .formats import RESPONSE_BYTES_MAX, Record, size_of
 
 UNPOLLED_S = 1.0
+LEAVE_S = 10.0
 MISSING = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC)  # a subscription waits for such a topic
 SETTINGS = {
     "client.id": "quorumlog-gateway",
@@ -43,6 +44,7 @@ class Member:
         self.assigned: list[TopicPartition] = []
         self.is_starting = False  # since the client has chosen what to read, neither a record nor all ends have arrived
         self._unheard = set[TopicPartition]()  # assigned partitions that have not reported their end
+        self._is_revocable = False  # the group has made an assignment
         self.size = 0  # of the records that wait
         self._waiting = deque[Message]()
         self._next: dict[TopicPartition, int] = {}  # the offsets to deliver, as far as they are known
@@ -61,8 +63,15 @@ class Member:
         if wanted:
             self._consumer.subscribe(wanted, on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_lost)
         else:
-            self._consumer.unsubscribe()
-            self._on_lost(None, [])
+            self._leave()
+
+    def _leave(self) -> None:
+        """The revocation is awaited: later, it would end an assignment that the client has made since."""
+        self._consumer.unsubscribe()
+        deadline_s = time.monotonic() + LEAVE_S
+        while self._is_revocable and time.monotonic() < deadline_s:
+            self.fetch(LEAVE_S / 200)
+        self._on_lost(None, [])
 
     def assign(self, places: Iterable[TopicPartition]) -> None:
         self._read(places)
@@ -87,12 +96,13 @@ class Member:
             raise Rejected(Code.ILLEGAL_STATE, f"{min(others)} is not assigned to this instance")
 
     def _on_assign(self, _consumer: object, partitions: Partitions) -> None:
-        self._read(TopicPartition(one.topic, one.partition) for one in partitions)
+        self._is_revocable = True
+        self._read(TopicPartition(one.topic, one.partition) for one in partitions if self.topics)
         self.is_starting &= bool(partitions)
 
     def _on_revoke(self, _consumer: object, _partitions: Partitions) -> None:
         self._drop_waiting()
-        self.assigned = []
+        self.assigned, self._is_revocable = [], False
 
     def _on_lost(self, consumer: object, partitions: Partitions) -> None:
         self._on_revoke(consumer, partitions)

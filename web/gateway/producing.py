@@ -2,7 +2,7 @@
 
 import asyncio
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -71,8 +71,8 @@ class Producers:
         target: Target | None = self._targets.peek(name, TOPIC_AGE_S)
         return target
 
-    def target(self, topic: Topic) -> Target:
-        return self._targets(topic.name, 0, lambda: Target(topic, self._settings(topic.name)))
+    def target(self, name: str, describe: Callable[[str], Topic], max_age_s: float = TOPIC_AGE_S) -> Target:
+        return self._targets(name, max_age_s, lambda: Target(describe(name), self._settings(name)))
 
     def _settings(self, name: str) -> dict[str, str] | None:
         try:

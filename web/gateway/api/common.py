@@ -38,10 +38,11 @@ def caller_of(request: Request) -> Caller:
 
 async def target_of(caller: Caller, topic: str, partitions: Collection[int]) -> Target:
     """A topic that has these partitions."""
-    known = caller.producers.known(topic)
-    if known is not None and all(0 <= one < len(known.topic.partitions) for one in partitions):
-        return known
-    target = await to_thread.run_sync(lambda: caller.producers.target(caller.topic(topic)))
+    target = caller.producers.known(topic)
+    if target is None:
+        target = await to_thread.run_sync(caller.producers.target, topic, caller.topic)
+    if max(partitions, default=0) >= len(target.topic.partitions):  # it may have grown
+        target = await to_thread.run_sync(caller.producers.target, topic, caller.topic, 0)
     for one in partitions:
         place_in(target.topic, one)
     return target

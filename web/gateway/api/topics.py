@@ -60,7 +60,7 @@ def list_topics(request: Request) -> Response:
 @router.get("/topics/{topic}", **described(Topic))
 def describe_topic(request: Request, topic: str) -> Response:
     caller = caller_of(request)
-    target = caller.producers.target(caller.topic(topic))
+    target = caller.producers.target(topic, caller.topic, max_age_s=0)
     return respond(request, Topic(topic, target.settings or {}, [*map(_partition, target.topic.partitions)]))
 
 

@@ -1,0 +1,38 @@
+"""The gateway while nodes are killed and topics are replaced."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from quorumlog.admin import Servers
+from quorumlog.testing import LocalCluster
+from tests.cluster.raw import eventually
+from tests.gateway.client import serving
+
+pytestmark = [pytest.mark.slow, pytest.mark.nightly]
+
+
+@pytest.mark.process
+def test_each_acknowledged_record_is_consumed_at_its_offset_after_a_fail_over():
+    with LocalCluster(nodes=3) as cluster, serving(Servers(cluster.bootstrap_servers)) as rest, ThreadPoolExecutor(4) as pool:
+        topic, one = cluster.create_topic(partitions=1), rest.instance()
+        rest.post(f"{one}/subscription", {"topics": [topic]})
+
+        def send(number):
+            if number == 100:
+                cluster.kill(cluster.leader(topic))
+            values = [[number, index] for index in range(20)]
+            return zip((receipt["offset"] for receipt in rest.produce(topic, values)["offsets"]), values, strict=True)
+
+        acknowledged = {offset: value for pairs in pool.map(send, range(200)) for offset, value in pairs}
+        assert len(acknowledged) == 4_000
+        assert {record["offset"]: record["value"] for record in rest.poll(one, 4_000)} == acknowledged
+
+
+def test_a_topic_that_is_created_again_takes_records(rest, cluster):
+    cluster.create_topic("again", partitions=2)
+    rest.produce("again", range(10))
+    cluster.delete_topic("again")
+    cluster.create_topic("again", partitions=1)
+    eventually(lambda: rest.produce("again", ["new"])["offsets"][0]["error_code"] is None)
+    assert rest.values("again") == ["new"]
