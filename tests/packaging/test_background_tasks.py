@@ -17,6 +17,8 @@ HEARD = {
     "node/tiering/backups.py": "a task group, which raises in a task of `Tasks.spawn`",
     "host/grpc_peers.py": "GrpcPeers._handle_stream and _handle_call log every error, and end the request",
     "host/rpc/port.py": "Port logs the errors of its sockets, and closes the connection",
+    "web/gateway/push/delivery.py": "a task group, which raises in `Delivery.run`",
+    "web/gateway/push/pusher.py": "Pusher._store_reports logs the error of a delivery, which then begins again",
 }
 
 
