@@ -46,7 +46,10 @@ def command(rounds: int, seconds: float, nodes: int) -> None:
         def half(factor: float) -> tuple[float, float]:
             name = f"noisy{next(numbers)}"
             noisy = _tenant(admin, cluster.bootstrap("SECURED"), name)
-            clients = [(_measure, (quiet[0], seconds)), (_disturb, (noisy, name, factor, nodes, seconds))]
+            clients: list[tuple[Callable[..., Any], tuple[Any, ...]]] = [
+                (_measure, (quiet[0], seconds)),
+                (_disturb, (noisy, name, factor, nodes, seconds)),
+            ]
             latencies, produced = run_clients(decide(), clients, seconds + END_TIMEOUT_S)
             return 1000 * statistics.quantiles(latencies, n=100)[-1], produced / seconds / (RATE * nodes)
 
@@ -87,7 +90,7 @@ def _disturb(gate: Callable[[], None], logins: list[Login], name: str, factor: f
     producers = [_producer(login, topic) for login in logins]
     readers = max(1, round(factor))  # each reads all that is produced
     work: list[Callable[[], object]] = [
-        *(lambda one=one: acknowledged.extend(_produce(one, topic, rate, seconds)) for one in producers),  # type: ignore[misc]
+        *(lambda one=one: acknowledged.extend(_produce(one, topic, rate, seconds)) for one in producers),
         *[lambda: _consume(logins[0], topic, seconds)] * readers,
         *[lambda: _exceed_partitions(logins[1], name, seconds)] * (factor > 1),
     ]
