@@ -198,9 +198,9 @@ class ProtobufCodec:
     def __init__(self, text: str, used: Named) -> None:
         self._file = ProtobufSchema(text, used.items()).file
 
-    def decode(self, data: bytes) -> Any:
+    def decode(self, data: bytes, *, with_defaults: bool = False) -> Any:
         indexes, start = read_indexes(data, 0)
-        return value_of(likely_message(self._file, indexes, data[start:]), self._file.pool)
+        return value_of(likely_message(self._file, indexes, data[start:]), self._file.pool, with_defaults=with_defaults)
 
     def encode(self, value: Any) -> bytes:
         from google.protobuf.json_format import ParseDict

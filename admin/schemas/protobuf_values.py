@@ -11,11 +11,13 @@ from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.wrappers_pb2 import BytesValue
 
 
-def value_of(message: Message, pool: DescriptorPool) -> Any:
+def value_of(message: Message, pool: DescriptorPool, *, with_defaults: bool = False) -> Any:
     """An `Any` of a type that the pool lacks has its `value` in base64. This changes the message."""
     types: Any = _Types(pool)
     _wrap_unknown(message, types)
-    return MessageToDict(message, preserving_proto_field_name=True, descriptor_pool=types)
+    return MessageToDict(
+        message, always_print_fields_with_no_presence=with_defaults, preserving_proto_field_name=True, descriptor_pool=types
+    )
 
 
 class _Types:

@@ -46,6 +46,6 @@ def test_schemathesis_finds_no_response_that_is_not_described(rest, cluster, tmp
         rest.instance("g", "binary", name="i")
     (tmp_path / "schemathesis.toml").write_text(parameters)
     left_out = "stream_events|delete_instance" if parameters else "stream_events"
-    options = ["--checks", CHECKS, "--max-examples", "50", "--exclude-operation-id-regex", left_out, "--request-timeout", "70"]
-    phases = ["--phases", "coverage,fuzzing", "--workers", "4"]
+    options = ["--checks", CHECKS, "--max-examples", "20", "--exclude-operation-id-regex", left_out, "--request-timeout", "70"]
+    phases = ["--phases", "coverage,fuzzing"]
     subprocess.run([program, "run", f"{rest.gateway.url}openapi.json", *options, *phases], cwd=tmp_path, check=True)

@@ -143,7 +143,13 @@ def test_avro_as_its_own_library_reads_it(rest, topic):
     ("form", "schema", "value", "shown", "wrong"),
     [
         ("jsonschema", '{"properties": {"id": {"type": "integer"}}}', {"id": BIG}, {"id": BIG}, {"id": "a"}),
-        ("protobuf", 'syntax = "proto3"; message M { int64 id = 1; }', {"id": BIG}, {"id": str(BIG)}, {"di": 1}),
+        (
+            "protobuf",
+            'syntax = "proto3"; message M { int64 id = 1; bool b = 2; }',
+            {"id": BIG},
+            {"id": str(BIG), "b": False},
+            {"di": 1},
+        ),
         ("avro", '"bytes"', "\0\xff", "\0\xff", "€"),
     ],
 )
@@ -152,6 +158,8 @@ def test_the_formats_of_the_registry(rest, cluster, topic, form, schema, value, 
     rest.produce(topic, [wrong], form, value_schema_id=schema_id, fails=42203)
     rest.produce(cluster.create_topic(f"{topic}-other"), [value], form, value_schema_id=schema_id, fails=42205)
     assert rest.values(topic, form) == [shown, None]
+    rest.post(f"/topics/{topic}", {"records": [{"key": "YW5u"}]})
+    assert rest.get(f"/topics/{topic}/partitions/0/records", format=form)["records"][2]["key"] == "YW5u"
 
 
 def test_the_first_poll_has_records_and_the_group_continues_behind_them(rest, topic):

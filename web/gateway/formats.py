@@ -9,7 +9,7 @@ from quorumlog.admin.records import exact
 from quorumlog.admin.records.headers import headers_or_mark
 
 from .failures import Code, Rejected
-from .schemas import Schemas
+from .schemas import TYPES, Schemas, names_schema
 
 Format = Literal["binary", "json", "avro", "jsonschema", "protobuf"]
 RESPONSE_BYTES_MAX = 4 << 20  # of keys and values, as they are stored
@@ -39,6 +39,8 @@ def shown(message: Message, form: Format, schemas: Schemas) -> Record:
 
     def part(name: str, content: bytes | None) -> Any:
         if content is None or form == "binary":
+            return content
+        if name == "key" and form in TYPES and not names_schema(content):  # many topics have schemas only for values
             return content
         try:
             return msgspec.Raw(compact(content if form == "json" else schemas.decoded(content)))

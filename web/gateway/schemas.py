@@ -21,6 +21,10 @@ AGE_S = 30.0
 ENTRIES_MAX = 256
 
 
+def names_schema(content: bytes) -> bool:
+    return len(content) >= HEAD.size and not content[0]
+
+
 class Codec:
     """Between JSON and the bytes of a record, for one schema. Both methods raise ValueError."""
 
@@ -44,6 +48,8 @@ class Codec:
     def decode(self, data: bytes) -> bytes:
         """`data` is what follows the id."""
         try:
+            if self.type == PROTOBUF:
+                return msgspec.json.encode(self._codec.decode(data, with_defaults=True))
             return data if self.type == JSON else msgspec.json.encode(self._codec.decode(data))
         except Exception as error:  # the libraries raise whatever damaged data leads to
             raise ValueError(f"it is no data of the schema {self.id}: {error!r}") from error
@@ -92,7 +98,7 @@ class Schemas:
 
     def decoded(self, content: bytes) -> bytes:
         """As JSON. Raises ValueError, too."""
-        if len(content) < HEAD.size or content[0]:
+        if not names_schema(content):
             raise ValueError("it does not begin with the id of a schema")
         try:
             return self._codec(HEAD.unpack_from(content)[1]).decode(content[HEAD.size :])
