@@ -9,7 +9,7 @@ import sys
 import time
 from collections.abc import Callable
 
-from quorumlog.cli.console import CHECK_S, HOST
+from quorumlog.cli.listening import CHECK_S, HOST
 from quorumlog.local.cluster import KILL_TIMEOUT_S, START_TIMEOUT_S, LocalProcesses, environment
 from quorumlog.local.layout import LocalClusterError, write_atomic
 from quorumlog.local.processes import find_process, send_signal, spawn, wait_gone
