@@ -52,6 +52,8 @@ def test_instances_and_streams_have_a_limit_and_return_their_places(cluster, mon
         eventually(lambda: rest.http.get(f"/topics/{topic}/partitions/0/records").is_success)
 
 
+@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.process
 def test_each_caller_has_its_own_permissions_and_instances(monkeypatch):
     with (
