@@ -36,7 +36,7 @@ def command(records: int, rounds: int) -> None:
         secret = control.create(admin, control.Wish("healthy", TOPIC, control.Endpoint(url_of(port))))
         stack.enter_context(receiver(port, secret, accepted, 0, directory / "receiver"))
         stack.enter_context(gateway(cluster.bootstrap_servers, [port, stuck], directory / "gateway"))
-        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "enable.idempotence": True})
+        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "enable.idempotence": True, "log_level": 2})
         alone, beside = [], []
         for _ in range(rounds):
             alone.append(_rate(producer, accepted, records))

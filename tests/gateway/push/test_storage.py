@@ -113,3 +113,28 @@ def test_a_user_gets_only_topics_that_it_may_read_and_sees_only_its_own():
                 assert hook.wait_for(1)[0].body == b"one"
                 assert status_of(ann, stored.read_subscription(ann, "ann.hook")).gateways == 1
                 control.delete(ann, "ann.hook")
+
+
+@pytest.mark.slow
+@pytest.mark.nightly
+@pytest.mark.process
+def test_a_tenant_needs_no_acl_and_reaches_nothing_of_another():
+    with (
+        cluster_with({"SECURED": "SASL_PLAINTEXT"}, nodes=1, super_users="User:ANONYMOUS") as cluster,
+        Admin(cluster.bootstrap_servers) as root,
+    ):
+        root.users.create("ann", "secret")
+        for tenant, users in (("shop", ["ann"]), ("bank", [])):
+            root.tenants.create(tenant, users=users)
+            root.topics.create(f"{tenant}.orders", partitions=1)
+        control.create(root, wish("bank.hook", "bank.orders"))
+        login = {"security.protocol": "SASL_PLAINTEXT", "sasl.username": "ann", "sasl.password": "secret"}
+        with Admin({"bootstrap.servers": cluster.bootstrap("SECURED"), **login}) as ann:
+            control.create(ann, wish("shop.hook", "shop.orders"))
+            (own,) = stored.visible_subscriptions(ann)
+            assert status_of(ann, own).dead_letters == "shop.dlq.hook"
+            theft = {"id": "0" * 32, "topic": "bank.orders", "topic.id": "0" * 36, "url": URL}
+            with pytest.raises(AdminError, match="TOPIC_AUTHORIZATION_FAILED"):
+                ann.configs.alter(stored.resource_of("shop.theft"), theft)
+            assert stored.read_subscriptions(ann, ["bank.hook"])[0] == stored.read_secrets(ann, ["bank.hook"])[0] == {}
+            control.delete(ann, "shop.hook")
