@@ -69,21 +69,19 @@ def grown_topics(image: Image) -> list[str]:
     return sorted(name for name, own in image.topic_configs.items() if own.get(GROWTH))
 
 
-def waiting_children(steps: Sequence[Step], position: Positions, *, waits_for_commits: bool = True) -> frozenset[int]:
-    """The children that a group must not read yet. `waits_for_commits`: a parent without a position counts as unread.
+def waiting_children(steps: Sequence[Step], position: Positions, count: int, *, waits_for_commits: bool = True) -> frozenset[int]:
+    """Those of `count` partitions that a group must not read yet. `waits_for_commits`: a parent without a position is unread.
 
-    A child that the group has begun is its own. Otherwise it could lose one whose parent's offset has expired.
+    A parent without a position does not stop a child that the group has begun: the parent's offset may have expired.
     """
     waiting: set[int] = set()
     for step in steps:
-        for child in step.children:
-            parent = step.parent(child)
+        for parent in range(min(step.before, count)):
+            children = range(parent + step.before, min(step.after, count), step.before)
             if step.ends is None or parent in waiting:
-                is_due = False
-            elif (offset := position(parent)) is None:
-                is_due = not step.ends[parent] or not waits_for_commits
-            else:
-                is_due = offset >= step.ends[parent]
-            if not is_due and not position(child):
-                waiting.add(child)
+                waiting.update(children)
+            elif (offset := position(parent)) is not None:
+                waiting.update(children if offset < step.ends[parent] else ())
+            elif waits_for_commits and step.ends[parent]:
+                waiting.update(child for child in children if not position(child))
     return frozenset(waiting)

@@ -26,12 +26,14 @@ class Waiting:
 
 def waiting_groups(admin: Admin, topic: str, steps: Sequence[Step]) -> list[Waiting]:
     """As far as the user may see them. Raises AdminError."""
+    if not steps:
+        return []
     readers = [(one, rows) for one, every in overview(admin)[0] if (rows := [row for row in every if row.topic == topic])]
     unordered = _unordered(admin, [one.group for one, _ in readers if one.type == SHARE])
     found = []
     for summary, rows in readers:
         positions = {row.partition: row for row in rows}
-        waiting = waiting_children(steps, {number: row.committed for number, row in positions.items()}.get)
+        waiting = waiting_children(steps, {number: row.committed for number, row in positions.items()}.get, steps[-1].after)
         if waiting and summary.group not in unordered:
             found.append(Waiting(summary.group, summary.members, sorted(waiting), _unread(steps, waiting, positions)))
     return found
@@ -45,7 +47,7 @@ def withheld(admin: Admin, rows: Collection[Position]) -> dict[TopicPartition, b
     for topic, settings in described.items():
         steps = parse_steps(settings[GROWTH].value or "") if GROWTH in settings else ()
         committed = {row.partition: row.committed for row in rows if row.topic == topic.name}
-        for child in waiting_children(steps, committed.get):
+        for child in waiting_children(steps, committed.get, len(committed)):
             found[TopicPartition(topic.name, child)] = steps[-1].ends is None
     return {row.place: found[row.place] for row in rows if row.member is None and row.place in found}
 

@@ -37,17 +37,21 @@ class Holds:
         if not (steps := steps_of(image, topic)):
             return frozenset()
         position = partial(self._position_of, group_id, topic)
-        certain, possible = (waiting_children(steps, position, waits_for_commits=one) for one in (False, True))
+        count = len(image.topics[topic].partitions)
+        possible = waiting_children(steps, position, count)
+        certain = possible and waiting_children(steps, position, count, waits_for_commits=False)
         wait = self._waits.pop((group_id, topic), None)
         if certain == possible:
             return certain
+        # A parent that is withheld itself shows nothing: the group could not have read it.
+        is_behind = any(step.parent(one) not in possible for step in steps for one in certain if one in step.children)
         if wait is not None and not wait.members.isdisjoint(members):
             ends_at = wait.ends_at
-        elif certain:
+        elif is_behind:
             return possible
         else:
             ends_at = now + int(image.topic_configs[topic].get(GROWTH_WAIT, WAIT_MS)) / 1000
-        if now >= ends_at or not certain:
+        if now >= ends_at or not is_behind:
             self._remember(group_id, topic, _Wait(ends_at, frozenset(members)))
         return certain if now >= ends_at else possible
 

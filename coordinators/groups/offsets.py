@@ -6,12 +6,10 @@ takes a group without members along (KIP-211).
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from struct import Struct
 from typing import Any, NamedTuple
 
-from quorumlog.metadata.growth import Step, grown_topics, steps_of
-from quorumlog.metadata.image import Image
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
@@ -30,6 +28,8 @@ EXPIRED_MAX = 2_000  # offsets that are taken out of one step, so that others ar
 CHECKED_MAX = 50_000
 BETWEEN_STEPS_S = 0.02
 COPIED = -2  # as the stored leader epoch of an offset that a mirror has written; clients get -1
+GIVEN = -3  # the same, of the offset 0 in a new partition: see children.py
+GIVEN_KEPT_MS = 3_600_000  # in a group that commits nothing, and would read from there after each restart
 RENEWED_AFTER_MS = 3_600_000  # a copied offset that stays the same is written again, so that it does not expire
 GROUP_ID_NOT_FOUND_VERSION = 9  # of OffsetCommit: ILLEGAL_GENERATION before
 TOPIC_IDS_VERSION = 10  # of OffsetCommit and OffsetFetch: topics by id, no longer by name
@@ -250,9 +250,14 @@ class Offsets:
         self._context.journal.reply(request.waiter, {"group_id": message.group_id, "topics": topics})
 
     def position(self, group_id: str, topic: str, partition: int) -> int | None:
-        """The committed offset. Some clients commit -1 for none."""
-        stored = self._committed.get(group_id, {}).get(topic, {}).get(partition)
-        return None if stored is None or (offset := _committed(stored).offset) < 0 else offset
+        """The committed offset. Some clients commit -1 for none. A given one counts only if the group commits in this topic."""
+        partitions = self._committed.get(group_id, {}).get(topic, {})
+        if (stored := partitions.get(partition)) is None or (committed := _committed(stored)).offset < 0:
+            return None
+        return committed.offset if committed.leader_epoch != GIVEN or _has_own(partitions) else None
+
+    def has_topic(self, group_id: str, topic: str) -> bool:
+        return topic in self._committed.get(group_id, ())
 
     def _all_of(
         self, group_id: str, committed: dict[str, Partitions], unstable: frozenset[Place], with_ids: bool
@@ -334,30 +339,11 @@ class Offsets:
 
     # --- the cluster and time
 
-    def start_children(self, old: Image | None) -> None:
-        """Commit offset 0 in the new partitions of topics that have grown in order since `old`, for the groups that read them.
-
-        Otherwise a consumer with `auto.offset.reset=latest` would skip all that arrived while it waited.
-        """
-        image = self._context.image
-        for topic in grown_topics(image):
-            steps, earlier = steps_of(image, topic), () if old is None else steps_of(old, topic)
-            if old is None or steps != earlier or _count(old, topic) != _count(image, topic):
-                for step in steps:
-                    opened = replace(step, ends=None)
-                    self._start_children(topic, opened if opened in earlier else step)
-
-    def _start_children(self, topic: str, step: Step) -> None:
-        image = self._context.image
-        for group_id, group in sorted(self._context.groups.items()):
-            is_subscribed = step.ends is None and not group.is_empty and topic in (group.subscribed_topics() or ())
-            if group.type_name == SHARE or not (is_subscribed or topic in self._committed.get(group_id, ())):
-                continue
-            for child in range(step.before, min(step.after, _count(image, topic))):
-                offset = self.position(group_id, topic, parent := step.parent(child))
-                is_earlier = offset is not None and (step.ends is None or offset <= step.ends[parent])
-                if (is_subscribed or is_earlier) and not self._has(Place(group_id, topic, child)):
-                    self._context.journal.log(OffsetCommit(group_id, topic, child, CommittedOffset(0, -1, "", image.time_ms, -1)))
+    def give_start(self, group_id: str, topic: str, partition: int) -> None:
+        """Offset 0 in a new partition, unless the group has an offset there."""
+        if not self._has(Place(group_id, topic, partition)):
+            given = CommittedOffset(0, GIVEN, "", self._context.image.time_ms, -1)
+            self._context.journal.log(OffsetCommit(group_id, topic, partition, given))
 
     def on_topics_deleted(self, topics: Collection[str]) -> None:
         self._drop_topics(topics)
@@ -399,6 +385,14 @@ class Offsets:
             if _is_expired(offset, since(offset), retention_ms, wall_ms)
             and Place(group.group_id, topic, partition) not in self._pending
         ]
+        expired += [
+            (topic, partition)
+            for topic, partitions in committed.items()
+            if _reads(group, topic) and not _has_own(partitions)
+            for partition, stored in partitions.items()
+            if wall_ms - _committed(stored).commit_timestamp_ms >= GIVEN_KEPT_MS
+            and Place(group.group_id, topic, partition) not in self._pending
+        ]
         for topic, partition in expired:
             self._context.journal.log(OffsetCommit(group.group_id, topic, partition, None))
         if group.is_empty and group.group_id not in self._committed and not self._pending.has_group(group.group_id):
@@ -433,9 +427,8 @@ class Offsets:
         return self._context.image.topic_names.get(topic.topic_id)
 
 
-def _count(image: Image, topic: str) -> int:
-    found = image.topics.get(topic)
-    return 0 if found is None else len(found.partitions)
+def _has_own(partitions: Partitions) -> bool:
+    return any(_committed(stored).leader_epoch != GIVEN for stored in partitions.values())
 
 
 def _replaces(copied: CommittedOffset, held: CommittedOffset) -> bool:
@@ -477,7 +470,7 @@ def _offset_body(partition: int, stored: Stored | None, *, is_unstable: bool = F
     found: tuple[int, int, str] = (-1, -1, "")
     if stored is not None and not is_unstable:
         offset = _committed(stored)
-        found = (offset.offset, -1 if offset.leader_epoch == COPIED else offset.leader_epoch, offset.metadata)
+        found = (offset.offset, -1 if offset.leader_epoch in (COPIED, GIVEN) else offset.leader_epoch, offset.metadata)
     return {
         "partition_index": partition,
         "committed_offset": found[0],

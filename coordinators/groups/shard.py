@@ -19,6 +19,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..journal import Journal, decides
 from ..results import Body, Request, Waiter, Writer
+from .children import Children
 from .classic.groups import ClassicGroups
 from .codec import CorruptRecord, Record, decode_record, encode_record
 from .consumer.group import ConsumerGroup
@@ -43,6 +44,7 @@ class GroupShard:
         self.journal = Journal(encode_record, self._replay, self._replay_pending)
         self._context = context = Context(image, config_of, new_uuid, self.journal, holds=Holds(self._position))
         self._offsets = Offsets(context)
+        self._children = Children(context, self._offsets)
         self._classic = ClassicGroups(context)
         self._consumer = ConsumerGroups(context, self._classic)
         self._share = ShareGroups(context)
@@ -81,7 +83,7 @@ class GroupShard:
         self._consumer.on_loaded(now)
         self._share.on_loaded(now)
         self._offsets.on_loaded(now)
-        self._offsets.start_children(None)
+        self._children.follow(None)
         self._positions.on_loaded(now)
 
     def _replay(self, record: Record) -> None:
@@ -248,7 +250,8 @@ class GroupShard:
         if deleted:
             self._offsets.on_topics_deleted(deleted)
             self._positions.drop_deleted_topics()
-        self._offsets.start_children(old)
+        if self._children.follow(old):
+            self._classic.on_growth(now)
         self._consumer.on_image(old, image, now)
 
     def postpone(self, seconds: float) -> None:

@@ -18,14 +18,16 @@ END_CHARACTERS = 15  # that are kept free for each parent of an open step: a ste
 def check_growth(before: Image | None, image: Image, topic: str, broker_defaults: Mapping[str, str]) -> None:
     """After a topic was created (`before` is None), or its settings were changed. Raises INVALID_CONFIG."""
     steps = steps_of(image, topic)
-    if not steps or (before is not None and steps == steps_of(before, topic)):
+    if not steps:
         return
     if before is None:
         reason: str | None = "has the offsets of another topic; create this one without it"
     elif image.level < ORDERED_GROWTH:
         reason = f"needs level {ORDERED_GROWTH} of {FEATURE}, and the cluster has {image.level}: run `quorumlog features upgrade`"
+    elif effective_topic_config(image, topic, broker_defaults).is_compacted:
+        reason = "does not allow a compacted topic: the last value of a key would stay in its old partition for ever"
     else:
-        reason = _malformed(steps) or _unsuitable(steps, steps_of(before, topic), image, topic, broker_defaults)
+        reason = _malformed(steps) or _unsuitable(steps, steps_of(before, topic), len(image.topics[topic].partitions))
     if reason:
         raise ClusterError(ErrorCode.invalid_config, f"{GROWTH} {reason}")
 
@@ -50,20 +52,14 @@ def _malformed(steps: tuple[Step, ...]) -> str | None:
     return None
 
 
-def _unsuitable(
-    steps: tuple[Step, ...], held: tuple[Step, ...], image: Image, topic: str, broker_defaults: Mapping[str, str]
-) -> str | None:
-    last, count = steps[-1], len(image.topics[topic].partitions)
-    if last.ends is not None:
-        return f"names {last.after} partitions, and the topic has {count}" if count < last.after else None
-    if last in held:
-        return None
-    if count != last.before:
-        return f"begins at {last.before} partitions, and the topic has {count}"
+def _unsuitable(steps: tuple[Step, ...], held: tuple[Step, ...], count: int) -> str | None:
+    last = steps[-1]
     if last.after > PARTITIONS_MAX:
         return f"allows {PARTITIONS_MAX} partitions, not {last.after}"
+    if last.ends is not None:
+        return f"names {last.after} partitions, and the topic has {count}" if count < last.after else None
+    if last not in held and count != last.before:
+        return f"begins at {last.before} partitions, and the topic has {count}"
     if len(steps_text(steps)) + END_CHARACTERS * last.before > TEXT_BYTES_MAX:
         return f"has no room for the offsets of {last.before} partitions"
-    if effective_topic_config(image, topic, broker_defaults).is_compacted:
-        return "cannot be set on a compacted topic: the last value of a key would stay in its old partition for ever"
     return None

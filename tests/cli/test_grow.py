@@ -97,6 +97,20 @@ def test_a_group_gets_each_child_after_its_parent_and_from_its_start(cluster, ad
 
 
 @pytest.mark.slow
+def test_a_running_group_that_never_commits_gets_the_children_after_the_wait(cluster, admin, grow):
+    topic = cluster.create_topic(partitions=2, configs={"quorumlog.growth.wait.ms": "0"})
+    send(cluster, topic, b"old")
+    settings = {"group.id": "cache", "enable.auto.commit": False, "auto.offset.reset": "latest", **CLASSIC}
+    with closing(Consumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})) as consumer:
+        consumer.subscribe([topic])
+        eventually(lambda: consumer.poll(0.05) or consumer.assignment())
+        begin_growth(admin, topic, 4)
+        send(cluster, topic, b"new", [MOVING])
+        finish_growth(admin, topic)
+        assert receive(consumer, 1)[0].partition() == 2
+
+
+@pytest.mark.slow
 def test_a_share_group_with_order_by_key_waits(cluster, admin, grow, topic):
     cluster.configure_group("queue", {"share.auto.offset.reset": "earliest", "share.ordering": "key"})
     grow(topic, *IN_ORDER)

@@ -1,5 +1,6 @@
 """Tests of committed offsets: who may commit, what is answered, what is logged, and when it all goes away."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -347,3 +348,17 @@ def test_a_group_whose_topics_nobody_knows_is_not_touched_by_the_image() -> None
     desk.log.clear()
     desk.show(Image("cluster", index=2, topics=Map({"t": desk.image.topics["t"]}), topic_names=Map({topic_id("t"): "t"})))
     assert desk.log == []
+
+
+@pytest.mark.parametrize(("commits", "kept"), [(True, {("t", 0): 7, ("t", 3): 0}), (False, {})])
+def test_the_start_of_a_new_partition_expires_in_a_group_that_never_commits(commits, kept):
+    desk = Desk()
+    desk.commit({"t": {0: 7}} if commits else {})
+    member = desk.join("t", session_timeout_ms=30 * MINUTE_MS)
+    configs = Map({"t": Map({"quorumlog.growth": "3>6"})})
+    desk.show(replace(image_of({"t": 4}), topic_configs=configs, time_ms=desk.wall_ms))
+    assert desk.fetch({"t": [3]})["t", 3][:2] == (0, -1)
+    for _ in range(3):
+        desk.pass_time(25 * 60)
+        desk.commit({}, member_id=member, generation_id_or_member_epoch=1)  # it renews the session
+    assert {place: one[0] for place, one in desk.fetch(None).items()} == kept

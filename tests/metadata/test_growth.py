@@ -48,14 +48,16 @@ def test_a_child_is_due_when_each_key_of_it_is_read_in_its_earlier_partitions(st
         for step in steps
         if key % step.after != key % step.before and positions[key % step.before] < step.ends[key % step.before]
     }
-    assert waiting_children(steps, positions.get) == expected
+    assert waiting_children(steps, positions.get, steps[-1].after) == expected
     assert parse_steps(steps_text(steps)) == steps
 
 
 @pytest.mark.parametrize(
     ("text", "positions", "waiting"),
     [
-        ("2>4", {0: 99, 1: 99}, {2, 3}),
+        ("2>4", {0: 99, 1: 99, 2: 1}, {2, 3}),
+        ("2>10000", {}, {2, 3}),
+        ("2>4:5,5", {0: 4, 1: 5, 2: 1}, {2}),
         ("2>4:5,0", {}, {2}),
         ("2>4:5,5", {0: 4, 1: 5}, {2}),
         ("2>4:5,5", {2: 1}, {3}),
@@ -63,7 +65,7 @@ def test_a_child_is_due_when_each_key_of_it_is_read_in_its_earlier_partitions(st
     ],
 )
 def test_examples(text, positions, waiting):
-    assert waiting_children(parse_steps(text), positions.get) == waiting
+    assert waiting_children(parse_steps(text), positions.get, 4) == waiting
 
 
 def test_a_group_without_commits_waits_only_while_it_may_be_behind():
@@ -80,6 +82,13 @@ def test_a_group_without_commits_waits_only_while_it_may_be_behind():
     assert [withheld(132, ("a", "b")), withheld(133, ("b",)), withheld(134, ("c",))] == [set(), set(), {3}]
 
 
+def test_a_withheld_parent_does_not_show_that_a_group_is_behind():
+    draft = topic(partitions=4)
+    assert alter(draft, "t", f"{GROWTH}=1>2:10;2>4:10,5") == OK
+    holds = Holds(lambda _group, _topic, partition: {1: 0}.get(partition))
+    assert [holds.withheld(draft.image, "g", ["a"], "t", now) for now in (0, 30)] == [{1, 2, 3}, {3}]
+
+
 @pytest.mark.parametrize("text", ["2>5", "2>2", "3>6", "2>4:1", "2>4:1,1", "2>4;4>8", "2>4:-1,1", "0>0", "x", "2>20000", "2>٤"])
 def test_impossible_steps_are_refused(text):
     assert alter(topic(), "t", f"{GROWTH}={text}") == INVALID
@@ -87,6 +96,8 @@ def test_impossible_steps_are_refused(text):
 
 def test_unsuitable_topics_are_refused():
     assert alter(topic("cleanup.policy=compact,delete"), "t", f"{GROWTH}=2>4") == INVALID
+    draft = topic()
+    assert [alter(draft, "t", f"{GROWTH}=2>4"), alter(draft, "t", "cleanup.policy=compact")] == [OK, INVALID]
     assert alter(topic(level=2), "t", f"{GROWTH}=2>4") == INVALID
     assert alter(topic(partitions=3000), "t", f"{GROWTH}=3000>6000") == INVALID
     assert create("t", [f"{GROWTH}=1>2"])[1] == INVALID

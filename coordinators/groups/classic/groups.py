@@ -53,7 +53,13 @@ class ClassicGroups:
         """Of members that were loaded, or have come from the protocol of consumer groups."""
         for member in group.members.values():
             begin_session(self._context.timers, group, member, now)
-        self._rebalancer.withholding.on_loaded(group, now)
+        self._rebalancer.withholding.watch_unassigned(group, now)
+
+    def on_growth(self, now: float) -> None:
+        """A topic has grown in order. The leader of a group may not notice for minutes."""
+        for _, group in sorted(self._context.groups.items()):
+            if isinstance(group, ClassicGroup) and group.state is State.STABLE:
+                self._rebalancer.withholding.watch_unassigned(group, now)
 
     def rebalance(self, group: ClassicGroup, now: float, wall_ms: int) -> None:
         """Of a group that is Stable, for a reason from outside."""

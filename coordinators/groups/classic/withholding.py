@@ -32,8 +32,8 @@ class Withholding:
             return dict(assignments)
         return {member_id: _without(assignment, group.withheld) for member_id, assignment in assignments.items()}
 
-    def on_loaded(self, group: ClassicGroup, now: float) -> None:
-        """No record says what was withheld. It may be any child that no member has."""
+    def watch_unassigned(self, group: ClassicGroup, now: float) -> None:
+        """After loading, or a growth: the group may lack any child that no member has."""
         image = self._context.image
         lacking = {
             topic: frozenset(

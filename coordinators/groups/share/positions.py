@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
+from quorumlog.metadata.growth import steps_of
+from quorumlog.metadata.image import Topic
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -70,7 +72,7 @@ class Positions:
         topic = image.topics.get(image.topic_names.get(place[0], ""))
         if topic is None or (state := topic.partitions.get(place[1])) is None:
             raise ClusterError(ErrorCode.unknown_topic_or_partition, "the coordinator does not know this partition")
-        held = group.positions.get(place) or pb.Position(partition_count=len(topic.partitions))
+        held = group.positions.get(place) or pb.Position(partition_count=self._count_read(group, topic))
         if request.leader_epoch < max(state.leader_epoch, held.progress.leader_epoch):
             raise ClusterError(ErrorCode.fenced_leader_epoch, f"leader epoch {request.leader_epoch} is over")
         progress = held.progress if held.HasField("progress") else None
@@ -83,6 +85,12 @@ class Positions:
         if held.lease != request.lease:
             position = pb.Position(lease=request.lease, partition_count=held.partition_count, progress=progress)
             self._journal.log(SharePosition(group.group_id, place, position))
+
+    def _count_read(self, group: ShareGroup, topic: Topic) -> int:
+        """Later partitions begin at their start. So do those that an open growth keeps from the group."""
+        steps = steps_of(self._context.image, topic.name)
+        is_ordered = self._context.config_of(group.group_id).share.share_ordering == "key"
+        return steps[-1].before if is_ordered and steps and steps[-1].ends is None else len(topic.partitions)
 
     def _store(self, group: ShareGroup, place: Place, request: pb.PositionRequests.Request) -> None:
         held = group.positions.get(place)

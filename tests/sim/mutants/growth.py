@@ -7,10 +7,10 @@ RULE = "quorumlog.metadata.growth:waiting_children"
 
 GROWTH: tuple[Mutant, ...] = (
     Mutant(
-        name="gives-a-child-one-record-early",
+        name="gives-a-child-a-batch-early",
         breaks="A group gets a new partition when it has committed the end of its parent.",
-        needs="A group whose commit lacks only the parent's last record.",
-        edits=(edit(RULE, "b824fe4607e3", ("offset >= step.ends[parent]", "offset + 1 >= step.ends[parent]")),),
+        needs="A group whose commit lacks only the parent's last records.",
+        edits=(edit(RULE, "6191811f5d20", ("offset < step.ends[parent]", "offset < step.ends[parent] - 10")),),
         seeds=200,
         judge="growth",
     ),
@@ -18,7 +18,7 @@ GROWTH: tuple[Mutant, ...] = (
         name="forgets-the-grandparent",
         breaks="The child of an empty partition waits for the parent of that one.",
         needs="Two growths soon after each other, and a group that is behind.",
-        edits=(edit(RULE, "b824fe4607e3", (" or parent in waiting", "")),),
+        edits=(edit(RULE, "6191811f5d20", (" or parent in waiting", "")),),
         seeds=100,
         judge="growth",
     ),
@@ -26,7 +26,7 @@ GROWTH: tuple[Mutant, ...] = (
         name="starts-children-anywhere",
         breaks="A group that read a parent begins its children at offset 0.",
         needs="A group that has committed before the growth.",
-        edits=(edit(f"{GROUPS}.offsets:Offsets.start_children", "d14594d40ccd", ("for step in steps:", "for step in ():")),),
+        edits=(edit(f"{GROUPS}.children:Children.follow", "ef482472c8a9", ("for topic in changed:", "for topic in ():")),),
         seeds=10,
         judge="growth",
     ),
@@ -36,8 +36,8 @@ GROWTH: tuple[Mutant, ...] = (
         needs="A fail-over while a classic group waits, and no rebalance afterwards.",
         edits=(
             edit(
-                f"{GROUPS}.classic.withholding:Withholding.on_loaded",
-                "46de2239a58e",
+                f"{GROUPS}.classic.withholding:Withholding.watch_unassigned",
+                "3f486535e385",
                 ("self._watch(group, lacking, now)", "self._watch(group, {}, now)"),
             ),
         ),

@@ -1,0 +1,49 @@
+"""Where groups begin the new partitions of a topic that grows in order: at offset 0, if they read the topic before.
+
+Otherwise a consumer with `auto.offset.reset=latest` would skip all that arrived while it waited.
+"""
+
+from dataclasses import replace
+
+from quorumlog.metadata.growth import Step, grown_topics, steps_of
+from quorumlog.metadata.image import Image
+
+from .context import Context
+from .offsets import Offsets
+from .share.group import SHARE
+
+
+class Children:
+    """Owned by the shard."""
+
+    def __init__(self, context: Context, offsets: Offsets) -> None:
+        self._context = context
+        self._offsets = offsets
+        self._grown: list[str] = []  # topics
+
+    def follow(self, old: Image | None) -> bool:
+        """Give the offsets for what has grown since `old`; None after loading. Returns whether anything has."""
+        image = self._context.image
+        if old is None or old.topic_configs is not image.topic_configs:
+            self._grown = grown_topics(image)
+        changed = [topic for topic in self._grown if old is None or _shape(old, topic) != _shape(image, topic)]
+        for topic in changed:
+            for step in steps_of(image, topic):
+                opened = replace(step, ends=None)
+                self._start(topic, opened if old is not None and opened in steps_of(old, topic) else step)
+        return bool(changed)
+
+    def _start(self, topic: str, step: Step) -> None:
+        children = step.children[: max(0, _shape(self._context.image, topic)[0] - step.before)]
+        for group_id, group in sorted(self._context.groups.items()):
+            is_subscribed = step.ends is None and not group.is_empty and topic in (group.subscribed_topics() or ())
+            if group.type_name != SHARE and (is_subscribed or self._offsets.has_topic(group_id, topic)):
+                for child in children:
+                    offset = self._offsets.position(group_id, topic, parent := step.parent(child))
+                    if is_subscribed or (offset is not None and (step.ends is None or offset <= step.ends[parent])):
+                        self._offsets.give_start(group_id, topic, child)
+
+
+def _shape(image: Image, topic: str) -> tuple[int, tuple[Step, ...]]:
+    found = image.topics.get(topic)
+    return 0 if found is None else len(found.partitions), steps_of(image, topic)
