@@ -217,7 +217,7 @@ def commit_offsets(request: Request, found: Found) -> Response:
     """Each offset is that of the last handled record. Without offsets, all delivered records are committed."""
     given = body_of(request, Positions).offsets
     _existing(request, given or ())
-    offsets = [confluent_kafka.TopicPartition(*one.place, one.offset + 1, *filter(None, [one.metadata])) for one in given or ()]
+    offsets = [*map(_behind, given or ())]
     try:
         with found.member() as member:
             member.commit(offsets := list(member.positions()) if given is None else offsets)
@@ -271,6 +271,12 @@ def _seek(request: Request, found: Instance, offsets: dict[TopicPartition, int],
         offsets |= {place: (ends[place] or 0) if offset is None else offset for place, offset in at.items()}
     with found.member() as member:
         member.seek(offsets)
+
+
+def _behind(handled: Position) -> confluent_kafka.TopicPartition:
+    """confluent-kafka refuses None as metadata."""
+    metadata: dict[str, Any] = {"metadata": handled.metadata} if handled.metadata else {}
+    return confluent_kafka.TopicPartition(handled.topic, handled.partition, handled.offset + 1, **metadata)
 
 
 def _existing(request: Request, wanted: Iterable[Place]) -> list[TopicPartition]:
