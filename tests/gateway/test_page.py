@@ -47,5 +47,5 @@ def test_schemathesis_finds_no_response_that_is_not_described(rest, cluster, tmp
     (tmp_path / "schemathesis.toml").write_text(parameters)
     left_out = "stream_events|delete_instance" if parameters else "stream_events"
     options = ["--checks", CHECKS, "--max-examples", "20", "--exclude-operation-id-regex", left_out, "--request-timeout", "70"]
-    phases = ["--phases", "coverage,fuzzing"]
+    phases = ["--phases", "coverage,fuzzing" if parameters else "fuzzing"]  # the refusal of each missing topic takes a second
     subprocess.run([program, "run", f"{rest.gateway.url}openapi.json", *options, *phases], cwd=tmp_path, check=True)
