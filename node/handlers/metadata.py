@@ -124,7 +124,7 @@ def _find(
 ) -> responses.MetadataTopic:
     """A topic that the client may not describe has the same response whether it exists or not."""
     image, name = services.image, wanted.name
-    if name is None:
+    if name is None or (not name and wanted.topic_id != NO_TOPIC_ID):  # Java's clients send an empty name with an id
         name = image.topic_names.get(wanted.topic_id)
         if name is None or services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name):
             return {"error_code": ErrorCode.unknown_topic_id, "name": None, "topic_id": wanted.topic_id, "partitions": []}

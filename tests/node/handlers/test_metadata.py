@@ -71,8 +71,10 @@ class Stage:
     def _create(self, topics: Iterable[NewTopic]) -> None:
         self.asked.extend(topics)
 
-    def ask(self, version: int, *names: str, topic: bool = False, cluster: bool = False, listener: str = "") -> dict[str, Any]:
-        topics = [SimpleNamespace(name=name, topic_id=NO_TOPIC_ID) for name in names] or None
+    def ask(
+        self, version: int, *names: str, topic: bool = False, cluster: bool = False, listener: str = "", id_: UUID = NO_TOPIC_ID
+    ) -> dict[str, Any]:
+        topics = [SimpleNamespace(name=name, topic_id=id_) for name in names] or None
         message = SimpleNamespace(
             topics=topics,
             allow_auto_topic_creation=True,
@@ -166,3 +168,11 @@ def test_a_fenced_leader_is_not_named() -> None:
     stage = Stage(replace(an_image("t"), brokers=Map({1: a_broker(1, fenced=True)})))
     partition = stage.ask(12, "t")["topics"][0]["partitions"][0]
     assert (partition["leader_id"], partition["error_code"]) == (NO_LEADER, ErrorCode.leader_not_available)
+
+
+def test_an_id_with_an_empty_name_is_looked_up():
+    """Java's consumer sends that for the topics of a pattern that the coordinator evaluates."""
+    stage = Stage(an_image("t"))
+    (known,), (unknown,) = (stage.ask(13, "", id_=UUID(int=number))["topics"] for number in (100, 7))
+    assert (known["name"], known["error_code"], unknown["error_code"]) == ("t", ErrorCode.none, ErrorCode.unknown_topic_id)
+    assert stage.ask(13, "")["topics"][0]["error_code"] == ErrorCode.invalid_topic_exception
