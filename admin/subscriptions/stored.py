@@ -109,11 +109,12 @@ def read_secrets(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Secrets]
     return found, {one.name: error for one, error in errors.items()}
 
 
-def report_failure(admin: Admin, name: str, reason: str, *, disables: bool = False) -> None:
-    """For a gateway. Each report is a write to the metadata."""
+def report_failure(admin: Admin, subscription: Subscription, reason: str, *, disables: bool = False) -> None:
+    """For a gateway. Each report is a write to the metadata. It is refused if the id or the URL is another one by now."""
     text = reason.encode("unicode_escape").decode()[:FAILURE_CHARACTERS_MAX]
     state = {"state": DISABLED} if disables else {}
-    admin.configs.alter(resource_of(name), {"last.failure": f"{round(time.time() * 1000)} {text}", **state})
+    report = {"id": subscription.id, "url": subscription.url, "last.failure": f"{round(time.time() * 1000)} {text}", **state}
+    admin.configs.alter(resource_of(subscription.name), report)
 
 
 def _values(settings: Settings) -> dict[str, str]:

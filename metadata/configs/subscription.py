@@ -16,12 +16,13 @@ from ..features import FEATURE, SUBSCRIPTIONS
 from ..image import Image
 from ..internal_topics import is_internal
 from .setting import ConfigDescription, Setting, SettingSource, SettingType, selected, table_of
+from .tenant import tenants_of
 
 RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
 ID, TOPIC, TOPIC_ID, URL, FILTER, STATE, FAILURE = "id", "topic", "topic.id", "url", "filter", "state", "last.failure"
 SECRET, OLD_SECRET = "signing.secret", "signing.old.secret"
 SIGNING_SECRETS = (SECRET, OLD_SECRET)
-SUBSCRIPTIONS_MAX = 1_000
+SUBSCRIPTIONS_MAX, TENANT_SUBSCRIPTIONS_MAX = 1_000, 100
 NAME = re.compile(r"[a-zA-Z0-9._-]{1,200}")
 SECRET_FORM = re.compile(r"whsec_([A-Za-z0-9+/]{4}){8,21}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
 HOST = re.compile(r"([a-z0-9_-]{1,63}\.)*[a-z0-9_-]{1,63}\.?|[0-9a-f:.]+")
@@ -68,8 +69,8 @@ def check_subscription_config(before: Image, image: Image, name: str, keys: Coll
         raise _invalid(name, f"subscriptions need level {SUBSCRIPTIONS} of {FEATURE}: run `quorumlog features upgrade`")
     if not NAME.fullmatch(name):
         raise _invalid(name, "a name has 1 to 200 of a-z A-Z 0-9 . _ -")
-    if len(image.subscription_configs) > SUBSCRIPTIONS_MAX:
-        raise _invalid(name, f"a cluster can have {SUBSCRIPTIONS_MAX} subscriptions")
+    if name not in before.subscription_configs:
+        _check_count(image, name)
     if missing := [key for key in (ID, TOPIC, TOPIC_ID, URL) if key not in given]:
         raise _invalid(name, f"it does not exist, or lacks {missing[0]}")
     if not all(SECRET_FORM.fullmatch(given[key]) for key in SIGNING_SECRETS if key in given):
@@ -81,6 +82,14 @@ def check_subscription_config(before: Image, image: Image, name: str, keys: Coll
     _check_url(name, given[URL])
     _check_filter(name, given.get(FILTER, ""))
     _check_change(name, before.subscription_configs.get(name, {}), given, keys)
+
+
+def _check_count(image: Image, name: str) -> None:
+    if len(image.subscription_configs) > SUBSCRIPTIONS_MAX:
+        raise _invalid(name, f"a cluster can have {SUBSCRIPTIONS_MAX} subscriptions")
+    tenant = tenants_of(image).owner(name)
+    if tenant is not None and sum(one.startswith(tenant.prefix) for one in image.subscription_configs) > TENANT_SUBSCRIPTIONS_MAX:
+        raise _invalid(name, f"tenant {tenant.name!r} can have {TENANT_SUBSCRIPTIONS_MAX} subscriptions")
 
 
 def _check_url(name: str, url: str) -> None:

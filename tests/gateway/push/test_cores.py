@@ -29,6 +29,13 @@ def test_wide_entries_do_not_include_the_machine_or_its_link(address):
 
 
 @pytest.mark.parametrize(
+    "address", ["fd20:ce::254", "fd00:c1::a9fe:a9fe", "fd00:a9fe:a9fe::1", "fd00:42::42", "fd00:ec2::254", "192.0.0.192"]
+)
+def test_wide_entries_do_not_include_the_metadata_services_of_clouds(address):
+    assert AllowList(["public", "0.0.0.0/0", "fd00::/8"]).permitted(address, 80) is None
+
+
+@pytest.mark.parametrize(
     ("entries", "address", "port", "permitted"),
     [
         ("10.2.0.0/16", "10.2.3.4", 80, "10.2.3.4"),
@@ -143,6 +150,13 @@ def test_no_header_of_a_record_becomes_one_of_its_choice(headers, key):
 def test_keys_and_headers_can_be_decoded(data):
     sent = dict(headers_of(key=data, headers=(("h", data),)))
     assert unquote_to_bytes(sent["quorumlog-key"]) == unquote_to_bytes(sent["quorumlog-header-h"]) == data
+
+
+def test_the_media_type_of_an_event_is_sent_only_as_content_type():
+    version, attribute, header = ("ce_specversion", b"1.0"), ("ce_datacontenttype", b"a/b"), ("content-type", b"c/d")
+    for headers, wanted in [((attribute,), "a/b"), ((attribute, header), "c/d"), ((header, attribute), "c/d")]:
+        sent = dict(headers_of(headers=(version, *headers)))
+        assert (sent["content-type"], "ce-datacontenttype" in sent) == (wanted, False)
 
 
 def test_a_filter_needs_each_name_with_one_of_its_values():

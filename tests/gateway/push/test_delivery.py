@@ -12,10 +12,10 @@ from cloudevents.core.v1.event import CloudEvent
 from confluent_kafka import Producer
 from standardwebhooks import Webhook, WebhookVerificationError
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, Unavailable
 from quorumlog.cli.main import quorumlog
 from quorumlog.testing import Cluster
-from quorumlog.web.gateway.push import AllowList, Pusher, delivery, feed
+from quorumlog.web.gateway.push import AllowList, Pusher, delivery, feed, pusher
 from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response, until
 
 NUMBERS = itertools.count()
@@ -30,11 +30,11 @@ def cluster():
     with (
         pytest.MonkeyPatch.context() as patch,
         Cluster(nodes=1, settings={"group_share_min_record_lock_duration_ms": "1000"}) as running,
-        Pusher(running.bootstrap_servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1) as pusher,
+        Pusher(running.bootstrap_servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1) as gateway,
     ):
         patch.setattr(feed, "IDLE_WAIT_S", 0.1)  # each deletion waits for it
         yield running
-        pusher.check()
+        gateway.check()
 
 
 class Trial:
@@ -204,6 +204,48 @@ def test_a_gateway_that_is_cut_off_returns_its_records(trial, monkeypatch):
         later.listen()
         assert later.wait_for(1)[0].headers["quorumlog-attempt"] == "2"
         trial.run("delete")
+
+
+@long
+def test_an_idle_gateway_notices_an_outage_and_takes_no_records(trial, monkeypatch):
+    monkeypatch.setattr(delivery, "PROBE_S", 0.1)
+    monkeypatch.setattr(delivery, "UNREACHABLE_S", 0.5)
+    hook = trial.subscribe("--attempts", "2")
+    with Pusher(trial.cluster.bootstrap_servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1):
+        trial.wait_for(gateways=2)
+        with Hook(listens=False, port=hook.port) as later:
+            hook.__exit__()
+            trial.wait_for(gateways=0)
+            trial.write("one")
+            later.listen()
+            assert later.wait_for(1)[0].headers["quorumlog-attempt"] == "1"
+            trial.run("delete")
+
+
+@long
+def test_a_gateway_that_may_not_call_the_url_leaves_the_last_failure_to_the_others(trial):
+    hook, lookups = trial.subscribe(), []
+    trial.wait_for(gateways=1)
+    elsewhere = AllowList([f"127.0.0.2:{hook.port}"])
+    with Pusher(trial.cluster.bootstrap_servers, elsewhere, resolve=lambda host: lookups.append(host) or resolve(host)):
+        until(lambda: len(lookups) >= 2)
+    assert trial.status()["last_failure"] is None
+
+
+@long
+def test_410_is_kept_until_the_cluster_has_stored_it(trial, monkeypatch):
+    store, errors = pusher.report_failure, [Unavailable("no controller")] * 2
+
+    def report_failure(*words, **named):
+        if errors:
+            raise errors.pop()
+        store(*words, **named)
+
+    monkeypatch.setattr(pusher, "report_failure", report_failure)
+    hook = trial.subscribe(respond=lambda _: 410)
+    trial.write("once")
+    trial.wait_for(state="disabled")
+    assert hook.bodies() == ["once"]
 
 
 @long

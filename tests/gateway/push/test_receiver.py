@@ -1,8 +1,10 @@
 """Connections to receivers. If a guard were broken, a request would still reach only a socket of its test."""
 
+import asyncio
 import datetime
 import itertools
 import ssl
+import threading
 
 import pytest
 import uvloop
@@ -12,7 +14,7 @@ from quorumlog.web.gateway.push import receiver
 from quorumlog.web.gateway.push.allow import AllowList
 from quorumlog.web.gateway.push.message import Message
 from quorumlog.web.gateway.push.receiver import NoResponse, Receiver, Unreachable
-from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response
+from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response, until
 
 
 def post(url, *, times=1, allowed=LOOPBACK, resolver=resolve, timeout_s=30):
@@ -52,6 +54,59 @@ def test_no_redirect_is_followed_and_no_proxy_is_used(monkeypatch):
             monkeypatch.setenv(name, f"http://{LOOPBACK}:{other.port}")
         assert post(hook.url, times=2) == [307, 307]
         assert (hook.connections, other.connections) == (1, 0)
+
+
+def with_receiver(hook, steps):
+    async def run():
+        target = Receiver(hook.url, AllowList([LOOPBACK]), resolve)
+        try:
+            return await steps(target)
+        finally:
+            target.close()
+
+    return uvloop.run(run())
+
+
+def test_a_response_on_an_idle_connection_is_not_that_of_the_next_record():
+    is_idle = threading.Event()
+
+    def respond(request):
+        yield response(500)
+        if request.body == b"first":
+            is_idle.wait(30)
+            yield response(200)
+            hook.closing.wait()
+
+    async def steps(target):
+        await target.post(Message([], b"first"), 30)
+        (line,) = target._idle
+        is_idle.set()
+        await asyncio.to_thread(until, lambda: not line.is_quiet)
+        return await target.post(Message([], b"second"), 30)
+
+    with Hook(respond) as hook:
+        assert (with_receiver(hook, steps).status, hook.bodies()) == (500, ["first", "second"])
+
+
+def test_408_on_a_used_connection_is_repeated_on_a_new_one():
+    statuses = iter([200, 408, 204])
+    with Hook(lambda _: next(statuses)) as hook:
+        assert (post(hook.url, times=2), hook.connections) == ([200, 204], 2)
+
+
+def test_probes_and_idle_connections_are_closed(monkeypatch):
+    monkeypatch.setattr(receiver, "IDLE_S", 0.01)
+
+    async def steps(target):
+        await target.probe()
+        await asyncio.gather(*(target.post(Message([], b"x"), 30) for _ in range(3)))
+        await asyncio.to_thread(until, lambda: len(ended) == hook.connections)
+
+    ended = []
+    with Hook() as hook:
+        hook.close_request = lambda connection: ended.append(connection.close())
+        with_receiver(hook, steps)
+        assert len(hook.requests) == 3 and len(ended) > 1
 
 
 def endless(head, piece):

@@ -1,5 +1,8 @@
 """What the cluster stores of a subscription, and who may change and see it. Only one test has a gateway, and so a receiver."""
 
+from dataclasses import replace
+from functools import reduce
+
 import pytest
 from confluent_kafka import Producer
 
@@ -8,13 +11,15 @@ from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, Resour
 from quorumlog.admin.features import Direction
 from quorumlog.admin.subscriptions import control, stored
 from quorumlog.admin.subscriptions.status import status_of
-from quorumlog.metadata.configs.subscription import with_paused_subscriptions
+from quorumlog.metadata.configs.subscription import TENANT_SUBSCRIPTIONS_MAX, check_subscription_config, with_paused_subscriptions
+from quorumlog.metadata.features import SUBSCRIPTIONS
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.records import ConfigRecord, ResourceKind
 from quorumlog.metadata.replay import replay
 from quorumlog.testing import Cluster
 from quorumlog.web.gateway.push import AllowList, Pusher
+from quorumlog.wire.errors import ClusterError
 from tests.cluster.listeners import cluster_with
 from tests.gateway.push.receivers import LOOPBACK, Hook, resolve
 
@@ -34,10 +39,26 @@ def test_a_snapshot_has_the_secret_and_a_back_up_has_none():
     assert dict(with_paused_subscriptions(image).subscription_configs["s"]) == {"url": URL, "state": "paused"}
 
 
+def test_a_tenant_cannot_take_all_subscriptions_of_the_cluster():
+    settings = {"id": "0" * 32, "topic": "shop.orders", "topic.id": "0" * 36, "url": URL}
+
+    def created(before, name):
+        image = reduce(replay, [ConfigRecord(ResourceKind.SUBSCRIPTION, name, *one) for one in settings.items()], before)
+        check_subscription_config(before, image, name, settings)
+        return image
+
+    image = replay(replace(Image("c"), level=SUBSCRIPTIONS), ConfigRecord(ResourceKind.TENANT, "shop", "prefix", "shop."))
+    full = reduce(created, [f"shop.{number}" for number in range(TENANT_SUBSCRIPTIONS_MAX)], image)
+    with pytest.raises(ClusterError, match="tenant 'shop' can have 100 subscriptions"):
+        created(full, "shop.more")
+    assert len(created(created(full, "shop.0"), "bank.0").subscription_configs) == TENANT_SUBSCRIPTIONS_MAX + 1
+
+
 def test_the_controller_refuses_what_would_evade_the_checks():
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         control.create(admin, wish("s", cluster.create_topic("orders")))
         control.pause(admin, "s")
+        first = stored.read_subscription(admin, "s")
         for changes, reason in [
             ({"url": "http://other.test/"}, "must give topic again"),
             ({"state": "running"}, "must give topic again"),
@@ -54,9 +75,13 @@ def test_the_controller_refuses_what_would_evade_the_checks():
         assert admin.configs.describe(stored.resource_of("s"))["signing.secret"].value is None
         with pytest.raises(AdminError, match="has no push subscriptions"):
             admin.features.update(2, Direction.SAFE_DOWNGRADE)
+        for earlier in (replace(first, url=URL + "old"), replace(first, id="0" * 32)):
+            with pytest.raises(AdminError, match="INVALID_CONFIG"):
+                stored.report_failure(admin, earlier, "a late 410", disables=True)
+        assert stored.read_subscription(admin, "s") == first
         control.delete(admin, "s")
         with pytest.raises(AdminError, match="does not exist"):
-            stored.report_failure(admin, "s", "too late")
+            stored.report_failure(admin, first, "too late")
         assert stored.subscription_names(admin) == []
 
 

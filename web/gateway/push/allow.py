@@ -12,13 +12,18 @@ Network = IPv4Network | IPv6Network
 
 PUBLIC = "public"
 ENTRY = re.compile(r"\[(?P<six>[^\]]+)\](:(?P<port6>[0-9]{1,5}))?|(?P<four>[^:]+):(?P<port4>[0-9]{1,5})|(?P<bare>.+)")
-# The machine itself, and the services of clouds that hand out its credentials. A wider entry does not include them.
-GUARDED = tuple(
-    map(
-        ip_network,
-        ("127.0.0.0/8", "::1/128", "169.254.0.0/16", "fe80::/10", "fd00:ec2::/32", "100.100.100.200/32", "168.63.129.16/32"),
-    )
+LOCAL = ("127.0.0.0/8", "::1/128", "169.254.0.0/16", "fe80::/10")
+METADATA_SERVICES = (  # they hand out the machine's credentials; most clouds also have a link-local one
+    "100.100.100.200/32",  # Alibaba
+    "fd00:ec2::/32",  # Amazon
+    "168.63.129.16/32",  # Azure
+    "fd20:ce::254/128",  # Google
+    "fd00:a9fe:a9fe::1/128",  # Linode
+    "192.0.0.192/32",  # Oracle
+    "fd00:c1::a9fe:a9fe/128",  # Oracle
+    "fd00:42::42/128",  # Scaleway
 )
+GUARDED = tuple(map(ip_network, (*LOCAL, *METADATA_SERVICES)))  # a wider entry does not include them
 NEVER = tuple(map(ip_network, ("0.0.0.0/8", "224.0.0.0/3", "::/128", "ff00::/8")))
 ENDING_IN_IPV4 = tuple(map(ip_network, ("64:ff9b::/96", "64:ff9b:1::/48", "::/96", "::ffff:0:0:0/96")))
 NOT_PUBLIC = tuple(map(ip_network, ("192.0.0.0/24", "2001::/23", "2002::/16")))  # versions of Python disagree about these

@@ -31,6 +31,7 @@ T = TypeVar("T")
 GONE = 410
 RETRY_S = 0.5
 UNREACHABLE_S = 30.0  # after this time, the records go back to the group
+PROBE_S = 10.0  # well below that, so that an idle gateway does not take the records that another one returns
 DRAIN_S = 5.0  # for the open requests, when the delivery stops
 THREADS_MAX = 256  # one for each leader, and one more
 
@@ -64,7 +65,8 @@ class Delivery:
                 try:
                     await self._receiver.probe()
                 except Unreachable as error:
-                    self._reports.on_failure(str(error))
+                    if not await self.in_thread(self._has_members):
+                        self._reports.on_failure(str(error))
                     await self._wait(pause_s)
                     pause_s = min(PAUSE_MAX_S, 2 * pause_s)
                 else:
@@ -74,11 +76,36 @@ class Delivery:
             self._receiver.close()
             self._threads.shutdown(wait=False)
 
+    async def _keep_probing(self) -> None:
+        while True:
+            await asyncio.sleep(PROBE_S)
+            if self._posts:
+                continue
+            try:
+                await self._receiver.probe()
+            except Unreachable as error:
+                self._on_unreachable(error, self._loop.time())
+            else:
+                self._unreachable_since = None
+
+    def _on_unreachable(self, error: Unreachable, began_at: float) -> None:
+        self._unreachable_since = self._unreachable_since or began_at
+        self._reports.on_failure(str(error))
+
     # --- the group
+
+    def _has_members(self) -> bool:
+        """If other gateways reach the receiver, the failures of this one must not replace theirs."""
+        try:
+            group = self._admin.groups.find(self.subscription.name)
+        except AdminError:
+            return False
+        return group is not None and bool(group.members)
 
     async def _take_part(self) -> None:
         member = Member(self._admin, self.subscription.name, self.subscription.topic)
         async with asyncio.TaskGroup() as self._tasks:
+            probing = self._tasks.create_task(self._keep_probing())
             while not self._is_stopped and not self._is_cut_off:
                 try:
                     interval_s = await self.in_thread(member.heartbeat)
@@ -90,6 +117,7 @@ class Delivery:
                     await self._wait(interval_s)
                 if not self._is_stopped:
                     await asyncio.sleep(RETRY_S)
+            probing.cancel()
             await self._drain()
         with contextlib.suppress(AdminError):
             await self.in_thread(member.leave)
@@ -193,9 +221,8 @@ class Delivery:
         try:
             response = await self._receiver.post(message, self.subscription.timeout_ms / 1000)
         except Unreachable as error:
-            self._unreachable_since = self._unreachable_since or began_at
+            self._on_unreachable(error, began_at)
             self._flow.on_overload(began_at=began_at, now=self._loop.time())
-            self._reports.on_failure(str(error))
             self._queue.appendleft((feed, locked))
             feed.waiting += 1
         except NoResponse as error:

@@ -65,7 +65,10 @@ def _headers_of(record: Record, content_type: str) -> Iterator[Header]:
     single = {} if is_event else {"content-type": content_type}  # there it is an attribute, which must not be invented
     for name, given in record.headers:
         value = given or b""
-        if is_event and (attribute := ATTRIBUTE.fullmatch(name)):
+        if is_event and name == "ce_datacontenttype":  # the binding for HTTP has it only as Content-Type
+            if MEDIA_TYPE.fullmatch(value):
+                single.setdefault("content-type", value.decode())
+        elif is_event and (attribute := ATTRIBUTE.fullmatch(name)):
             single |= {} if given is None else {f"ce-{attribute[1]}": quote(value, UNESCAPED)}
         elif (name.lower() == "content-type" and MEDIA_TYPE.fullmatch(value)) or (
             name == "traceparent" and TRACE_PARENT.fullmatch(value)

@@ -1,7 +1,6 @@
 """Keeps a `Delivery` running for each subscription of the cluster that is running."""
 
 import asyncio
-import contextlib
 import logging
 import threading
 from collections.abc import Mapping
@@ -126,12 +125,18 @@ class Pusher:
 
     async def _store_reports(self) -> None:
         """Also forgets the deliveries that have ended. One that has got 410 does not begin again before that is stored."""
-        for name, (_, reports, task) in list(self._running.items()):
+        for name, (delivery, reports, task) in list(self._running.items()):
             has_ended = task.done()
             if (report := reports.take(asyncio.get_running_loop().time())) is not None:
                 log.warning("subscription %s: %s", name, report.reason)
-                with contextlib.suppress(AdminError):  # the failure will be repeated, or is over
-                    await asyncio.to_thread(report_failure, self._admin, name, report.reason, disables=report.disables)
+                try:
+                    await asyncio.to_thread(
+                        report_failure, self._admin, delivery.subscription, report.reason, disables=report.disables
+                    )
+                except AdminError as refusal:  # any other failure will be repeated, or is over
+                    if report.disables and refusal.is_retriable:
+                        reports.on_gone(report.reason)
+                        continue
             if has_ended:
                 del self._running[name]
                 if (error := task.exception()) is not None:  # a bug that one subscription meets must not stop the others

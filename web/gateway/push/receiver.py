@@ -11,7 +11,7 @@ import ssl
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from ipaddress import ip_address
 from typing import NamedTuple
 from urllib.parse import urlsplit
@@ -28,6 +28,7 @@ ADDRESSES_MAX = 4
 RESPONSE_BYTES_MAX = 64 * 1024
 BODY_S = 0.5  # after the status; a slower body costs its connection
 IDLE_S = 30.0
+REQUEST_TIMEOUT = 408
 
 
 class Unreachable(Exception):
@@ -47,15 +48,29 @@ def resolve_by_system(host: str) -> list[str]:
     return [str(found[4][0]) for found in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
 
 
-@dataclass(slots=True)
+class CountingReader(asyncio.StreamReader):
+    """`arrived` counts bytes, read or not."""
+
+    arrived = 0
+
+    def feed_data(self, data: bytes) -> None:  # type: ignore[override]
+        self.arrived += len(data)
+        super().feed_data(data)
+
+
+@dataclass(slots=True, eq=False)
 class Line:
     """One connection. `received` counts the bytes of the present response."""
 
-    reader: asyncio.StreamReader
-    writer: asyncio.StreamWriter
+    reader: CountingReader
+    transport: asyncio.Transport
     http: h11.Connection
     received: int = 0
-    idle_since: float = 0.0
+
+    @property
+    def is_quiet(self) -> bool:
+        """It is open, and nothing has followed the last response. Such bytes would be taken for the next one."""
+        return self.reader.arrived == self.received and not self.reader.at_eof() and not self.transport.is_closing()
 
     async def next_event(self) -> object:
         while (event := self.http.next_event()) is h11.NEED_DATA:
@@ -69,7 +84,7 @@ class Line:
         return event
 
     def close(self) -> None:
-        self.writer.transport.abort()
+        self.transport.abort()
 
 
 class Receiver:
@@ -82,19 +97,21 @@ class Receiver:
         self._authority, self._target = parts.netloc, (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
         self._allowed, self._resolve = allowed, resolve
         self._lookups = ThreadPoolExecutor(2, "push-resolver")  # its own, so that a name that hangs delays no other
-        self._idle: list[Line] = []
+        self._idle: dict[Line, asyncio.TimerHandle] = {}
 
     async def probe(self) -> None:
-        """Connect, and keep the connection for the first request. Raises Unreachable."""
-        self._keep(self._take() or await self._connect())
+        """Raises Unreachable. The connection is not kept: it would block a receiver that serves one at a time."""
+        if not any(line.is_quiet for line in self._idle):
+            (await self._connect()).close()
 
     async def post(self, message: Message, timeout_s: float) -> Response:
         """Raises Unreachable and NoResponse."""
         try:
             if (line := self._take()) is not None:
-                try:
-                    return await self._exchange(line, message, timeout_s)
-                except ConnectionError:  # the receiver may have closed an idle connection just now
+                try:  # the receiver may close an idle connection just now, with that status or with none
+                    if (response := await self._exchange(line, message, timeout_s)).status != REQUEST_TIMEOUT:
+                        return response
+                except ConnectionError:
                     if line.received:
                         raise
             return await self._exchange(await self._connect(), message, timeout_s)
@@ -107,16 +124,16 @@ class Receiver:
 
     def close(self) -> None:
         self._lookups.shutdown(wait=False, cancel_futures=True)
-        while self._idle:
-            self._idle.pop().close()
+        while (line := self._take()) is not None:
+            line.close()
 
     async def _exchange(self, line: Line, message: Message, timeout_s: float) -> Response:
         own = [("host", self._authority), ("user-agent", "quorumlog"), ("content-length", str(len(message.body)))]
         events = h11.Request(method="POST", target=self._target, headers=[*own, *message.headers]), h11.Data(message.body)
         with contextlib.ExitStack() as unless_kept:
             unless_kept.callback(line.close)
-            line.received = 0
-            line.writer.write(b"".join(line.http.send(event) or b"" for event in (*events, h11.EndOfMessage())))
+            line.received = line.reader.arrived = 0
+            line.transport.write(b"".join(line.http.send(event) or b"" for event in (*events, h11.EndOfMessage())))
             async with asyncio.timeout(timeout_s):
                 while not isinstance(head := await line.next_event(), h11.Response):
                     pass  # 100 Continue and the like
@@ -126,15 +143,16 @@ class Receiver:
         return Response(head.status_code, dict(head.headers).get(b"retry-after", b"").decode("latin-1"))
 
     async def _connect(self) -> Line:
-        resolved = await self._addresses()
+        loop, resolved = asyncio.get_running_loop(), await self._addresses()
         permitted = dict.fromkeys(filter(None, (self._allowed.permitted(one, self._port) for one in resolved)))
         reason = "it has no address that --push-allow of the gateway permits"
         tls, name = (_tls_context(), self._host.rstrip(".")) if self._uses_tls else (None, None)
         for address in list(permitted)[:ADDRESSES_MAX]:
+            protocol = partial(asyncio.StreamReaderProtocol, reader := CountingReader())
             try:
                 async with asyncio.timeout(CONNECT_S):
-                    streams = await asyncio.open_connection(str(address), self._port, ssl=tls, server_hostname=name)
-                return Line(*streams, h11.Connection(h11.CLIENT, RESPONSE_BYTES_MAX))
+                    transport, _ = await loop.create_connection(protocol, str(address), self._port, ssl=tls, server_hostname=name)
+                return Line(reader, transport, h11.Connection(h11.CLIENT, RESPONSE_BYTES_MAX))
             except OSError as error:
                 reason = _reason(error)
         raise Unreachable(f"no connection to {self._authority}: {reason}")
@@ -149,14 +167,17 @@ class Receiver:
             raise Unreachable(f"the name {self._host} cannot be resolved") from None
 
     def _keep(self, line: Line) -> None:
-        line.idle_since = asyncio.get_running_loop().time()
-        self._idle.append(line)
+        self._idle[line] = asyncio.get_running_loop().call_later(IDLE_S, self._expire, line)
+
+    def _expire(self, line: Line) -> None:
+        del self._idle[line]
+        line.close()
 
     def _take(self) -> Line | None:
         while self._idle:
-            line = self._idle.pop()
-            is_fresh = asyncio.get_running_loop().time() - line.idle_since < IDLE_S
-            if is_fresh and not line.reader.at_eof() and not line.writer.is_closing():
+            line, expiry = self._idle.popitem()
+            expiry.cancel()
+            if line.is_quiet:
                 return line
             line.close()
         return None
@@ -171,7 +192,7 @@ async def _is_reusable(line: Line) -> bool:
         line.http.start_next_cycle()
     except (OSError, NoResponse, h11.ProtocolError):
         return False
-    return not line.http.trailing_data[0] and not line.writer.transport.get_write_buffer_size()
+    return not line.http.trailing_data[0] and not line.transport.get_write_buffer_size()
 
 
 @cache
