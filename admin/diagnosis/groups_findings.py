@@ -86,7 +86,7 @@ def reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool] | None = 
     if members:
         growth = growth_reasons(group, withheld or {})  # it explains a changing assignment and idle members
         found += growth or _rebalance(group)
-        found += _not_owned([row for row in partitions if row.place not in (withheld or {})])
+        found += _not_owned(group, [row for row in partitions if row.place not in (withheld or {})])
         found += [*_blocked(partitions), *_stuck(partitions), *([] if growth else _idle(members))]
         found += [] if only_gaps else _slowest(group)
     if only_gaps:
@@ -158,9 +158,13 @@ def _rebalance(group: TimedGroup) -> list[Reason]:
     return [Reason("rebalance", text)]
 
 
-def _not_owned(partitions: Sequence[TimedPosition]) -> list[Reason]:
+def _not_owned(group: TimedGroup, partitions: Sequence[TimedPosition]) -> list[Reason]:
     free = [row for row in partitions if row.member is None]
-    return _about("not_owned", f"No member reads {_named(free)}.", free)
+    text = f"No member reads {_named(free)}."
+    read = {row.topic for row in partitions if row.member is not None}
+    if group.type == "classic" and group.state in STABLE and any(row.topic in read for row in free):
+        text += " The group's leader assigns new partitions after its next refresh of the metadata, or when it is restarted."
+    return _about("not_owned", text, free)
 
 
 def _blocked(partitions: Sequence[TimedPosition]) -> list[Reason]:

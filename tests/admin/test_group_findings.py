@@ -34,7 +34,7 @@ def group(*partitions: TimedPosition, members: tuple[str, ...] = ("m",), state: 
         (group(row(0)), "The group has read everything."),
         (group(row(0, None, lag=7), members=()), "The group has no members, so nothing reads its 7 waiting records."),
         (group(row(0, None, committed=101), members=()), "beyond the end of the log: t:0"),
-        (group(row(0), row(1, None)), "No member reads t:1."),
+        (group(row(0), row(1, None)), "No member reads t:1. The group's leader assigns new partitions after its next refresh"),
         (group(row(0), members=("m", "n")), "1 of 2 members have no partition"),
         (group(row(0, lag=5, log_end=105, stable_end=105, waiting_s=90.0, last_commit_s=600.0)), "has been 100 for 10 min"),
         (group(row(0, lag=5, log_end=105, stable_end=100)), "An open transaction holds back t:0"),
