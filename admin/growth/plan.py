@@ -8,7 +8,7 @@ from quorumlog.admin.diagnosis.consequences import of_deduplication
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.records.partitioners import PARTITIONERS, Placed, is_evident
 from quorumlog.admin.records.placement import ODDS, SHARE_MIN
-from quorumlog.admin.records.positions import Shift, spans
+from quorumlog.admin.records.positions import Shift, Span, spans
 from quorumlog.admin.records.reading import Reader, frugal
 
 from .readers import Waiting, waiting_groups
@@ -49,13 +49,14 @@ def plan_growth(admin: Admin, topic: str, count: int, *, any_partitioner: bool =
     step, is_begun = steps[-1], len(admin.topics.describe(topic).partitions) == count
     if not is_begun:
         admin.topics.check_partitions(topic, count)
-    partitioner, doubts = _partitioner(admin, topic, step, may_be_unknown=any_partitioner or is_begun)
+    partitioner, doubts = _partitioner(admin, topic, steps, may_be_unknown=any_partitioner or is_begun)
     warnings = [*doubts, *_of_settings(admin.configs.of_topic(topic)), *ALWAYS]
     return Plan(topic, step.before, count, is_begun, partitioner, PRODUCERS, waiting_groups(admin, topic, steps), warnings)
 
 
-def _partitioner(admin: Admin, topic: str, step: Step, *, may_be_unknown: bool) -> tuple[str | None, list[str]]:
-    placed = _last_keys(admin, topic, step.before)
+def _partitioner(admin: Admin, topic: str, steps: Sequence[Step], *, may_be_unknown: bool) -> tuple[str | None, list[str]]:
+    *earlier, step = steps
+    placed = _last_keys(admin, topic, step.before, dict(enumerate(earlier[-1].ends or ())) if earlier else {})
     best = max(PARTITIONERS.values(), key=lambda one: one.share(placed, step.before))
     if best.share(placed, step.before) < SHARE_MIN:
         problem = (
@@ -70,8 +71,11 @@ def _partitioner(admin: Admin, topic: str, step: Step, *, may_be_unknown: bool) 
     return str(best), []
 
 
-def _last_keys(admin: Admin, topic: str, count: int) -> set[Placed]:
-    wanted = spans(admin, admin.topics.describe(topic).places(range(count)), Shift(-max(2, SAMPLED // count)))
+def _last_keys(admin: Admin, topic: str, count: int, ends: Mapping[int, int]) -> set[Placed]:
+    """Without the records before the `ends` of the last growth: they were placed among fewer partitions."""
+    last = spans(admin, admin.topics.describe(topic).places(range(count)), Shift(-max(2, SAMPLED // count)))
+    starts = {place: max(span.start, ends.get(place.partition, 0)) for place, span in last.items()}
+    wanted = {place: Span(starts[place], span.end) for place, span in last.items() if starts[place] < span.end}
     servers = replace(admin.servers, tuning=())
     with Reader(servers, frugal(servers)) as reader:
         return {(key, one.partition() or 0) for batch in reader.batches(wanted) for one in batch if (key := one.key())}
