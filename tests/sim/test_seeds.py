@@ -60,6 +60,7 @@ def test_each_workload_keeps_its_promises_under_faults(workload: str) -> None:
         ("records", "5..24"),
         ("groups", "2..7"),  # members of both protocols, and the responses that they receive
         ("growth", "2..4"),  # groups wait for the new partitions of a topic
+        ("growth", "6017..6017"),  # a group changes its protocol twice while it waits
         ("compaction", "2..6"),  # compacted topics, that of the groups' offsets among them
         ("transactions", "2..9"),  # writers, movers and usurpers, of both versions of transactions
         ("dedup", "2..6"),  # several producers, idempotent and not, send the same events

@@ -7,6 +7,7 @@ downgrade   the last member of KIP-848 is gone: the classic members that are lef
 from collections import Counter
 from collections.abc import Collection
 
+from quorumlog.metadata.growth import steps_of
 from quorumlog.metadata.image import Image
 from quorumlog.wire.cursor import DecodeError
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -60,7 +61,9 @@ class Migration:
         planned = ConsumerGroup(group.group_id)
         for record in made:
             planned.replay(record)
-        made.append(ConsumerGroupMetadata(group.group_id, group.generation, planned.hash_in(self._context.image)))
+        # Withheld partitions are in no target. An unknown hash begins a new epoch, which assigns them.
+        metadata_hash = 0 if group.withheld else planned.hash_in(self._context.image)
+        made.append(ConsumerGroupMetadata(group.group_id, group.generation, metadata_hash))
         planned.replay(made[-1])
         return planned, records + made
 
@@ -183,8 +186,17 @@ def _saved(group: ConsumerGroup, member: Member, protocol: str, image: Image) ->
         rebalance_timeout_ms=subscription.rebalance_timeout_ms,
         session_timeout_ms=sent.session_timeout_ms,
         subscription=metadata,
-        assignment=write_assignment(by_name(group.targets.get(member.member_id, {}), image), version_of(metadata)),
+        assignment=write_assignment(by_name(_handed_over(group, member, image), image), version_of(metadata)),
     )
+
+
+def _handed_over(group: ConsumerGroup, member: Member, image: Image) -> Partitions:
+    """Its target, without the new partitions of a growth in order that it has not got yet. They may be withheld."""
+    found = {}
+    for topic_id, partitions in group.targets.get(member.member_id, {}).items():
+        steps, assigned = steps_of(image, image.topic_names.get(topic_id, "")), member.position.assigned.get(topic_id, ())
+        found[topic_id] = tuple(one for one in partitions if one in assigned or not any(one in step.children for step in steps))
+    return found
 
 
 def _common_protocol(members: list[Member]) -> str | None:
