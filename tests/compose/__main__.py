@@ -11,6 +11,7 @@ import tenacity
 
 from tests.cluster.leaders import busiest_leader, in_sync_of
 from tests.compose.console import judge_console
+from tests.compose.gateway import judge_gateway
 from tests.compose.image import judge_image
 from tests.compose.ledger import PARTITIONS, BrokenPromiseError, Ledger
 from tests.compose.secured import OVERRIDES, judge_secured
@@ -93,6 +94,8 @@ def judge(stack: Stack) -> None:
         judge_console(stack, TOPIC)
     bring_back(stack, ledger, killed)
     stop_and_start_all(stack, ledger)
+    with step("start the gateway"):
+        judge_gateway(stack, TOPIC)
     print(f"all {len(ledger.acknowledged):,} acknowledged records are there, once and in order")
 
 

@@ -74,6 +74,7 @@ class Stack:
         files = [ROOT / "docker-compose.yml", *([overrides] if overrides else [])]
         self._compose = [*compose, "--project-name", project, *(word for file in files for word in ("--file", str(file)))]
         self._environment = {"QUORUMLOG_IMAGE": IMAGE, "QUORUMLOG_HOST_ADDRESS": host, "QUORUMLOG_CONSOLE_PORT": "0"}
+        self._environment |= {"QUORUMLOG_GATEWAY_PORT": "0"}
         self._network = f"{project}_default"
         self._project = project
         self._host = host
@@ -91,6 +92,11 @@ class Stack:
         """The URL of the console, whose port the engine has chosen."""
         return f"http://{run(['docker', 'port', self._find('console'), '19080'], timeout_s=30).split()[0]}/"
 
+    def start_gateway(self) -> str:
+        """Returns its URL."""
+        self._run_compose("--profile", "gateway", "up", "--detach", "--no-build", "--no-deps", "gateway", timeout_s=120)
+        return f"http://{run(['docker', 'port', self._find('gateway'), '19082'], timeout_s=30).split()[0]}/"
+
     # All containers
 
     def build(self) -> None:
@@ -103,7 +109,7 @@ class Stack:
         self._containers = {node: self._find(f"node-{node}") for node in NODES}
 
     def down(self) -> None:
-        self._run_compose("down", "--volumes", "--timeout", "15", timeout_s=120)
+        self._run_compose("--profile", "gateway", "down", "--volumes", "--timeout", "15", timeout_s=120)
         self._containers.clear()
 
     def logs(self, lines: int, *services: str) -> str:
