@@ -85,7 +85,8 @@ def _follow_partitions(draft: Draft, request: MirrorTopic) -> None:
         raise _refused(f"it has {held} partitions here, and {request.partitions} at the source")
     if held < request.partitions:
         partitions, existing = Partitions(draft), [state.target for _, state in sorted(topic.partitions.items())]
-        partitions.add(topic.topic_id, held, partitions.placed(existing, request.partitions - held, len(existing[0])))
+        added = partitions.placed(request.name, existing, request.partitions - held, len(existing[0]))
+        partitions.add(topic.topic_id, held, added)
 
 
 def on_report(draft: Draft, request: ReportMirrored) -> Done:

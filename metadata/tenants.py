@@ -6,6 +6,9 @@ A limit belongs to the prefix and not to a client, so it also binds administrato
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from immutables import Map
 
 from quorumlog.wire.acls import WILDCARD
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -39,6 +42,9 @@ USERS_MAX = 1_000  # of one tenant
 RETENTION = "retention.ms"
 # Retention deletes whole segments by their newest timestamp, and a delayed record is stored before it gets one.
 PROLONGING = ("segment.ms", "message.timestamp.after.max.ms", DELAY_MAX)
+# With less, each batch could get a segment of its own on the shared nodes. The last two give segments of at least 1 MiB.
+FLOORS = {"segment.ms": 60_000, "max.compaction.lag.ms": 60_000, "segment.index.bytes": 8_192, "index.interval.bytes": 1_024}
+CEILINGS = {"quorumlog.dedup.ids.max": 1_000_000}  # the default: the ids are in the memory of the nodes
 STRATEGIES = ("confluent.key.subject.name.strategy", "confluent.value.subject.name.strategy")
 
 
@@ -139,13 +145,18 @@ class PartitionCounts:
         self._tenants = tenants_of(image)
         self._counts = partitions_by_tenant(image)
 
+    def check(self, topic: str, count: int) -> None:
+        """Raises POLICY_VIOLATION if the topic's tenant may not have so many more."""
+        if (tenant := self._tenants.owner(topic)) is not None:
+            _check_partitions(tenant, self._counts[tenant.name] + count)
+
     def add(self, topic: str, count: int, replica_count: int) -> None:
         """Raises POLICY_VIOLATION if the topic's tenant may not have these. Then nothing is counted."""
         if (tenant := self._tenants.owner(topic)) is None:
             return
         if replica_count > (most := tenant.numbers.get(REPLICAS_MAX, replica_count)):
             raise _exceeded(tenant, f"{topic} would have {replica_count} replicas; {REPLICAS_MAX} is {most}")
-        _check_partitions(tenant, self._counts[tenant.name] + count)
+        self.check(topic, count)
         self._counts[tenant.name] += count
 
 
@@ -189,18 +200,35 @@ def settle_topic(draft: Draft, before: Image | None, topic: str) -> None:
     _fix_retention(draft, tenant, topic, keeps_retention=RETENTION in own)
 
 
+def settings_of_new_topic(
+    image: Image, topic: str, given: Mapping[str, str], broker_defaults: Mapping[str, str]
+) -> Map[str, str]:
+    """What `settle_topic` makes of these settings, for a topic that was only validated."""
+    if (tenant := tenants_of(image).owner(topic)) is None:
+        return Map(given)
+    own = Map({**tenant.topic_defaults, **given})
+    return own.update(_within_retention(replace(image, topic_configs=Map({topic: own})), tenant, topic, broker_defaults))
+
+
 def _fix_retention(draft: Draft, tenant: Tenant, topic: str, *, keeps_retention: bool = False) -> None:
     """Make the values the topic's own, within the limit: the cluster's defaults may exceed it, now or later."""
-    if (most := tenant.numbers.get(RETENTION_MAX)) is None:
-        return
-    values = {CLEANUP_POLICY: _effective(draft, topic, CLEANUP_POLICY)}
-    for key in PROLONGING if keeps_retention else (RETENTION, *PROLONGING):
-        if key != DELAY_MAX or _effective(draft, topic, DELAY_ENABLE) == "True":
-            value = int(_effective(draft, topic, key))
-            values[key] = str(value if 0 <= value <= most else most)
-    for key, text in values.items():
-        if _own(draft.image, topic).get(key) != text:
+    for key, text in _within_retention(draft.image, tenant, topic, draft.config.broker_defaults).items():
+        if _own(draft.image, topic).get(key) != text and not (keeps_retention and key == RETENTION):
             draft.add(ConfigRecord(ResourceKind.TOPIC, topic, key, text))
+
+
+def _within_retention(image: Image, tenant: Tenant, topic: str, broker_defaults: Mapping[str, str]) -> dict[str, str]:
+    def effective(key: str) -> str:
+        return str(topic_value(TOPIC_SETTINGS[key], image, topic, broker_defaults))
+
+    if (most := tenant.numbers.get(RETENTION_MAX)) is None:
+        return {}
+    values = {CLEANUP_POLICY: effective(CLEANUP_POLICY)}
+    for key in (RETENTION, *PROLONGING):
+        if key != DELAY_MAX or effective(DELAY_ENABLE) == "True":
+            value = int(effective(key))
+            values[key] = str(value if 0 <= value <= most else most)
+    return values
 
 
 def _check_topic(tenant: Tenant, topic: str, values: Mapping[str, str]) -> None:
@@ -213,7 +241,15 @@ def _problem(tenant: Tenant, values: Mapping[str, str]) -> str | None:
     for key in STRATEGIES:
         if values.get(key) == RECORD_NAME:  # the refusals of records would describe the schemas of others
             return f"{key} is RecordNameStrategy, whose subjects do not have the prefix"
-    if (most := tenant.numbers.get(RETENTION_MAX)) is None:
+    most = tenant.numbers.get(RETENTION_MAX)
+    for key, floor in FLOORS.items():
+        least = min(floor, most) if most is not None and key in PROLONGING else floor
+        if int(values.get(key, least)) < least:
+            return f"{key} is {values[key]}; the least for a tenant is {least}"
+    for key, ceiling in CEILINGS.items():
+        if int(values.get(key, ceiling)) > ceiling:
+            return f"{key} is {values[key]}; the most for a tenant is {ceiling}"
+    if most is None:
         return None
     for key in (RETENTION, *PROLONGING):
         if not 0 <= int(values.get(key, 0)) <= most:

@@ -91,8 +91,9 @@ class Partitions:
         self._of_tenants = PartitionCounts(draft.image)
         self._in_cluster = sum(len(topic.partitions) for topic in draft.image.topics.values())
 
-    def count(self, count: int) -> None:
-        """Raises POLICY_VIOLATION if one request may not create these, or the cluster not have them. Then nothing is counted."""
+    def count(self, topic: str, count: int) -> None:
+        """Raises POLICY_VIOLATION if these are too many for the tenant, one request, or the cluster. Then nothing is counted."""
+        self._of_tenants.check(topic, count)
         config = self._draft.config
         if self._requested + count > config.partitions_per_request_max:
             raise ClusterError(
@@ -106,14 +107,14 @@ class Partitions:
             )
         self._requested += count
 
-    def placed(self, existing: Iterable[Replicas], count: int, replication_factor: int) -> list[Replicas]:
+    def placed(self, topic: str, existing: Iterable[Replicas], count: int, replication_factor: int) -> list[Replicas]:
         """Raises INVALID_REPLICATION_FACTOR if there are fewer brokers, or none is live."""
         if not 1 <= replication_factor <= self._placer.broker_count:
             raise ClusterError(
                 ErrorCode.invalid_replication_factor,
                 f"replication factor {replication_factor}; {self._placer.broker_count} brokers can take replicas, the least is 1",
             )
-        self.count(count)
+        self.count(topic, count)
         return self._placer.place(existing, count, replication_factor)
 
     def add(self, topic_id: UUID, first: int, assignments: list[Replicas]) -> None:
@@ -215,7 +216,9 @@ def _assignments(draft: Draft, new: NewTopic, partitions: Partitions) -> list[Re
             ErrorCode.invalid_partitions, f"{new.num_partitions} partitions; the least is 1, or -1 for the default"
         )
     count = _or_default(draft, new.name, new.num_partitions, "num.partitions")
-    return partitions.placed((), count, _or_default(draft, new.name, new.replication_factor, "default.replication.factor"))
+    return partitions.placed(
+        new.name, (), count, _or_default(draft, new.name, new.replication_factor, "default.replication.factor")
+    )
 
 
 def _or_default(draft: Draft, topic: str, number: int, name: str) -> int:
@@ -236,7 +239,7 @@ def _given_assignments(
         raise ClusterError(
             ErrorCode.invalid_replica_assignment, "assignments must name each partition from 0 on, without gap or repeat"
         )
-    partitions.count(len(given))
+    partitions.count(new.name, len(given))
     replicas = [by_partition[partition] for partition in range(len(given))]
     _check_assignments(draft, replicas, replication_factor=len(replicas[0]), first=0)
     return replicas
@@ -304,14 +307,14 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
     existing = [state.target for _, state in sorted(topic.partitions.items())]
     replication_factor = len(existing[0])
     if new.assignments is None:
-        assignments = partitions.placed(existing, new.count - held, replication_factor)
+        assignments = partitions.placed(new.name, existing, new.count - held, replication_factor)
     else:
         assignments = list(new.assignments)
         if len(assignments) != new.count - held:
             raise ClusterError(
                 ErrorCode.invalid_replica_assignment, f"{len(assignments)} assignments for {new.count - held} new partitions"
             )
-        partitions.count(len(assignments))
+        partitions.count(new.name, len(assignments))
         _check_assignments(draft, assignments, replication_factor=replication_factor, first=held)
     partitions.add(topic.topic_id, held, assignments)
 

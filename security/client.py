@@ -19,7 +19,7 @@ class Client:
     token_id: str | None = None  # of the delegation token with which it authenticated
     throttled_until: float = 0.0  # by a quota, in the time of the event loop; 0: not throttled
     in_burst_until: float = 0.0  # it uses the reserve of a quota, in the time of the event loop; 0: it never did
-    has_moved_records: bool = False  # it has produced or fetched under a quota
+    used_rates: set[str] = field(default_factory=set)  # the quotas of bytes under which it has produced or fetched
     sasl: SaslSession | None = None  # None: the listener does not use SASL
     software: tuple[str, str] = ("", "")  # name and version, as it says itself (KIP-511)
     is_alone: bool = False  # no other request may start before the response to the present one; the connection resets it

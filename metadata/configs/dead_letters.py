@@ -13,14 +13,6 @@ from .topic import effective_topic_config
 
 def why_unusable(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> str | None:
     """None if the topic can take dead letters, or will be created for them."""
-    tenant = tenants_of(image).owner(topic)
-    prefix = str(coordinator_value(DEAD_LETTER_PREFIX, broker_defaults))
-    if tenant is not None and not topic.startswith(prefix):
-        prefix = tenant.prefix + prefix
-    if topic.startswith("__") or topic in (".", ".."):
-        return "this name is reserved"
-    if not topic.startswith(prefix):
-        return f"its name must begin with {prefix!r} ({DEAD_LETTER_PREFIX})"
     if topic not in image.topics:
         is_created = coordinator_value(DEAD_LETTER_CREATION, broker_defaults)
         return None if is_created else f"it does not exist; create it with {TAKES_DEAD_LETTERS}=true"
@@ -39,10 +31,26 @@ def check_dead_letter_topics(before: Image, after: Image, groups: Iterable[str],
     """Raises INVALID_CONFIG if a change gives one of these groups an unusable topic, or makes its topic unusable."""
     for group_id in sorted(groups):
         topic = _topic_of(after, group_id)
-        problem = why_unusable(after, topic, broker_defaults) if topic else None
-        if problem is not None and (topic != _topic_of(before, group_id) or not why_unusable(before, topic, broker_defaults)):
+        if topic and topic != _topic_of(before, group_id):
+            problem = _why_misnamed(after, topic, broker_defaults) or why_unusable(after, topic, broker_defaults)
+        elif topic and not why_unusable(before, topic, broker_defaults):
+            problem = why_unusable(after, topic, broker_defaults)
+        else:
+            continue
+        if problem is not None:
             message = f"topic {topic!r} could not take the dead letters of group {group_id[:200]!r}: {problem}"
             raise ClusterError(ErrorCode.invalid_config, message)
+
+
+def _why_misnamed(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> str | None:
+    """Checked only when a group gets the topic: the name stays valid if its tenant is deleted."""
+    tenant = tenants_of(image).owner(topic)
+    prefix = str(coordinator_value(DEAD_LETTER_PREFIX, broker_defaults))
+    if tenant is not None and not topic.startswith(prefix):
+        prefix = tenant.prefix + prefix
+    if topic.startswith("__") or topic in (".", ".."):
+        return "this name is reserved"
+    return None if topic.startswith(prefix) else f"its name must begin with {prefix!r} ({DEAD_LETTER_PREFIX})"
 
 
 def _topic_of(image: Image, group_id: str) -> str:

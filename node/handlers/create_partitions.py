@@ -2,6 +2,7 @@
 # v2: flexible    v3: THROTTLING_QUOTA_EXCEEDED
 """Adds partitions to topics, through the controller."""
 
+from collections import Counter
 from functools import partial
 from operator import attrgetter
 
@@ -23,6 +24,7 @@ async def handle_create_partitions(
     services: ControllerServices, call: Call[requests.CreatePartitions]
 ) -> responses.CreatePartitions:
     results = []
+    counted = Counter[str]()  # partitions in the client's quota, by topic
     async for topics, reply in decided(
         services,
         [_new_partitions(topic) for topic in call.message.topics],
@@ -30,25 +32,30 @@ async def handle_create_partitions(
         key=attrgetter("name"),
         weight=lambda topic: max(1, topic.count) * PARTITION_WEIGHT,
         timeout_s=request_timeout_s(call),
-        admits=partial(_admits, services, call),
+        admits=partial(_admits, services, call, counted),
     ):
         if isinstance(reply, ClusterError):
             results += [_result(topic.name, reply.code, reply.message) for topic in topics]
         else:
             assert isinstance(reply, CreatePartitionsReply)
             results += [_result(one.name, one.error_code, one.error_message) for one in reply.topics]
+            services.throttling.take_back_partitions(call, sum(counted[one.name] for one in reply.topics if one.error_code))
     if not call.message.validate_only and any(result["error_code"] == ErrorCode.none for result in results):
         await services.spread.reached_all()
     return {"results": results}
 
 
-def _admits(services: ControllerServices, call: Call[requests.CreatePartitions], topic: NewPartitions) -> bool:
+def _admits(
+    services: ControllerServices, call: Call[requests.CreatePartitions], counted: Counter[str], topic: NewPartitions
+) -> bool:
     """Whether the client's quota permits so many new partitions."""
     present = services.image.topics.get(topic.name)
     if call.message.validate_only or present is None:
         return True
     count = max(0, topic.count - len(present.partitions))
-    return services.throttling.may_change_partitions(call, count, is_strict=call.version >= STRICT_FROM)
+    is_admitted = services.throttling.may_change_partitions(call, count, is_strict=call.version >= STRICT_FROM)
+    counted[topic.name] += count if is_admitted else 0
+    return is_admitted
 
 
 def _result(name: str, code: ErrorCode, message: str | None) -> responses.CreatePartitionsResult:

@@ -3,6 +3,7 @@
 # v6: THROTTLING_QUOTA_EXCEEDED    v7: topic ids
 """Creates topics, through the controller."""
 
+from collections import Counter
 from dataclasses import replace
 from functools import partial
 from operator import attrgetter
@@ -19,6 +20,7 @@ from quorumlog.metadata.requests import (
     PartitionAssignment,
     Reply,
 )
+from quorumlog.metadata.tenants import settings_of_new_topic
 from quorumlog.wire import requests, responses
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey
@@ -27,14 +29,15 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ..kafka.api import Api, Call
 from ..kafka.permissions import CREATE, DESCRIBE_CONFIGS, TOPIC, needs, versions_from
 from ..kafka.services import ControllerServices
-from .shared.decisions import PARTITION_WEIGHT, decided, text_weight
+from .shared.decisions import PARTITION_WEIGHT, decided, default_partitions, text_weight
 from .shared.timeouts import request_timeout_s
 
 STRICT_FROM = 6  # KIP-599
 
 
 async def handle_create_topics(services: ControllerServices, call: Call[requests.CreateTopics]) -> responses.CreateTopics:
-    answers = []
+    answers: list[responses.CreateTopicsTopic] = []
+    counted = Counter[str]()  # partitions in the client's quota, by topic
     async for topics, reply in decided(
         services,
         [_new_topic(topic) for topic in call.message.topics],
@@ -42,9 +45,11 @@ async def handle_create_topics(services: ControllerServices, call: Call[requests
         key=attrgetter("name"),
         weight=_weight,
         timeout_s=request_timeout_s(call),
-        admits=partial(_admits, services, call),
+        admits=partial(_admits, services, call, counted),
     ):
         answers += _answers(services, call, topics, reply)
+        if isinstance(reply, CreateTopicsReply):
+            services.throttling.take_back_partitions(call, sum(counted[one.name] for one in reply.topics if one.error_code))
     if not call.message.validate_only and any(answer["error_code"] == ErrorCode.none for answer in answers):
         await services.spread.reached_all()
     return {"topics": answers}
@@ -58,13 +63,15 @@ def _partitions(topic: NewTopic) -> int:
     return max(1, topic.num_partitions, len(topic.assignments or ()))
 
 
-def _admits(services: ControllerServices, call: Call[requests.CreateTopics], topic: NewTopic) -> bool:
+def _admits(services: ControllerServices, call: Call[requests.CreateTopics], counted: Counter[str], topic: NewTopic) -> bool:
     """Whether the client's quota permits so many new partitions."""
     if call.message.validate_only:
         return True
     is_default = topic.num_partitions < 0 and not topic.assignments
-    count = services.config.num_partitions if is_default else _partitions(topic)
-    return services.throttling.may_change_partitions(call, count, is_strict=call.version >= STRICT_FROM)
+    count = default_partitions(services, topic.name) if is_default else _partitions(topic)
+    is_admitted = services.throttling.may_change_partitions(call, count, is_strict=call.version >= STRICT_FROM)
+    counted[topic.name] += count if is_admitted else 0
+    return is_admitted
 
 
 def _answers(
@@ -119,7 +126,8 @@ def _describe(services: ControllerServices, topic: CreatedTopic, configs: dict[s
         "configs": [],
     }
     if topic.error_code is ErrorCode.none:
-        stored = services.image.topic_configs.get(topic.name, Map(configs))  # with those that its tenant has added
+        own = settings_of_new_topic(services.image, topic.name, configs, services.config.broker_defaults)
+        stored = services.image.topic_configs.get(topic.name, own)
         image = replace(services.image, topic_configs=Map({topic.name: stored.update(configs)}))
         answer["configs"] = [
             {

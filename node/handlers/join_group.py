@@ -5,13 +5,18 @@
 
 from collections.abc import Awaitable
 
+from quorumlog.coordinators.groups.classic.consumer_protocol import PROTOCOL_TYPE
+from quorumlog.coordinators.groups.classic.subscription import subscribed_topics
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import Result, Waiter
+from quorumlog.security.authorizer import Authorizer
 from quorumlog.wire import requests, responses
+from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError
 
 from ..kafka.api import Api, Call
+from ..kafka.authorization import not_permitted
 from ..kafka.permissions import READ_GROUP
 from ..kafka.services import CoordinatorServices
 from .shared.groups import answered, request_of
@@ -26,7 +31,17 @@ def handle_join_group(
     def refused(error: ClusterError) -> responses.JoinGroup:
         return {"error_code": error.code, "member_id": call.message.member_id}
 
+    if _names_foreign_topic(services.authorizer, call):
+        return refused(not_permitted(call.client, Operation.DESCRIBE, ResourceType.TOPIC))
     return answered(services.groups.submit(call.message.group_id, join), refused)
+
+
+def _names_foreign_topic(authorizer: Authorizer, call: Call[requests.JoinGroup]) -> bool:
+    """An assignment would show a tenant the topics of others. For other users, Kafka does not check subscriptions."""
+    if call.message.protocol_type != PROTOCOL_TYPE or authorizer.tenant_of(call.client) is None:
+        return False
+    names = {name for protocol in call.message.protocols for name in subscribed_topics(bytes(protocol.metadata)) or ()}
+    return any(authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name) for name in sorted(names))
 
 
 API = Api(key=ApiKey.JOIN_GROUP, versions=range(10), handle=handle_join_group, permissions=(READ_GROUP,))

@@ -25,6 +25,7 @@ from ..kafka.permissions import DESCRIBE, TOPIC, needs
 from ..kafka.request_parts import parts
 from ..kafka.services import ControllerServices
 from .shared.authorized_operations import NOT_REQUESTED, authorized_operations, cluster_operations, may_describe
+from .shared.decisions import default_partitions
 from .shared.endpoints import hide_leaders, live_brokers
 from .shared.freshness import check_not_outdated
 
@@ -80,7 +81,7 @@ def _answer(services: ControllerServices, call: Call[requests.Metadata]) -> resp
         forbidden = {name for name in missing if not _is_permitted(services, call, name)}
         # They are unknown in this answer, as in Kafka's: a client that checks for a deleted topic learns this at once,
         # though the request creates it.
-        created = [name for name in missing if name not in forbidden and _is_within_quota(services, call)]
+        created = [name for name in missing if name not in forbidden and _is_within_quota(services, call, name)]
         services.first_uses.create(_new_topic(services, name) for name in created)
         for name in created:
             services.audit.first_use(call.client, call.client_id, name)
@@ -107,9 +108,9 @@ def _is_permitted(services: ControllerServices, call: Call[requests.Metadata], n
     )
 
 
-def _is_within_quota(services: ControllerServices, call: Call[requests.Metadata]) -> bool:
+def _is_within_quota(services: ControllerServices, call: Call[requests.Metadata], name: str) -> bool:
     """Otherwise the client, which has to request again anyway, creates the topic later."""
-    return services.throttling.may_change_partitions(call, services.config.num_partitions, is_strict=True)
+    return services.throttling.may_change_partitions(call, default_partitions(services, name), is_strict=True)
 
 
 def _new_topic(services: ControllerServices, name: str) -> NewTopic:

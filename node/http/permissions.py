@@ -97,9 +97,7 @@ class Permissions:
             return answer
         if not readable:
             self.authorizer.on_denied(self.client, Operation.DESCRIBE, ResourceType.TOPIC, topic_of(answer.about[0]))
-            raise RegistryError(
-                Code.SCHEMA_NOT_FOUND, f"Schema {self.call.path.get('id') or self.call.path.get('guid')} not found"
-            )
+            raise self._not_found()
         is_text = self.route.path.endswith("/schema")
         return answer if is_text else Answer(200, rendered(self._without_hidden(json.loads(answer.body))))
 
@@ -116,6 +114,10 @@ class Permissions:
         if self.authorizer.refuses(self.client, operation, ResourceType.TOPIC, topic_of(subject)):
             message = f"User is denied operation {operation.name} on Subject: {name_in_context(subject)}"
             raise RegistryError(Code.FORBIDDEN, message)
+
+    def _not_found(self) -> RegistryError:
+        """In the words that the registry has for an unknown schema: it writes the id 007 as 7."""
+        return schema_not_found(int(self.call.path["id"]) if "id" in self.call.path else self.call.path.get("guid"))
 
     def _may_read(self, subject: str) -> bool:
         return self.authorizer.allows(self.client, Operation.DESCRIBE, ResourceType.TOPIC, topic_of(subject))
@@ -139,7 +141,7 @@ class Permissions:
 
     async def _check_id(self, request: Request) -> None:
         if not any(map(self._may_read, await self._listed(_with_query(request, deleted="true")))):
-            raise schema_not_found(self.call.path["id"])
+            raise self._not_found()
 
     async def _own_part(self, request: Request) -> Answer:
         """Of a list of contexts or ids."""

@@ -85,14 +85,15 @@ class Throttling:
         self.is_on = bool(image.access.quotas or self._of_users)
 
     def _on_tenants(self, image: Image) -> None:
-        """What is left of a reserve stays."""
+        """What is left of a reserve stays, unless its limit changes: that is how an operator ends a long wait."""
         held, self.of_tenants, self._of_users = self.of_tenants, {}, {}
         for name, tenant in tenants_of(image).by_name.items():
             rates = {}
             for quota in RATES:
                 reserve = Reserve(BURST_OF_MUTATIONS_S if quota == CONTROLLER_MUTATION_RATE else BURST_S)
                 rates[quota] = self.of_tenants[name, quota] = held.get((name, quota)) or TenantRate(reserve)
-                rates[quota].limit = tenant.numbers.get(quota)
+                if rates[quota].limit != (limit := tenant.numbers.get(quota)):
+                    rates[quota].limit, rates[quota].reserve = limit, reserve
             self._of_users |= dict.fromkeys(tenant.users, rates)
 
     def charge(self, quota: str, call: Request, amount: float, *, wait_max_s: float = inf) -> None:
@@ -119,11 +120,11 @@ class Throttling:
         if (rates := self._of_users.get(client.principal.name)) is None:
             return -inf
         rate = rates[quota]
-        rate.used += amount
+        rate.used += max(0.0, amount)
         if rate.limit is None:
             return -inf
         wait_s = rate.reserve.use(amount, rate.limit, asyncio.get_running_loop().time(), wait_max_s)
-        rate.throttled_s += max(0.0, wait_s) if amount else 0.0
+        rate.throttled_s += max(0.0, wait_s) if amount > 0 else 0.0
         return wait_s
 
     def may_change_partitions(self, call: Request, count: int, *, is_strict: bool) -> bool:
@@ -141,6 +142,15 @@ class Throttling:
         else:
             self._use(CONTROLLER_MUTATION_RATE, call, count)
         return True
+
+    def take_back_partitions(self, call: Request, count: int) -> None:
+        """The controller has refused partitions that were counted. The client pauses only for what remains."""
+        if not (self.is_on and count):
+            return
+        self._use(CONTROLLER_MUTATION_RATE, call, -count)
+        until = asyncio.get_running_loop().time() + max(0.0, *(self._use(quota, call, 0) for quota in RATES))
+        call.client.throttled_until = min(call.client.throttled_until, until)
+        call.client.in_burst_until = min(call.client.in_burst_until, until + BURST_S)
 
     def wait_of_connection(self, address: str) -> float:
         """Count a new connection. If there are too many, returns the time for which it should be held before it is closed."""
@@ -173,8 +183,8 @@ class Throttling:
         Raises Overdrawn.
         """
         client = call.client
-        if not client.has_moved_records and api_key in BYTE_RATES:
-            client.has_moved_records = True
+        if api_key in BYTE_RATES and BYTE_RATES[api_key] not in client.used_rates:
+            client.used_rates.add(BYTE_RATES[api_key])
             # A pause follows its request, so a client could avoid each pause with a new connection.
             if (wait_s := self._use_of_tenant(BYTE_RATES[api_key], client, 0)) > 0:
                 if wait_s > BURST_S:  # waiting requests hold memory that all clients share

@@ -35,10 +35,10 @@ def controller_of(level=3):
     return Controller(image, now=0.0, config=ControllerConfig(), new_uuid=lambda: uuid(9))
 
 
-def alter(controller, settings, name="west"):
+def alter(controller, settings, name="west", kind=ResourceKind.MIRROR):
     """Returns the refusal."""
     changes = tuple(ConfigChange(key, ConfigOperation.SET, value) for key, value in settings.items())
-    reply = controller.decide(AlterConfigs((ResourceChanges(ResourceKind.MIRROR, name, changes),)), 0.0).reply
+    reply = controller.decide(AlterConfigs((ResourceChanges(kind, name, changes),)), 0.0).reply
     return reply.resources[0].error_message
 
 

@@ -101,6 +101,9 @@ def test_the_ids_and_contexts_of_others_are_like_unknown_ones(shared):
     for path in ("", "/schema", "/subjects", "/versions"):
         assert ask("ann", "GET", f"/schemas/ids/{secret['id']}{path}") == ask("ann", "GET", f"/schemas/ids/99{path}") == 40403
         assert not isinstance(ask("ann", "GET", f"/schemas/ids/{own['id']}{path}"), int)
+    for path in ("", "/subjects"):
+        url = f"http://{shared.nodes[0].http}/schemas/ids/00{secret['id']}{path}"
+        assert httpx2.get(url, auth=("ann", PASSWORD), trust_env=False).json()["message"] == f"Schema {secret['id']} not found"
     assert [len(ask(user, "GET", f"/schemas/guids/{secret['guid']}/ids")) for user in ("ann", "bob")] == [0, 2]
     assert [ask(user, "GET", "/contexts") for user in ("ann", "bob")] == [["."], [".", ".plans"]]
     assert "maxId" not in ask("ann", "GET", f"/schemas/ids/{own['id']}?fetchMaxId=true")

@@ -8,7 +8,9 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Hashable, Iterator, Sequence
 from typing import TypeVar
 
+from quorumlog.metadata.configs.tenant import DEFAULT_PARTITIONS
 from quorumlog.metadata.requests import Reply, Request
+from quorumlog.metadata.tenants import default_number
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...kafka.services import ControllerServices
@@ -67,6 +69,11 @@ def _parts(things: Sequence[T], key: Callable[[T], Hashable], weight: Callable[[
         weighed += weight(thing)
     if part:
         yield tuple(part)
+
+
+def default_partitions(services: ControllerServices, topic: str) -> int:
+    """Of a new topic that names no number."""
+    return default_number(services.image, topic, DEFAULT_PARTITIONS, services.config.num_partitions)
 
 
 def text_weight(*texts: str | None) -> int:

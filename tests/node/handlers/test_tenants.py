@@ -2,10 +2,13 @@
 
 import asyncio
 import json
+import struct
 from enum import Enum, auto
+from types import SimpleNamespace
 
 import pytest
 
+from quorumlog.metadata.configs.dead_letters import why_unusable
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.kafka.permissions import REFUSALS
 from quorumlog.node.kafka.throttling import Overdrawn
@@ -344,5 +347,135 @@ def test_users_share_a_rate_that_new_connections_do_not_avoid():
         bob = user("bob")
         assert await produce(stage, bob, "beta.t", 100_000) == ErrorCode.none
         assert not bob.throttled_until
+
+    on_stage(scenario)
+
+
+def test_a_fetch_does_not_spare_a_new_connection_the_wait_of_producers():
+    async def scenario(stage):
+        await alter(stage, TENANT, "acme", {"producer_byte_rate": "1000"})
+        await create(stage, "acme.t")
+        await produce(stage, user("ann"), "acme.t", 40_000)
+        ann = user("ann")
+        await stage.ask_as(ann, ApiKey.FETCH, 12, {"topics": []})
+        with pytest.raises(Overdrawn, match="producer_byte_rate"):
+            await produce(stage, ann, "acme.t")
+
+    on_stage(scenario)
+
+
+def test_users_share_the_rate_of_consumers():
+    async def scenario(stage):
+        async def fetch(client, topic):
+            partitions = [{"partition": 0, "partition_max_bytes": 50_000, "current_leader_epoch": -1}]
+            body = {"max_bytes": 50_000, "topics": [{"topic": topic, "partitions": partitions}]}
+            return (await stage.ask_as(client, ApiKey.FETCH, 12, body))["throttle_time_ms"]
+
+        await alter(stage, TENANT, "acme", {"consumer_byte_rate": "1000", "user.amy": "true"})
+        for topic in ("acme.t", "beta.t"):
+            await create(stage, topic)
+            await produce(stage, user("ANONYMOUS"), topic, 7_000)
+        assert await fetch(user("ann"), "acme.t") == 0
+        assert 4_000 < await fetch(user("amy"), "acme.t") < 4_500
+        assert [await fetch(user("bob"), "beta.t") for _ in range(3)] == [0, 0, 0]
+
+    on_stage(scenario)
+
+
+def test_users_share_the_time_of_requests():
+    async def scenario(stage):
+        await alter(stage, TENANT, "acme", {"request_percentage": "10", "user.amy": "true"})
+        slow = SimpleNamespace(client=user("ann"), client_id="")
+        stage.node.services.throttling.charge("request_percentage", slow, 100 * 1.05)  # the reserve is 1 s of the processor
+        pauses = [(await stage.ask_as(user(name), *ALL_TOPICS[0]))["throttle_time_ms"] for name in ("amy", "bob")]
+        assert pauses == [pytest.approx(500, abs=50), 0]
+
+    on_stage(scenario)
+
+
+def test_users_share_the_rate_of_mutations_which_counts_their_default():
+    async def scenario(stage):
+        await alter(stage, TENANT, "acme", {"controller_mutation_rate": "1", "num.partitions": "20", "user.amy": "true"})
+        assert await create(stage, "acme.t", -1, who="ann") is None
+        assert "too many partitions" in await create(stage, "acme.u", who="amy")
+        assert await create(stage, "beta.t", who="bob") is None
+        await alter(stage, TENANT, "acme", {"controller_mutation_rate": "2", "num.partitions": "30"})
+        first_use = {"topics": [{"name": "acme.auto"}], "allow_auto_topic_creation": True}
+        await stage.ask_as(user("ann"), ApiKey.METADATA, 12, first_use)
+        assert "too many partitions" in await create(stage, "acme.u", who="amy")
+        assert "acme.auto" in stage.node.cluster.image.topics  # the changed rate has ended the first wait
+
+    on_stage(scenario, auto_create_topics="true")
+
+
+@pytest.mark.parametrize(("creation", "growth"), [(4, 2), (7, 3)])
+def test_refused_partitions_cost_nothing(creation, growth):
+    async def scenario(stage):
+        await alter(stage, TENANT, "acme", {"controller_mutation_rate": "1", "partitions.max": "5"})
+        await create(stage, "acme.t")
+        for key, version, topic in (
+            (ApiKey.CREATE_TOPICS, creation, {"name": "acme.u", "num_partitions": 1_000_000, "replication_factor": 1}),
+            (ApiKey.CREATE_PARTITIONS, growth, {"name": "acme.t", "count": 1_000_000, "assignments": None}),
+        ):
+            response = await stage.ask_as(user("ann"), key, version, {"topics": [topic], "timeout_ms": 1_000})
+            assert "partitions.max is 5" in str(response)  # the first check, before the controller places any
+            assert response["throttle_time_ms"] == 0
+        assert await create(stage, "acme.u", who="ann") is None
+
+    on_stage(scenario)
+
+
+def test_a_classic_member_cannot_subscribe_to_the_topics_of_others():
+    async def scenario(stage):
+        async def join(topic):
+            metadata = struct.pack(">hih6si", 0, 1, 6, topic.encode(), -1)
+            body = {"group_id": "acme.g", "session_timeout_ms": 10_000, "rebalance_timeout_ms": 10_000}
+            body |= {"protocol_type": "consumer", "protocols": [{"name": "range", "metadata": metadata}]}
+            return (await stage.ask_as(user("ann"), ApiKey.JOIN_GROUP, 5, body))["error_code"]
+
+        await prepared(stage)
+        await create(stage, "beta.t")
+        assert await join("beta.t") == await join("beta.u") == ErrorCode.topic_authorization_failed
+        assert await join("acme.t") == ErrorCode.member_id_required
+
+    on_stage(scenario)
+
+
+def test_dead_letters_outlive_their_tenant():
+    async def scenario(stage):
+        await create(stage, "acme.dlq.a", 1, {"errors.deadletterqueue.group.enable": "true"})
+        assert await alter(stage, GROUP, "acme.g", {"errors.deadletterqueue.topic.name": "acme.dlq.a"}, "ann") is None
+        assert await alter(stage, TENANT, "acme", {"prefix": None, "user.ann": None}) is None
+        assert why_unusable(stage.node.cluster.image, "acme.dlq.a", {}) is None
+        assert "it is compacted" in await alter(stage, TOPIC, "acme.dlq.a", {"cleanup.policy": "compact"})
+
+    on_stage(scenario)
+
+
+def test_settings_that_would_exhaust_the_nodes_are_refused():
+    async def scenario(stage):
+        await create(stage, "acme.t")
+        for key, value in (
+            *((key, "4") for key in ("segment.ms", "max.compaction.lag.ms", "segment.index.bytes", "index.interval.bytes")),
+            ("quorumlog.dedup.ids.max", "1000001"),
+        ):
+            assert "for a tenant is" in await create(stage, "acme.u", 1, {key: value}, "ann")
+            assert "for a tenant is" in await alter(stage, TOPIC, "acme.t", {key: value}, "ann")
+        assert await create(stage, "acme.u", 1, {"segment.ms": "60000"}, "ann") is None
+        assert await create(stage, "other", 1, {"segment.ms": "4"}) is None
+
+    on_stage(scenario)
+
+
+def test_a_validated_topic_shows_the_settings_that_it_would_get():
+    async def scenario(stage):
+        await alter(stage, TENANT, "acme", {"retention.ms.max": "90000", "topic.retention.bytes": "5000"})
+        body = {"topics": [{"name": "acme.t", "num_partitions": 1, "replication_factor": 1}], "timeout_ms": 1_000}
+        tried, made = [
+            (await stage.ask_as(user("ann"), ApiKey.CREATE_TOPICS, 7, body | {"validate_only": only}))["topics"][0]["configs"]
+            for only in (True, False)
+        ]
+        assert tried == made
+        assert {"90000", "5000"} < {one["value"] for one in tried}
 
     on_stage(scenario)
