@@ -207,7 +207,8 @@ class Restoration:
         by_broker = {change.key for change in self._changes if change.affects_retention and change.name}
         for key, value in self._inherited(target.source).items():
             differs = topic.effective.get(key, value) != value or retention.CLUSTER_NAMES.get(key) in by_broker
-            if differs and key not in topic.settings:
+            is_refused = key == retention.AGE and topic.age_limit is not None and not 0 <= int(value) <= topic.age_limit.ms
+            if differs and key not in topic.settings and not is_refused:
                 topic.settings[key] = value
                 topic.notes.append(f"with {key}={value}, which was the default of its cluster")
         return topic
@@ -239,7 +240,12 @@ class Restoration:
         if self._choice.allow_deletion:
             topic.notes.extend(f"the cluster will delete records: {loss}" for loss in found.values())
             return
-        settings, notes = retention.prevent(topic.name, found, {} if target.exists else self._choice.settings)
+        keeping = retention.KEEPING
+        if retention.AGE in found and (limit := topic.age_limit) is not None:
+            if retention.older(folder, source, target.counts, now_ms - limit.ms):
+                raise limit.refusal(topic.name, "accept the loss with --allow-deletion")
+            keeping = keeping | {retention.AGE: str(limit.ms)}
+        settings, notes = retention.prevent(topic.name, found, {} if target.exists else self._choice.settings, keeping)
         topic.settings.update(settings)
         topic.notes.extend(notes)
 
@@ -326,7 +332,7 @@ class Restoration:
         self._states[name] = state
         self._save()
         if target.exists:
-            targets.adopt(self._admin, name)
+            targets.adopt(self._admin, name, target.topic.while_copying)
         else:
             targets.create_for_copying(self._admin, target.topic)
         state["id"] = targets.topic_id(self._admin, name)

@@ -32,13 +32,16 @@ def losses(
         found[POLICY] = f"{POLICY}={values[POLICY]} would keep only the last record of each key"
     if "delete" not in values[POLICY] and POLICY not in found:
         return found
-    if (limit_ms := int(values[AGE])) >= 0:
-        counted = {number: files.count_before(folder, one, now_ms - limit_ms) for number, one in source.partitions.items()}
-        if old := sum(min(counts[number], count) for number, count in counted.items()):
-            found[AGE] = f"{old} records are older than {AGE}={limit_ms}"
+    if (limit_ms := int(values[AGE])) >= 0 and (old := older(folder, source, counts, now_ms - limit_ms)):
+        found[AGE] = f"{old} records are older than {AGE}={limit_ms}"
     if (limit := int(values[BYTES])) >= 0 and any(_exceeds(folder, source, *one, limit) for one in counts.items()):
         found[BYTES] = f"a partition may be larger than {BYTES}={limit}"
     return found
+
+
+def older(folder: Place, source: TopicCopy, counts: Mapping[int, int], time_ms: int) -> int:
+    """How many of the restored records are from before this time."""
+    return sum(min(counts[number], files.count_before(folder, one, time_ms)) for number, one in source.partitions.items())
 
 
 def _exceeds(folder: Place, source: TopicCopy, number: int, count: int, limit: int) -> bool:
@@ -52,15 +55,17 @@ def _exceeds(folder: Place, source: TopicCopy, number: int, count: int, limit: i
     return False
 
 
-def prevent(name: str, found: Mapping[str, str], chosen: Mapping[str, str]) -> tuple[dict[str, str], list[str]]:
+def prevent(
+    name: str, found: Mapping[str, str], chosen: Mapping[str, str], keeping: Mapping[str, str]
+) -> tuple[dict[str, str], list[str]]:
     """The settings that prevent these losses, and a note for each. Raises AdminError if the user has chosen such a value."""
     for key, loss in found.items():
         if key in chosen:
             raise AdminError(
-                f"topic {name!r} would lose records: {loss}. Use {key}={KEEPING[key]}, or accept the loss with --allow-deletion"
+                f"topic {name!r} would lose records: {loss}. Use {key}={keeping[key]}, or accept the loss with --allow-deletion"
             )
     notes = [
-        f"with {key}={KEEPING[key]}, because {loss}. Change it back when they may be deleted, or restore with --allow-deletion"
+        f"with {key}={keeping[key]}, because {loss}. Change it back when they may be deleted, or restore with --allow-deletion"
         for key, loss in found.items()
     ]
-    return {key: KEEPING[key] for key in found}, notes
+    return {key: keeping[key] for key in found}, notes

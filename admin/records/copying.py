@@ -1,6 +1,8 @@
 """Copies the records of a topic into another one, in the same cluster or in another one."""
 
 import contextlib
+import time
+from collections.abc import Mapping
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, InvalidInput
@@ -9,7 +11,7 @@ from quorumlog.admin.observer import SILENT, Observer
 
 from . import targets
 from .gapless import TopicReading, stable_spans
-from .positions import EARLIEST, Goal
+from .positions import EARLIEST, Goal, Span
 
 
 class SameTopic(InvalidInput):
@@ -27,7 +29,7 @@ def copy_topic(
         observer.notify(warning)
     wanted, count = stable_spans(admin, topic, observer.notify, start), 0
     with (
-        _prepared(admin, source, to_admin, target, observer),
+        _prepared(admin, source, wanted, to_admin, target, observer),
         observer.progress(target, sum(span.count for span in wanted.values())) as advance,
         targets.writing(to_admin, target) as writing,
     ):
@@ -47,13 +49,22 @@ def _left_out(admin: Admin, topic: str) -> str | None:
         raise
 
 
+def _has_older(admin: Admin, source: Topic, wanted: Mapping[int, Span], age_ms: int) -> bool:
+    """Whether a span begins with a record that is older than this."""
+    recent = admin.topics.offsets(source.places(), max(0, round(1000 * time.time()) - age_ms))
+    spans = ((wanted[place.partition], first) for place, first in recent.items())
+    return any(span.count and (first is None or first > span.start) for span, first in spans)
+
+
 def _prepared(
-    admin: Admin, source: Topic, to_admin: Admin, target: str, observer: Observer
+    admin: Admin, source: Topic, wanted: Mapping[int, Span], to_admin: Admin, target: str, observer: Observer
 ) -> contextlib.AbstractContextManager[None]:
     size = len(source.partitions)
     if (existing := to_admin.topics.find(target)) is None:
         replicas, settings = max(len(one.replicas) for one in source.partitions), targets.own_settings(admin, source.name)
         planned = targets.plan_topic(to_admin, target, partitions=size, replicas=replicas, settings=settings, largest=0)
+        if (limit := planned.age_limit) and planned.deletes_by_age and _has_older(admin, source, wanted, limit.ms):
+            raise limit.refusal(target, "copy only the newer ones with --from")
         return targets.created(to_admin, planned, observer.notify)
     if len(existing.partitions) != size:
         raise InvalidInput(

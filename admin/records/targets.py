@@ -3,6 +3,8 @@
 Without them, retention would delete the first records while the last ones are written, records would get the present time or be
 refused for their own, and deduplication would drop records that are far apart in the origin. A topic that is compacted now may
 have records without a key from before.
+
+A topic of a tenant gets the longest retention that the tenant may have. Callers must check that it keeps their records.
 """
 
 import base64
@@ -12,8 +14,9 @@ from dataclasses import dataclass, field
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Kind, Resource, Settings
-from quorumlog.admin.errors import Refused, Unavailable, error_in
+from quorumlog.admin.errors import AdminError, Refused, Unavailable, error_in
 from quorumlog.admin.topics import LATEST, TIMEOUT_MS
+from quorumlog.metadata.configs.tenant import RETENTION_MAX
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
@@ -45,6 +48,20 @@ SIZE_MAX = "max.message.bytes"
 
 
 @dataclass(frozen=True, slots=True)
+class AgeLimit:
+    """The `retention.ms.max` of a tenant."""
+
+    tenant: str
+    ms: int
+
+    def refusal(self, topic: str, alternative: str) -> AdminError:
+        return AdminError(
+            f"topic {topic!r} would lose records: some are older than {RETENTION_MAX}={self.ms} of tenant {self.tenant!r}. "
+            f"Run `quorumlog tenants alter {self.tenant} --delete-limit {RETENTION_MAX}`, or {alternative}"
+        )
+
+
+@dataclass(frozen=True, slots=True)
 class NewTarget:
     """A topic as it will be created. `effective` has the defaults of the cluster, too."""
 
@@ -54,6 +71,18 @@ class NewTarget:
     settings: dict[str, str]
     effective: Mapping[str, str]
     notes: list[str] = field(default_factory=list)  # what differs from the origin
+    age_limit: AgeLimit | None = None
+
+    @property
+    def deletes_by_age(self) -> bool:
+        return "delete" in {**self.effective, **self.settings}.get("cleanup.policy", "delete")
+
+    @property
+    def while_copying(self) -> dict[str, str]:
+        if self.age_limit is None:
+            return WHILE_COPYING
+        limited = dict.fromkeys(("retention.ms", "message.timestamp.after.max.ms"), str(self.age_limit.ms))
+        return WHILE_COPYING | limited | {"cleanup.policy": "delete" if self.deletes_by_age else "compact"}
 
 
 def plan_topic(
@@ -78,7 +107,22 @@ def plan_topic(
     if largest + RECORD_OVERHEAD > int(effective.get(SIZE_MAX) or largest + RECORD_OVERHEAD):
         wanted[SIZE_MAX] = str(largest + RECORD_OVERHEAD)
         notes.append(f"with {SIZE_MAX}={wanted[SIZE_MAX]}, because the largest record has {largest} bytes")
-    return NewTarget(name, partitions, replicas, wanted, effective, notes)
+    return NewTarget(name, partitions, replicas, wanted, effective, notes, _age_limit(admin, name, replicas))
+
+
+def _age_limit(admin: Admin, name: str, replicas: int) -> AgeLimit | None:
+    """Only a cluster that refuses an unlimited retention is asked for its tenants: other products do not know them."""
+    forever = {"retention.ms": "-1"}
+    code = _try(admin, name, 1, replicas, forever).error_code
+    if code == ErrorCode.topic_already_exists:
+        try:
+            admin.configs.alter(Resource.topic(name), forever, validate_only=True)
+        except Refused as error:
+            code = error.code
+    for tenant in admin.tenants.visible() if code == ErrorCode.policy_violation else ():
+        if name.startswith(tenant.prefix) and RETENTION_MAX in tenant.limits:
+            return AgeLimit(tenant.name, int(tenant.limits[RETENTION_MAX]))
+    return None
 
 
 def _try(admin: Admin, name: str, partitions: int, replicas: int, settings: Mapping[str, str]) -> Struct:
@@ -114,15 +158,15 @@ def writing(admin: Admin, name: str) -> TopicWriting:
 
 def create_for_copying(admin: Admin, target: NewTarget) -> None:
     settings = {key: value for key, value in target.settings.items() if key not in AFTERWARDS}
-    settings |= {key: value for key, value in WHILE_COPYING.items() if key in target.effective}  # older versions lack some
+    settings |= {key: value for key, value in target.while_copying.items() if key in target.effective}  # older versions lack some
     admin.topics.create(target.name, partitions=target.partitions, replication_factor=target.replicas, configs=settings)
 
 
-def adopt(admin: Admin, name: str) -> None:
+def adopt(admin: Admin, name: str, temporary: Mapping[str, str] = WHILE_COPYING) -> None:
     """Prepare an existing topic."""
     known = admin.configs.describe(Resource.topic(name))
     changes: dict[str, str | None] = dict.fromkeys(key for key in AFTERWARDS if key in own(known))
-    admin.configs.alter(Resource.topic(name), changes | {key: value for key, value in WHILE_COPYING.items() if key in known})
+    admin.configs.alter(Resource.topic(name), changes | {key: value for key, value in temporary.items() if key in known})
 
 
 def settle(admin: Admin, name: str, settings: Mapping[str, str]) -> None:
