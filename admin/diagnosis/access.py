@@ -1,6 +1,6 @@
 """Whether a user may do something, and why: the decision of a node, repeated with the ACLs that it describes."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache
 
 from quorumlog.admin.acls import (
@@ -19,7 +19,7 @@ from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError
 from quorumlog.metadata.configs.tenant import Tenant, Tenants
 from quorumlog.security.authorizer import AccessPolicy, Decision, Question, allows_any, decide, decide_among_tenants
-from quorumlog.security.tenancy import Relation, relation_of, tenant_of
+from quorumlog.security.tenancy import Relation, relation_of, rules_that_count, tenant_of
 
 UNNAMED_HOST = "quorumlog.unnamed"  # an address that no ACL names
 EXCEPTIONS = ("super.users", "allow.everyone.if.no.acl.found")  # the settings that allow what no ACL allows
@@ -35,10 +35,25 @@ def explain_access(admin: Admin, question: Question) -> tuple[Decision, str]:
     policy, rules = read_policy(admin), cache(admin.acls.describe)
     operations = OPERATIONS[kind] if operation is Operation.ALL else (operation,)
     is_checked = policy is not None and policy.is_enforced and user not in policy.super_users
-    tenants = Tenants(Tenant(one.name, one.prefix, tuple(one.users)) for one in (admin.tenants.visible() if is_checked else ()))
+    tenants = _tenants(admin) if is_checked else Tenants(())
     questions = [(user, host, one, kind, name) for one in operations]
     answers = [_explained(rules, policy, tenants, one) for one in questions]
     return next((answer for answer in answers if not answer[0].is_allowed), answers[0])
+
+
+def beyond_tenants(admin: Admin, acls: Iterable[Acl]) -> list[str]:
+    """Which of these ACLs allow nothing, because their user belongs to a tenant."""
+    tenants, found = _tenants(admin), []
+    for acl in acls:
+        relation = relation_of(tenants, acl.principal, acl.resource_type, acl.resource_name)
+        operation = Operation.READ if acl.operation is Operation.ALL else acl.operation
+        if relation is Relation.GUEST and not rules_that_count([acl], relation, operation):
+            found.append(f"{acl.principal} belongs to a tenant: outside its prefix, an ACL only allows it to read named topics")
+    return sorted(set(found))
+
+
+def _tenants(admin: Admin) -> Tenants:
+    return Tenants(Tenant(one.name, one.prefix, tuple(one.users)) for one in admin.tenants.visible())
 
 
 def _among_tenants(about: list[Acl], tenants: Tenants, question: Question) -> tuple[Decision, str] | None:

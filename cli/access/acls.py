@@ -8,7 +8,15 @@ import click
 from quorumlog.admin import Servers
 from quorumlog.admin.acls import CLUSTER_NAME, WILDCARD, Acl, AclFilter, Operation, PatternType, ResourceType
 from quorumlog.admin.diagnosis import spelling
-from quorumlog.admin.diagnosis.access import UNNAMED_HOST, explain_access, read_policy, resource_text, sentence, word_of
+from quorumlog.admin.diagnosis.access import (
+    UNNAMED_HOST,
+    beyond_tenants,
+    explain_access,
+    read_policy,
+    resource_text,
+    sentence,
+    word_of,
+)
 from quorumlog.admin.grants import TYPES, WORDS, Resource, acls_for, principal, without_effect, without_meaning
 from quorumlog.admin.suggest import unknown
 from quorumlog.cli.access.spelling import as_written_option, refuse
@@ -108,10 +116,11 @@ def create_acls(
             refuse(spelling.of_acl(acl))
     admin = admin_of(bootstrap_servers)
     policy = read_policy(admin)  # before: the new rules may take this permission away
+    of_tenants = beyond_tenants(admin, wanted) if policy is not None and policy.is_enforced else []
     admin.acls.create(wanted)
     for acl in wanted:
         click.echo(printable(sentence(acl)))
-    for warning in without_effect(wanted, policy):
+    for warning in (*without_effect(wanted, policy), *of_tenants):
         click.echo(printable(f"warning: {warning}"), err=True)
 
 

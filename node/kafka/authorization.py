@@ -11,6 +11,7 @@ from typing import Any
 
 from quorumlog.metadata.image import Image
 from quorumlog.security.client import Client
+from quorumlog.security.tenancy import PREFIXED
 from quorumlog.wire.acls import CLUSTER_NAME, Operation, ResourceType
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
@@ -96,7 +97,10 @@ def _refused(permission: Permission, services: Basics, client: Client, message: 
     if permission.or_for_cluster is not None and authorizer.allows(client, permission.or_for_cluster, ResourceType.CLUSTER):
         return None
     authorizer.on_denied(client, permission.operation, resource_type, name)
-    return not_permitted(client, permission.operation, resource_type)
+    error = not_permitted(client, permission.operation, resource_type)
+    if resource_type in PREFIXED and (tenant := authorizer.tenant_of(client)) is not None:
+        return ClusterError(error.code, f"{error.message}; the names of its tenant begin with {tenant.prefix!r}")
+    return error
 
 
 def not_permitted(client: Client, operation: Operation, resource_type: ResourceType) -> ClusterError:

@@ -10,7 +10,7 @@ from quorumlog.admin.records import targets
 from quorumlog.testing import Cluster
 from tests.web.test_tenants import OPEN, run
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.nightly]
 
 HOUR_MS = 3_600_000
 
@@ -63,3 +63,15 @@ def test_the_dead_letters_of_a_subscription_have_the_prefix(admin):
     run(admin.at, "subscriptions create beta.billing --topic hours --url http://127.0.0.1:1/never-pushed")
     run(admin.at, "tenants delete beta --keep-topics")
     assert admin.topics.find("beta.dlq.billing") is not None
+
+
+def test_an_acl_that_a_tenant_makes_void_gets_a_warning(admin):
+    run(admin.at, "tenants alter acme --add-user ann")
+    for words, is_void in (
+        ("read --resource topic:*", True),
+        ("write --resource topic:hours", True),
+        ("read --resource group:billing", True),
+        ("read --resource topic:hours", False),
+        ("write --resource topic:days --deny", False),
+    ):
+        assert ("belongs to a tenant" in run(admin.at, f"acls create --user ann --operation {words}")) == is_void, words

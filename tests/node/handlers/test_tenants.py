@@ -244,6 +244,7 @@ def test_prefixes_and_users_are_separate():
         assert "cannot be changed" in await alter(stage, TENANT, "acme", {"prefix": "other."})
         assert "cannot be changed" in await alter(stage, TENANT, "acme", {"prefix": None})
         assert "collide" in await create(stage, "acme_t")
+        assert "the names of its tenant begin with 'acme.'" in await create(stage, "orders", who="ann")
 
     on_stage(scenario, audit_topic="audit-log")
 
