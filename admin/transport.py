@@ -184,9 +184,15 @@ class Transport:
         """The node that gets the requests which any node can answer. Another one is chosen when it fails."""
         contact = self._contact
         if contact is None:
-            addresses = [address.strip() for address in self.servers.addresses.split(",")]
-            contact = self._contact = make_contact([*addresses, *list(self._addresses.values())], self._examine)
+            contact = self._contact = make_contact(self._known_addresses(), self._examine)
         return contact
+
+    def known_servers(self) -> Servers:
+        """For a new client: also the nodes that responses have named, as the given ones may be down by now."""
+        return self.servers.at(dict.fromkeys(self._known_addresses()))
+
+    def _known_addresses(self) -> list[str]:
+        return [*(address.strip() for address in self.servers.addresses.split(",")), *list(self._addresses.values())]
 
     def renew_contact(self) -> Contact:
         """The same, chosen now: a node may have lost or found the quorum since."""

@@ -28,6 +28,9 @@ class Effort:
         if self.left < 0:
             raise TooMuchWork
 
+    def pass_over(self, count: int) -> None:
+        """Items without bytes cost a check nothing, however many there are."""
+
 
 @dataclass(frozen=True, slots=True)
 class Incompatibility:

@@ -61,7 +61,8 @@ class Listening:
     def servers_of(self, user: str, password: str) -> Servers:
         """The cluster and its registry with one person's credentials."""
         security = replace(self.servers.security, user=user, password=password)
-        return replace(self.servers, security=security, registry_login=self.servers.registry_login and f"{user}:{password}")
+        is_wanted = self.servers.registry and self.servers.registry_login  # a URL that the nodes name may lack TLS
+        return replace(self.servers, security=security, registry_login=f"{user}:{password}" if is_wanted else "")
 
 
 def _is_in_the_clear(urls: str) -> bool:

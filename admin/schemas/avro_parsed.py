@@ -10,7 +10,15 @@ from quorumlog.registry.avro.schema import AvroSchema
 from quorumlog.registry.parsed import Effort, TooMuchWork
 
 UNITS_MAX = 60_000_000  # for the check of one value: about a minute
+EMPTY_ITEMS_MAX = 1_000_000
 AROUND = "quorumlog_payload"
+
+
+class _Reading(Effort):
+    """fastavro makes an object of each item, also if it has no bytes."""
+
+    def pass_over(self, count: int) -> None:
+        self.spend(count * UNITS_MAX // EMPTY_ITEMS_MAX)
 
 
 class ParsedAvro:
@@ -28,16 +36,13 @@ class ParsedAvro:
         around = {"type": "record", "name": AROUND, "fields": [{"name": "value", "type": (own := json.loads(text))}]}
         self.schema: Any = fastavro.parse_schema(around, named_schemas=self.names)
         self.is_bytes = (own.get("type") if isinstance(own, dict) else own) == "bytes"
-        self._recursive: AvroSchema | None = None
-        try:
-            TopologicalSorter({name: set(_named_in(one.get("fields", []))) for name, one in self.names.items()}).prepare()
-        except CycleError:
-            self._recursive = AvroSchema(text, used.items())
+        self._checked = AvroSchema(text, used.items()) if _is_unbounded(self.names) else None
 
     def readable(self, data: bytes) -> bytes:
         """The data for fastavro's reader. Raises ValueError.
 
         That reader recurses in C, and deep data would overflow the stack. Only a schema that contains itself can have such data.
+        It would also make a billion nulls of five bytes.
         """
         if self.is_bytes:  # Confluent's serializers write them without their length
             import fastavro
@@ -45,11 +50,35 @@ class ParsedAvro:
             fastavro.schemaless_writer(made := io.BytesIO(), "bytes", data)
             return made.getvalue()
         try:
-            if self._recursive is not None and (problem := self._recursive.mismatch(data, (), Effort(UNITS_MAX))) is not None:
+            if self._checked is not None and (problem := self._checked.mismatch(data, (), _Reading(UNITS_MAX))) is not None:
                 raise ValueError(problem)
         except TooMuchWork:
             raise ValueError("it has too many parts") from None
         return data
+
+
+def _is_unbounded(names: Mapping[str, Any]) -> bool:
+    """Whether a type contains itself, or is an array of items without bytes."""
+    try:
+        order = [*TopologicalSorter({name: set(_named_in(one.get("fields", []))) for name, one in names.items()}).static_order()]
+    except CycleError:
+        return True
+    empty = {"null"}
+
+    def is_empty(schema: Any) -> bool:
+        if isinstance(schema, dict):
+            return schema.get("size") == 0 or schema.get("name") in empty or is_empty(schema["type"])
+        return isinstance(schema, str) and schema in empty
+
+    def has_empty_items(schema: Any) -> bool:
+        if isinstance(schema, dict):
+            return is_empty(schema.get("items")) or has_empty_items([schema["type"], schema.get("items"), schema.get("values")])
+        return isinstance(schema, list) and any(map(has_empty_items, schema))
+
+    for name in filter(names.__contains__, order):
+        if is_empty(one := names[name]) or ("fields" in one and all(is_empty(field["type"]) for field in one["fields"])):
+            empty.add(name)
+    return any(has_empty_items(one.get("fields")) for one in names.values())
 
 
 def _named_in(schema: Any) -> Iterator[str]:

@@ -204,7 +204,8 @@ def _blocks(read_item: Read, *, has_keys: bool, is_empty: bool) -> Read:
             if count < 0:
                 count, position = -count, _long(data, position, effort)
             if is_empty and not has_keys:
-                continue  # the items have no bytes, however many there are
+                effort.pass_over(count)
+                continue
             if count > len(data) - position:
                 raise IndexError(count)
             effort.spend(count // 4)

@@ -4,10 +4,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorumlog.admin import Servers
+from quorumlog.admin import Admin, Security, Servers
 from quorumlog.testing import LocalCluster
+from quorumlog.web.gateway import callers
+from tests.cluster.listeners import cluster_with
 from tests.cluster.raw import eventually
-from tests.gateway.client import serving
+from tests.gateway.client import Rest, serving
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly]
 
@@ -36,3 +38,19 @@ def test_a_topic_that_is_created_again_takes_records(rest, cluster):
     cluster.create_topic("again", partitions=1)
     eventually(lambda: rest.produce("again", ["new"])["offsets"][0]["error_code"] is None)
     assert rest.values("again") == ["new"]
+
+
+@pytest.mark.process
+def test_a_caller_outlives_the_only_node_that_the_gateway_was_started_with(monkeypatch):
+    with (
+        cluster_with({"SECURED": "SASL_PLAINTEXT"}) as cluster,
+        Admin(cluster.bootstrap_servers) as admin,
+        serving(Servers(cluster.bootstrap("SECURED").split(",")[0], Security("SASL_PLAINTEXT"))) as stranger,
+    ):
+        admin.users.create("ann", "a long password")
+        topic, ann = cluster.create_topic(partitions=1), Rest(stranger.gateway, auth=("ann", "a long password"))
+        eventually(lambda: ann.http.get(f"/topics/{topic}").is_success)
+        cluster.kill(cluster.nodes[0].node_id)
+        monkeypatch.setattr(callers, "VERIFIED_S", 0)
+        eventually(lambda: ann.http.post(f"/topics/{topic}/records", content="1").is_success)
+        assert ann.values(topic)[0] == 1

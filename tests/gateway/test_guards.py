@@ -1,12 +1,14 @@
 """Who may use the gateway, and its limits."""
 
 import socket
+from dataclasses import replace
 
 import pytest
 
 from quorumlog.admin import Admin, Security, Servers
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
 from quorumlog.web.gateway import callers, guard
+from quorumlog.web.settings import Listening
 from tests.cluster.listeners import cluster_with
 from tests.cluster.raw import eventually
 from tests.gateway.client import Rest, serving
@@ -36,6 +38,16 @@ def test_a_large_body_is_refused_before_it_is_sent(rest, monkeypatch):
     monkeypatch.setattr(guard, "BODIES_BYTES_MAX", 5)
     rest.post("/topics/a", b"12345678", fails=429)
     rest.post("/topics/a", b"12345", fails=422)
+
+
+def test_only_a_request_that_produces_may_have_a_large_body(rest):
+    rest.get("/topics/a/events", bytes(guard.OTHER_BODY_BYTES_MAX + 1), fails=413)
+
+
+def test_the_password_of_a_caller_is_forced_only_on_a_registry_that_was_named():
+    servers = Servers("127.0.0.1:1", Security("SASL_PLAINTEXT"), registry_login="a:b")
+    assert Listening(servers).servers_of("ann", "c").registry_login == ""
+    assert Listening(replace(servers, registry="https://localhost:1")).servers_of("ann", "c").registry_login == "ann:c"
 
 
 def test_instances_and_streams_have_a_limit_and_return_their_places(cluster, monkeypatch):
@@ -78,6 +90,11 @@ def test_each_caller_has_its_own_permissions_and_instances(monkeypatch):
         admin.acls.create([allowed("ann", "WRITE")])
         assert ann.produce("orders", [2])["offsets"][0]["offset"] == 1
         assert "DescribeConfigs" in ann.post("/topics/orders/records", b"", headers={"Idempotency-Key": "a"}, fails=40301)
+
+        with monkeypatch.context() as patched, boss.http.stream("GET", "/topics/orders/events", content=bytes(100)):
+            patched.setattr(guard, "BODIES_OF_USER_BYTES_MAX", 100)
+            assert "'boss'" in boss.post("/consumers/g", {}, fails=429)
+            ann.produce("orders", [3])
 
         one = boss.instance("g")
         boss.post(f"{one}/subscription", {"topics": ["orders"]})

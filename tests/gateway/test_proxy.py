@@ -5,13 +5,17 @@ import io
 import json
 import uuid
 from decimal import Decimal
+from unittest.mock import Mock
 
 import avro.io
 import avro.schema
 import pytest
+from confluent_kafka import KafkaError, KafkaException
 
-from quorumlog.admin import Admin
-from quorumlog.web.gateway import instances, member
+from quorumlog.admin import Admin, TopicPartition, Unavailable
+from quorumlog.admin.metadata import Topic
+from quorumlog.web.gateway import instances, member, producing
+from quorumlog.web.gateway.api import produce
 from tests.cluster.raw import eventually
 from tests.gateway.client import type_of
 
@@ -48,7 +52,7 @@ def place(topic, **more):
 def test_metadata(rest, topic):
     (node,) = rest.get("/brokers")["brokers"]
     partition = {"partition": 0, "leader": node, "replicas": [{"broker": node, "leader": True, "in_sync": True}]}
-    assert topic in rest.get("/topics/")
+    assert topic in rest.get("/topics//")
     assert rest.get(f"/topics/{topic}")["configs"]["cleanup.policy"] == "delete"
     assert rest.get(f"/topics/{topic}/partitions") == [partition] == [rest.get(f"/topics/{topic}/partitions/0")]
     rest.produce(topic, [1, 2])
@@ -158,8 +162,9 @@ def test_the_formats_of_the_registry(rest, cluster, topic, form, schema, value, 
     rest.produce(topic, [wrong], form, value_schema_id=schema_id, fails=42203)
     rest.produce(cluster.create_topic(f"{topic}-other"), [value], form, value_schema_id=schema_id, fails=42205)
     assert rest.values(topic, form) == [shown, None]
-    rest.post(f"/topics/{topic}", {"records": [{"key": "YW5u"}]})
-    assert rest.get(f"/topics/{topic}/partitions/0/records", format=form)["records"][2]["key"] == "YW5u"
+    keys = [base64.b64encode(one).decode() for one in (b"ann", (42).to_bytes(8), (10**12).to_bytes(8))]
+    rest.post(f"/topics/{topic}", {"records": [{"key": one} for one in keys]})
+    assert [one["key"] for one in rest.get(f"/topics/{topic}/partitions/0/records", format=form)["records"][2:]] == keys
 
 
 def test_the_first_poll_has_records_and_the_group_continues_behind_them(rest, topic):
@@ -249,3 +254,57 @@ def test_an_assignment_directly_after_a_subscription_lasts(rest, topic):
     rest.post(f"{one}/assignments", {"partitions": [place(topic)]})
     assert rest.poll(one, 1)[0]["value"] == 1
     assert rest.get(f"{one}/assignments") == {"partitions": [place(topic)]}
+
+
+def test_a_commit_without_a_body_reports_a_partition_that_another_member_has_taken(rest, cluster):
+    topic = cluster.create_topic("taken", partitions=2)
+    rest.post(f"/topics/{topic}", {"records": [{"partition": 0}, {"partition": 1}]})
+    first, second = (rest.instance(topic, auto_commit_enable=False) for _ in range(2))
+    rest.post(f"{first}/subscription", {"topics": [topic]})
+    rest.poll(first, 2)
+    rest.post(f"{second}/subscription", {"topics": [topic]})
+    eventually(lambda: len(rest.get(f"{first}/assignments")["partitions"]) == 1)
+    assert "not committed" in rest.post(f"{first}/offsets", fails=40903)
+    assert [one["offset"] for one in rest.get(f"{first}/offsets")["offsets"]] == [1]
+    assert len(rest.post(f"{first}/offsets")) == 1
+
+
+def test_a_position_outside_the_log_is_never_committed(rest, cluster, topic):
+    rest.produce(topic, range(3))
+    with Admin(cluster.bootstrap_servers) as admin:
+        admin.topics.delete_records({TopicPartition(topic, 0): 1})
+    one = rest.instance(auto_offset_reset="latest")
+    rest.post(f"{one}/assignments", {"partitions": [place(topic)]})
+    assert "begins at offset 1" in rest.post(f"{one}/positions", {"offsets": [place(topic, offset=0)]}, fails=41601)
+    rest.post(f"{one}/positions", {"offsets": [place(topic, offset=1_000_000)]})
+    assert rest.post(f"{one}/offsets") == [place(topic, offset=3, metadata="")]
+
+
+def test_a_deletion_reports_that_its_commit_has_failed(rest, monkeypatch):
+    one = rest.instance()
+    monkeypatch.setattr(member.Member, "commit", Mock(side_effect=Unavailable("no coordinator")))
+    rest.send("DELETE", one, fails=50003)
+    rest.get(f"{one}/assignments", fails=40403)
+
+
+def test_a_possible_duplicate_has_no_offset(rest, cluster):
+    with Admin(cluster.bootstrap_servers) as admin:
+        admin.topics.create("once", partitions=1, configs={producing.WINDOW: "600000"})
+    receipts = rest.post("/topics/once", {"records": [{"headers": [{"key": "event-id", "value": "YQ=="}]}, {}]})["offsets"]
+    assert [(one["offset"], one["error_code"]) for one in receipts] == [(None, None), (1, None)]
+
+
+def test_other_requests_are_served_while_a_large_body_is_converted(rest, topic, monkeypatch):
+    def as_key(text):
+        assert rest.http.get("/healthz", timeout=20).is_success
+        return text
+
+    monkeypatch.setattr(produce, "as_key", as_key)
+    rest.post(f"/topics/{topic}", {"records": [{"key": "a" * 300_000}]}, headers={"Content-Type": type_of("json")})
+
+
+def test_a_timeout_for_one_topic_does_not_break_the_producer():
+    sender = producing._Sender(Mock(list_topics=Mock(side_effect=KafkaException(KafkaError(KafkaError._TIMED_OUT)))))
+    with pytest.raises(Unavailable, match="no record was sent"):
+        sender.learn(Topic("a", uuid.uuid4(), ()))
+    assert not sender.is_broken

@@ -4,13 +4,15 @@ import base64
 import json
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import Mock
 
 import pytest
 from cloudevents.core.bindings import http, kafka
 from cloudevents.core.v1.event import CloudEvent
 from confluent_kafka import Producer
 
-from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin import Admin, TopicPartition, Unavailable
+from quorumlog.web.gateway.callers import Caller
 
 EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "/shop", "ce-type": "paid"}
 
@@ -37,13 +39,14 @@ def events(response):
 
 
 def test_a_raw_body_in_chunks(rest, topic):
-    url, headers = f"/topics/{topic}/records?key=%FF%00&header=Trace=a=b", {"Content-Type": "image/png"}
+    url, headers = f"/topics/{topic}/records?key=%FF%00&header=Trace=a=%FF", {"Content-Type": "image/png"}
     assert rest.http.post(url, content=iter([b"\0", b"\xff"]), headers=headers).json() == {
         "topic": topic,
         "partition": 0,
         "offset": 0,
     }
-    assert stored(rest, topic) == kafka.KafkaMessage({"content-type": b"image/png", "Trace": b"a=b"}, b"\xff\0", b"\0\xff")
+    assert stored(rest, topic) == kafka.KafkaMessage({"content-type": b"image/png", "Trace": b"a=\xff"}, b"\xff\0", b"\0\xff")
+    assert "UTF-8" in rest.http.post(f"/topics/{topic}/records?header=%FF=a").json()["message"]
     rest.post(f"/topics/{topic}/records", bytes(2 << 20), fails=413)
 
 
@@ -109,7 +112,7 @@ def test_a_stream_continues_behind_its_last_event(rest, cluster):
     rest.post(f"/topics/{topic}/records", "0", partition=0)
     with rest.http.stream("GET", path) as response:
         last = next(events(response))["id"]
-    assert last == "0:1,1:0"
+    assert last.endswith("/0:1,1:0")
     for number in (1, 2):
         rest.post(f"/topics/{topic}/records", f"[\n{number}]", partition=number % 2)
         with rest.http.stream("GET", path, headers={"Last-Event-ID": last}) as response:
@@ -120,3 +123,32 @@ def test_a_stream_continues_behind_its_last_event(rest, cluster):
     with rest.http.stream("GET", path, headers={"Last-Event-ID": last}) as response:
         assert [*events(response)][-1]["event"] == "failure"
     rest.get(f"/topics/{topic}/events", headers={"Last-Event-ID": "7"}, fails=400)
+
+
+def test_a_stream_does_not_continue_in_a_topic_that_was_created_again(rest, cluster, topic):
+    with rest.http.stream("GET", f"/topics/{topic}/events") as response:
+        last = next(events(response))["id"]
+    cluster.delete_topic(topic)
+    cluster.create_topic(topic, partitions=1)
+    assert "created again" in rest.get(f"/topics/{topic}/events", headers={"Last-Event-ID": last}, fails=40401)
+
+
+def test_a_browser_that_reconnects_in_an_outage_keeps_trying(rest, topic, monkeypatch):
+    monkeypatch.setattr(Caller, "topic", Mock(side_effect=Unavailable("no leader")))
+    rest.get(f"/topics/{topic}/events", fails=50003)
+    response = rest.http.get(f"/topics/{topic}/events", headers={"Last-Event-ID": "0:0"})
+    (event,) = events(response)
+    assert (response.status_code, event["event"], json.loads(event["data"])["error_code"]) == (200, "failure", 50003)
+
+
+@pytest.mark.parametrize(("headers", "content_type"), [({}, b"a/b"), ({"Content-Type": "c/d"}, b"c/d")])
+def test_an_event_without_data_is_a_tombstone_with_one_content_type(rest, topic, headers, content_type):
+    rest.post(f"/topics/{topic}/records", b"", headers=EVENT | {"ce-datacontenttype": "a/b"} | headers)
+    (one,) = rest.get(f"/topics/{topic}/partitions/0/records")["records"]
+    types = [(header["key"], base64.b64decode(header["value"])) for header in one["headers"] if "content" in header["key"]]
+    assert (one["value"], types) == (None, [("content-type", content_type)])
+
+
+def test_an_event_with_too_many_attributes(rest, topic):
+    headers = {"Content-Type": "application/cloudevents+json"}
+    assert "201 attributes" in rest.post(f"/topics/{topic}/records", dict.fromkeys(range(201), 1), headers=headers, fails=400)

@@ -4,3 +4,5 @@ client -> Guard (Host, Origin, size) -> api/ (as a Caller, with that client's cr
 
 Change here: a route (api/), a format of keys and values (formats.py), push subscriptions (push/).
 """
+
+CLIENT_ID = "quorumlog-gateway"

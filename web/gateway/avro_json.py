@@ -1,12 +1,14 @@
 """Avro's own encoding as JSON, which REST proxies use.
 
-A union names its branch: {"string": "a"}; a value without the name takes the first branch that fits. Bytes are texts in Latin-1.
+A union names its branch: {"string": "a"}; a value without the name takes the first branch that fits, and one that rounds it
+only if there is no other. Bytes are texts in Latin-1.
 A logical type is the type beneath it, so nothing is rounded. A decimal can also be given as a number.
 """
 
 import io
 import json
 import math
+import sys
 from collections.abc import Mapping
 from decimal import Decimal
 from fractions import Fraction
@@ -16,8 +18,12 @@ import fastavro
 
 from quorumlog.admin.schemas.avro_parsed import ParsedAvro
 from quorumlog.admin.schemas.avro_values import BITS, KINDS
+from quorumlog.registry.parsed import Effort, TooMuchWork
 
 NOT_FINITE = {"NaN": math.nan, "Infinity": math.inf, "-Infinity": -math.inf}
+LARGEST = {"float": 3.4028235e38, "double": sys.float_info.max}
+ROUNDING = {"double": 1, "float": 2}
+STEPS_PER_BYTE = 20  # of a value: without the names of branches, each level of unions can double the work
 EXPONENT_MAX = 1_000
 SHOWN_MAX = 60
 
@@ -28,9 +34,14 @@ class AvroJson:
     def __init__(self, text: str, used: Mapping[str, str]) -> None:
         self._parsed = ParsedAvro(_without_logical_types(text), {name: _without_logical_types(one) for name, one in used.items()})
         self._type = self._parsed.schema["fields"][0]["type"]
+        self._steps = 1_000 + len(text) + sum(map(len, used.values()))  # for default values
 
     def encode(self, text: bytes) -> bytes:
-        value = self._native(json.loads(text, parse_float=Decimal), self._type)
+        try:
+            effort = Effort(self._steps + STEPS_PER_BYTE * len(text))
+            value = self._native(json.loads(text, parse_float=Decimal), self._type, effort)
+        except TooMuchWork:
+            raise ValueError("too many branches of unions would have to be tried; name them") from None
         if self._parsed.is_bytes:
             return bytes(value)
         fastavro.schemaless_writer(made := io.BytesIO(), self._parsed.schema, {"value": value})
@@ -51,9 +62,10 @@ class AvroJson:
         defined = self._defined(branch)
         return str(defined["name"] if defined["type"] in ("record", "error", "enum", "fixed") else defined["type"])
 
-    def _native(self, value: Any, schema: Any) -> Any:
+    def _native(self, value: Any, schema: Any, effort: Effort) -> Any:
+        effort.spend(1)
         if isinstance(schema, list):
-            return self._branch(value, schema)
+            return self._branch(value, schema, effort)
         schema = self._defined(schema)
         match schema["type"], value:
             case ("null", None) | ("boolean", bool()) | ("string", str()):
@@ -64,7 +76,7 @@ class AvroJson:
                 if -(limit := 1 << BITS[schema["type"]]) <= value < limit and value == int(value):
                     return int(value)
             case "float" | "double", int() | float() | Decimal():
-                if math.isfinite(number := float(value)):
+                if abs(number := float(value)) <= LARGEST[schema["type"]]:
                     return number
             case "float" | "double", str() if value in NOT_FINITE:
                 return NOT_FINITE[value]
@@ -75,14 +87,14 @@ class AvroJson:
             case "bytes" | "fixed", int() | Decimal() if "precision" in schema:
                 return _decimal(Decimal(value), schema)
             case "array", list():
-                return [self._native(one, schema["items"]) for one in value]
+                return [self._native(one, schema["items"], effort) for one in value]
             case "map", dict():
-                return {name: self._native(one, schema["values"]) for name, one in value.items()}
+                return {name: self._native(one, schema["values"], effort) for name, one in value.items()}
             case "record" | "error", dict():
-                return self._record(value, schema)
+                return self._record(value, schema, effort)
         raise ValueError(f"{_shown(value)} is no {self._name(schema)}")
 
-    def _record(self, value: dict[str, Any], schema: dict[str, Any]) -> dict[str, Any]:
+    def _record(self, value: dict[str, Any], schema: dict[str, Any], effort: Effort) -> dict[str, Any]:
         if unknown := value.keys() - {field["name"] for field in schema["fields"]}:
             raise ValueError(f"{schema['name']} has no field {min(unknown)!r}")
         made = {}
@@ -90,19 +102,19 @@ class AvroJson:
             if (name := field["name"]) not in value and "default" not in field:
                 raise ValueError(f"the field {name!r} is missing")
             try:
-                made[name] = self._native(value[name] if name in value else field["default"], field["type"])
+                made[name] = self._native(value[name] if name in value else field["default"], field["type"], effort)
             except ValueError as error:
                 raise ValueError(f"{name}: {error}") from None
         return made
 
-    def _branch(self, value: Any, branches: list[Any]) -> tuple[str, Any]:
+    def _branch(self, value: Any, branches: list[Any], effort: Effort) -> tuple[str, Any]:
         named = {self._name(one): one for one in branches}
         if isinstance(value, dict) and len(value) == 1 and (name := next(iter(value))) in named:
-            return name, self._native(value[name], named[name])
+            return name, self._native(value[name], named[name], effort)
         problem = f"{_shown(value)} is none of {', '.join(named)}"
-        for name, branch in named.items():
+        for name in sorted(named, key=lambda one: ROUNDING.get(one, 0)):
             try:
-                return name, self._native(value, branch)
+                return name, self._native(value, named[name], effort)
             except ValueError as error:
                 problem = str(error) if name != "null" and len(named.keys() - {"null"}) == 1 else problem
         raise ValueError(problem)

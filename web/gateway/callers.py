@@ -15,13 +15,13 @@ from quorumlog.web.cluster import refusal_of_login
 from quorumlog.web.recent import Recent
 from quorumlog.web.settings import Listening
 
+from . import CLIENT_ID
 from .failures import Code, Rejected
 from .instances import Instances
 from .places import Places
 from .producing import Producers
 from .schemas import Schemas
 
-CLIENT_ID = "quorumlog-gateway"
 TIMEOUT_S = 10.0
 CALLERS_MAX = 100
 IDLE_S = 300.0
@@ -70,7 +70,7 @@ class Caller:
             raise Rejected(Code.RETRIABLE, "the gateway has closed the clients of this login; try again")
 
     def _log_in(self) -> bool:
-        with _admin(self.admin.servers) as admin:
+        with _admin(self.admin.transport.known_servers()) as admin:
             if (reason := refusal_of_login(admin)) is not None:
                 self.is_ended = True
                 raise Rejected(Code.LOGIN, reason)

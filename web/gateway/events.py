@@ -15,6 +15,7 @@ from .formats import compact
 STRUCTURED = "application/cloudevents+json"
 REQUIRED = ("specversion", "id", "source", "type")
 VERSIONS = ("1.0", "0.3")
+ATTRIBUTES_MAX = 200
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
 
 
@@ -28,12 +29,17 @@ def read_event(media_type: str, headers: Headers, body: bytes) -> tuple[bytes | 
         return None, []
     _check(attributes)
     key = attributes.get("partitionkey")
-    return None if key is None else str(key).encode(), [(f"ce_{name}", value.encode()) for name, value in kept.items()]
+    named = {f"ce_{name}": value for name, value in kept.items()}
+    if (content_type := named.pop("ce_datacontenttype", None)) and not media_type:  # both bindings have it only as content-type
+        named["content-type"] = content_type
+    return None if key is None else str(key).encode(), [(name, value.encode()) for name, value in named.items()]
 
 
 def _structured(body: bytes) -> dict[str, Any]:
     try:
         members = msgspec.json.decode(compact(body), type=dict[str, msgspec.Raw])
+        if len(members) > ATTRIBUTES_MAX:
+            raise Rejected(400, f"the CloudEvent has {len(members)} attributes; allowed are {ATTRIBUTES_MAX}")
         attributes = {name: msgspec.json.decode(one) for name, one in members.items() if name not in ("data", "data_base64")}
     except (ValueError, msgspec.DecodeError) as error:
         raise Rejected(400, f"the CloudEvent is no object of JSON: {error}") from None

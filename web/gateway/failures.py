@@ -6,11 +6,13 @@ from enum import IntEnum
 import msgspec
 from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
+from starlette.requests import Request
 from starlette.responses import Response
 
 from quorumlog.admin import AdminError, ErrorCode, InvalidInput, NotFound, PartialFailure, Unsupported
 from quorumlog.admin.schemas.registry import Refusal
 
+EVENTS = "text/event-stream"
 MESSAGE_MAX = 2_000
 HEADERS = {401: {"WWW-Authenticate": 'Basic realm="quorumlog", charset="UTF-8"'}, 429: {"Retry-After": "1"}}
 
@@ -54,6 +56,17 @@ class Rejected(Exception):
 
     def response(self) -> Response:
         return Response(msgspec.json.encode(self.failure), self.status, self._headers, "application/json")
+
+    def event(self) -> bytes:
+        return b"event: failure\ndata: %s\n\n" % msgspec.json.encode(self.failure)
+
+
+def response_to(request: Request, error: Exception) -> Response:
+    """A browser that reconnects to a stream gives up for good at any status but 200."""
+    rejected = rejection(error)
+    if rejected.status in (429, 503) and "last-event-id" in request.headers and request.scope["path"].endswith("/events"):
+        return Response(b"retry: 3000\n" + rejected.event(), media_type=EVENTS)
+    return rejected.response()
 
 
 def rejection(error: Exception) -> Rejected:

@@ -9,7 +9,7 @@ from quorumlog.admin.records import exact
 from quorumlog.admin.records.headers import headers_or_mark
 
 from .failures import Code, Rejected
-from .schemas import TYPES, Schemas, names_schema
+from .schemas import NoSchema, Schemas
 
 Format = Literal["binary", "json", "avro", "jsonschema", "protobuf"]
 RESPONSE_BYTES_MAX = 4 << 20  # of keys and values, as they are stored
@@ -40,11 +40,11 @@ def shown(message: Message, form: Format, schemas: Schemas) -> Record:
     def part(name: str, content: bytes | None) -> Any:
         if content is None or form == "binary":
             return content
-        if name == "key" and form in TYPES and not names_schema(content):  # many topics have schemas only for values
-            return content
         try:
             return msgspec.Raw(compact(content if form == "json" else schemas.decoded(content)))
         except ValueError as error:
+            if name == "key" and isinstance(error, NoSchema):  # many topics have schemas only for values
+                return content
             place = f"{topic}, partition {partition}, offset {offset}"
             advice = f"read it as binary, or continue at offset {offset + 1}"
             problem = f"{name} deserialization error for format {form} at {place}: {error}; {advice}"

@@ -43,7 +43,7 @@ class Instance:
     def __init__(self, admin: Admin, wishes: Wishes, on_closed: Callable[[], None]) -> None:
         self.wishes = wishes
         self._admin, self._on_closed = admin, on_closed
-        self._member = Member(admin.servers, wishes.settings)
+        self._member = Member(admin.transport.known_servers(), wishes.settings)
         self._matches: Callable[[str], object] | None = None  # the pattern of the subscription
         self._used_s = self._matched_s = time.monotonic()
         self._turn = threading.Lock()

@@ -16,6 +16,7 @@ from quorumlog.admin import AdminError, Servers, TopicPartition
 from quorumlog.admin.records import clients
 from quorumlog.admin.records.reading import BATCH_MAX, frugal, place_of
 
+from . import CLIENT_ID
 from .failures import Code, Rejected
 from .formats import RESPONSE_BYTES_MAX, Record, size_of
 
@@ -23,7 +24,7 @@ UNPOLLED_S = 1.0
 LEAVE_S = 10.0
 MISSING = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC)  # a subscription waits for such a topic
 SETTINGS = {
-    "client.id": "quorumlog-gateway",
+    "client.id": CLIENT_ID,
     "session.timeout.ms": 15_000,
     "heartbeat.interval.ms": 1_000,
     "topic.metadata.refresh.interval.ms": 10_000,
@@ -40,6 +41,7 @@ class Member:
     def __init__(self, servers: Servers, settings: Mapping[str, Any]) -> None:
         self._servers = servers
         self._consumer = clients.consumer(servers, frugal(servers) | SETTINGS | dict(settings))
+        self.commits_itself = bool(settings["enable.auto.commit"])
         self.topics: list[str] = []
         self.assigned: list[TopicPartition] = []
         self.is_starting = False  # since the client has chosen what to read, neither a record nor all ends have arrived
@@ -48,6 +50,7 @@ class Member:
         self.size = 0  # of the records that wait
         self._waiting = deque[Message]()
         self._next: dict[TopicPartition, int] = {}  # the offsets to deliver, as far as they are known
+        self._uncommitted = set[TopicPartition]()  # partitions with delivered records
         self._problem: Exception | None = None
         self._paused: Partitions = []
         self._polled_s = time.monotonic()
@@ -172,7 +175,8 @@ class Member:
                 if records:
                     break
                 raise
-            self._next[place_of(self._waiting.popleft())] = record.offset + 1
+            self._next[place := place_of(self._waiting.popleft())] = record.offset + 1
+            self._uncommitted.add(place)
             self.size -= size
             bytes_max -= size
         return records
@@ -186,11 +190,24 @@ class Member:
         if positions := self.positions():
             with contextlib.suppress(KafkaException):  # a rebalance has begun; the next request stores them
                 self._consumer.store_offsets(offsets=list(positions))
+                if self.commits_itself:
+                    self._uncommitted.clear()
+
+    def commit_delivered(self) -> Partitions:
+        """Raises Rejected if some are of a partition that is no longer assigned: once, or until the rebalance has ended."""
+        self.commit(positions := self.positions())
+        if not (lost := self._uncommitted - set(self.assigned)):
+            return positions
+        if self._is_revocable or not self.topics:
+            self._uncommitted.clear()
+        problem = f"the records of {min(lost)} are not committed: it is not assigned now, and the group may get them again"
+        raise Rejected(Code.ILLEGAL_STATE, problem)
 
     def commit(self, offsets: Partitions) -> None:
         for one in self._consumer.commit(offsets=list(offsets), asynchronous=False) if offsets else ():
             if one.error is not None:
                 raise KafkaException(one.error)
+            self._uncommitted.discard(TopicPartition(one.topic, one.partition))
 
     def close(self) -> None:
         self._consumer.close()

@@ -15,8 +15,10 @@ from quorumlog.admin.metadata import Topic
 from quorumlog.admin.records import clients
 from quorumlog.web.recent import Recent
 
+from . import CLIENT_ID
 from .failures import Rejected
 
+EVENT_ID = "event-id"
 WINDOW = "quorumlog.dedup.window.ms"
 TOPIC_AGE_S = 2.0
 TOPICS_MAX = 1_000
@@ -24,7 +26,7 @@ DELIVERY_S = 30.0  # longer than a fail-over
 POLL_S = 0.001
 ALONE = 1  # the size of batches with one record
 SETTINGS = {
-    "client.id": "quorumlog-gateway",
+    "client.id": CLIENT_ID,
     "acks": "all",
     "partitioner": "murmur2_random",  # as in Java, and so in Confluent's proxy
     "linger.ms": 1,
@@ -97,7 +99,7 @@ class Producers:
         settings = SETTINGS | {"batch.size": kind[0], "enable.idempotence": kind[1]}
         with self._lock:
             if kind not in self._senders or self._senders[kind].is_broken:
-                self._senders[kind] = _Sender(clients.producer(self._admin.servers, settings))
+                self._senders[kind] = _Sender(clients.producer(self._admin.transport.known_servers(), settings))
             sender = self._senders[kind]
         sender.learn(topic)
         return sender
@@ -128,8 +130,7 @@ class _Sender:
         try:
             self._producer.list_topics(topic.name, DELIVERY_S / 3)
         except KafkaException as error:
-            self._fatal = _failure(error.args[0])
-            raise self._fatal from None
+            raise Unavailable(f"no record was sent: topic {topic.name!r}: {error.args[0].str()}") from None
         self._shapes[topic.name] = topic.id, len(topic.partitions)
 
     async def send(self, topic: str, records: Sequence[Outgoing]) -> list[Outcome]:

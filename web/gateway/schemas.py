@@ -1,5 +1,6 @@
 """Keys and values with the schemas of the registry, as one caller may see them."""
 
+import hashlib
 from collections.abc import Callable
 from typing import Any
 
@@ -21,8 +22,8 @@ AGE_S = 30.0
 ENTRIES_MAX = 256
 
 
-def names_schema(content: bytes) -> bool:
-    return len(content) >= HEAD.size and not content[0]
+class NoSchema(ValueError):
+    """The bytes name no schema that the registry has."""
 
 
 class Codec:
@@ -73,7 +74,7 @@ class Schemas:
                 return int(registry.send("POST", "subjects", subject, "versions", body=body)["id"])
 
         try:
-            return self._codec(self._cached((subject, kind, text), AGE_S, register))
+            return self._codec(self._cached((subject, kind, hashlib.sha256(text.encode()).digest()), AGE_S, register))
         except Refusal as error:
             if error.status in (401, 403):
                 raise
@@ -98,13 +99,13 @@ class Schemas:
 
     def decoded(self, content: bytes) -> bytes:
         """As JSON. Raises ValueError, too."""
-        if not names_schema(content):
-            raise ValueError("it does not begin with the id of a schema")
+        if len(content) < HEAD.size or content[0] or not any(content[: HEAD.size]):
+            raise NoSchema("it does not begin with the id of a schema")
         try:
             return self._codec(HEAD.unpack_from(content)[1]).decode(content[HEAD.size :])
         except Refusal as error:
             if error.is_unknown:
-                raise ValueError(str(error)) from error
+                raise NoSchema(str(error)) from error
             raise
 
     def _codec(self, schema_id: int) -> Codec:

@@ -14,7 +14,7 @@ from quorumlog.web.settings import Listening
 from .api import ROUTERS
 from .api.common import components
 from .callers import Callers
-from .failures import Rejected, rejection
+from .failures import Rejected, response_to
 from .guard import Guard
 
 DESCRIPTION = "REST Proxy v2, and routes without state. Numbers of JSON keep all their digits, also beyond 2^53."
@@ -63,5 +63,5 @@ def application() -> FastAPI:
     return app
 
 
-async def _respond(_request: Request, error: Exception) -> Response:
-    return rejection(error).response()
+async def _respond(request: Request, error: Exception) -> Response:
+    return response_to(request, error)

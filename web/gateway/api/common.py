@@ -2,7 +2,7 @@
 
 import codecs
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Annotated, Any, TypeVar
 
 import msgspec
@@ -18,6 +18,7 @@ Body = TypeVar("Body")
 V2, JSON = "application/vnd.kafka.v2+json", "application/json"
 GENERAL = (V2, JSON, "application/vnd.kafka+json", "application/vnd.kafka.v1+json")
 KAFKA_TYPE = re.compile(r"application/vnd\.kafka(?:\.(binary|json|avro|jsonschema|protobuf))?(?:\.v[12])?\+json")
+SMALL_BODY_BYTES = 256 << 10
 REFERENCE = "#/components/schemas/{name}"
 
 TopicName = Annotated[str, msgspec.Meta(pattern=f"^{TOPIC_NAME}$")]
@@ -46,6 +47,11 @@ async def target_of(caller: Caller, topic: str, partitions: Collection[int]) -> 
     for one in partitions:
         place_in(target.topic, one)
     return target
+
+
+async def worked(request: Request, work: Callable[[], Body]) -> Body:
+    """Work on a large body would stop the event loop. For a small one, a thread costs more than the work."""
+    return work() if len(request.state.body) <= SMALL_BODY_BYTES else await to_thread.run_sync(work)
 
 
 def media_type_of(request: Request) -> str:

@@ -133,11 +133,17 @@ def create_instance(request: Request, group: Annotated[str, Path(pattern=NAME)])
 
 @router.delete(INSTANCE, **described())
 def delete_instance(found: Found) -> None:
-    """With automatic commits, the delivered records are committed."""
-    with found.member() as member:
-        member.confirm()
-    found.end()
-    found.join()
+    """With automatic commits, the delivered records are committed. If that fails, the instance is deleted all the same."""
+    try:
+        with found.member() as member:
+            if member.commits_itself:
+                member.commit(member.positions())
+    except AdminError as error:
+        if error.code not in NOT_A_MEMBER:  # otherwise it has lost its partitions, as in any rebalance
+            raise
+    finally:
+        found.end()
+        found.join()
 
 
 @router.post(f"{INSTANCE}/subscription", **described(takes=Subscription))
@@ -220,7 +226,10 @@ def commit_offsets(request: Request, found: Found) -> Response:
     offsets = [*map(_behind, given or ())]
     try:
         with found.member() as member:
-            member.commit(offsets := list(member.positions()) if given is None else offsets)
+            if given is None:
+                offsets = [*member.commit_delivered()]
+            else:
+                member.commit(offsets)
     except AdminError as error:
         if error.code in NOT_A_MEMBER:
             raise Rejected(
@@ -265,6 +274,10 @@ def _seek(request: Request, found: Instance, offsets: dict[TopicPartition, int],
     with found.member() as member:
         member.check_assigned([*offsets, *times])
     topics, committed = caller_of(request).admin.topics, found.wishes.settings["isolation.level"] == "read_committed"
+    for place, log in (topics.watermarks(offsets) if offsets else {}).items():
+        if offsets[place] < log.start:  # librdkafka would apply auto.offset.reset, and `latest` skips all records
+            raise Rejected(Code.OUT_OF_RANGE, f"{place} begins at offset {log.start}; not at {offsets[place]}")
+        offsets[place] = min(offsets[place], log.end)  # other proxies accept an offset beyond the end
     ends = topics.offsets(times, LATEST, committed=committed) if times else {}
     for time_ms in set(times.values()):
         at = topics.offsets([place for place in times if times[place] == time_ms], time_ms, committed=committed)

@@ -10,10 +10,23 @@ from fastapi import APIRouter, Request, Response
 from quorumlog.admin import AdminError
 from quorumlog.web.gateway.failures import Code, Rejected
 from quorumlog.web.gateway.formats import Header, as_key
-from quorumlog.web.gateway.producing import Outcome, Outgoing
+from quorumlog.web.gateway.producing import EVENT_ID, Outcome, Outgoing
 from quorumlog.web.gateway.schemas import TYPES, Codec, Schemas
 
-from .common import Number, Strict, body_of, caller_of, content_of, described, format_of, negotiate, respond, target_of, type_of
+from .common import (
+    Number,
+    Strict,
+    body_of,
+    caller_of,
+    content_of,
+    described,
+    format_of,
+    negotiate,
+    respond,
+    target_of,
+    type_of,
+    worked,
+)
 
 router = APIRouter(tags=["Produce"])
 Item = TypeVar("Item")
@@ -21,7 +34,7 @@ RECORDS_MAX = 10_000
 NULL = msgspec.Raw(b"null")
 
 
-class Placed(Strict, kw_only=True):
+class Placed(Strict, kw_only=True, gc=False):  # a body can have millions, and they are counted only at its end
     partition: Number | None = None
     headers: Sequence[Header] | None = None
 
@@ -51,7 +64,10 @@ class Batch(Strict, Generic[Item]):
 
 
 class Receipt(msgspec.Struct):
-    """With the `error_code` 50003, the record can be sent again, but it may have been stored."""
+    """With the `error_code` 50003, the record can be sent again, but it may have been stored.
+
+    A record that the topic may have dropped as a duplicate has no offset.
+    """
 
     partition: int | None
     offset: int | None
@@ -83,7 +99,8 @@ async def produce_to_partition(request: Request, topic: str, partition: int) -> 
 async def _produce(request: Request, topic: str, partition: int | None) -> Response:
     await negotiate(request)
     caller, form = caller_of(request), format_of(request)
-    batch: Batch[Any] = body_of(request, Batch[BinaryRecord]) if form == "binary" else body_of(request, Batch[JsonRecord])
+    kind: type[Batch[Any]] = Batch[BinaryRecord] if form == "binary" else Batch[JsonRecord]
+    batch = await worked(request, lambda: body_of(request, kind))
     named = {one for one in {partition, *(record.partition for record in batch.records)} if one is not None}
     target = await target_of(caller, topic, named)
     if partition is not None and len(named) > 1:
@@ -91,7 +108,8 @@ async def _produce(request: Request, topic: str, partition: int | None) -> Respo
     if form in TYPES:
         keys, values, ids = await to_thread.run_sync(_with_schemas, caller.schemas, topic, TYPES[form], batch)
     elif form == "json":
-        keys, values, ids = _encoded(batch, "key", as_key), _encoded(batch, "value", bytes), (None, None)
+        keys = await worked(request, lambda: _encoded(batch, "key", as_key))
+        values, ids = _encoded(batch, "value", bytes), (None, None)
     else:
         keys, values, ids = [one.key for one in batch.records], [one.value for one in batch.records], (None, None)
     records: list[Outgoing] = [
@@ -101,7 +119,12 @@ async def _produce(request: Request, topic: str, partition: int | None) -> Respo
     outcomes = await caller.producers.send(target, records)
     if all(isinstance(one, AdminError) and one.is_not_permitted for one in outcomes):
         raise Rejected(Code.NOT_PERMITTED, f"topic {topic!r}: {outcomes[0]}")
-    return respond(request, Produced([*map(_receipt, outcomes)], *ids))
+    receipts = [*map(_receipt, outcomes)]
+    if target.deduplicates or target.settings is None:
+        for receipt, record in zip(receipts, batch.records, strict=True):
+            if record.headers and any(one.key == EVENT_ID for one in record.headers):
+                receipt.offset = None  # for a duplicate in a batch, librdkafka would name the offset of another record
+    return respond(request, Produced(receipts, *ids))
 
 
 Contents = list[bytes | None]

@@ -16,20 +16,20 @@ from quorumlog.admin import AdminError, TopicPartition
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.records.positions import ENDLESS, Exactly, Span, goal, spans
 from quorumlog.admin.records.reading import Reader, frugal
-from quorumlog.web.gateway.callers import CLIENT_ID, TIMEOUT_S, Caller, place_in
-from quorumlog.web.gateway.failures import Code, Rejected, rejection
+from quorumlog.web.gateway import CLIENT_ID
+from quorumlog.web.gateway.callers import TIMEOUT_S, Caller, place_in
+from quorumlog.web.gateway.failures import EVENTS, Code, Rejected, rejection
 from quorumlog.web.gateway.formats import RESPONSE_BYTES_MAX, Format, Record, shown, size_of
 
 from .common import JSON, caller_of, described, respond
 from .consumers import TIMEOUT_MAX_MS
 
 router = APIRouter(tags=["Without state"])
-EVENTS = "text/event-stream"
 COUNT_MAX = 10_000
 PARTITIONS_MAX = 100  # of a stream: each event has all their offsets
 HEARTBEAT_S = 10.0
-EVENT_ID = re.compile(r"[0-9]{1,9}:[0-9]{1,18}(,[0-9]{1,9}:[0-9]{1,18})*")
-SETTINGS = {"client.id": CLIENT_ID, "auto.offset.reset": "error", "fetch.wait.max.ms": 100}
+EVENT_ID = re.compile(r"(?:([0-9a-f]{8})/)?([0-9]{1,9}:[0-9]{1,18}(?:,[0-9]{1,9}:[0-9]{1,18})*)")
+SETTINGS = {"client.id": CLIENT_ID, "auto.offset.reset": "error", "fetch.wait.max.ms": 100}  # `frugal` would poll more often
 
 Start = Annotated[str, Query(description="An offset, earliest, latest, -N from the end, an age like 2h, or a time in ISO 8601")]
 Form = Annotated[Format, Query(alias="format")]
@@ -54,7 +54,7 @@ def _place(request: Request) -> Iterator[ExitStack]:
 
 def _batches(stack: ExitStack, caller: Caller, wanted: Mapping[TopicPartition, Span], quiet_s: float | None) -> Batches:
     """The consumer is made only now: once connected, librdkafka looks for the leaders of new partitions only each second."""
-    servers = caller.admin.servers
+    servers = caller.admin.transport.known_servers()
     return stack.enter_context(Reader(servers, frugal(servers) | SETTINGS)).batches(wanted, quiet_s)
 
 
@@ -124,18 +124,24 @@ def stream_events(
     places = [place_in(found, one) for one in partition] if partition else found.places()
     if len(places) > PARTITIONS_MAX:
         raise Rejected(400, f"a stream has at most {PARTITIONS_MAX} partitions, not {len(places)}: choose some with partition")
-    starts = _resumed(last_event_id, places) if last_event_id else dict.fromkeys(places, offset)
+    starts = _resumed(last_event_id, found, places) if last_event_id else dict.fromkeys(places, offset)
     wanted = {place: Span(span.start, ENDLESS) for place, span in _spans(caller, starts).items()}
     chunks = _until_failure(_events(caller, found, stack, wanted, form))
     return StreamingResponse(chunks, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})
 
 
-def _resumed(event_id: str, places: list[TopicPartition]) -> dict[TopicPartition, str]:
+def _resumed(event_id: str, topic: Topic, places: list[TopicPartition]) -> dict[TopicPartition, str]:
     """A partition that the id lacks was added since, and is read from its start."""
-    if not EVENT_ID.fullmatch(event_id):
-        raise Rejected(400, "Last-Event-ID is no id of this gateway's events, such as 0:17,1:4")
-    offsets = {int(number): offset for number, offset in (one.split(":") for one in event_id.split(","))}
+    if not (parts := EVENT_ID.fullmatch(event_id)):
+        raise Rejected(400, "Last-Event-ID is no id of this gateway's events, such as 5f3a09c1/0:17,1:4")
+    if parts[1] not in (None, _short_id(topic)):
+        raise Rejected(Code.NO_TOPIC, f"Last-Event-ID is of another topic, or {topic.name!r} was deleted and created again")
+    offsets = {int(number): offset for number, offset in (one.split(":") for one in parts[2].split(","))}
     return {place: offsets.get(place.partition, "earliest") for place in places}
+
+
+def _short_id(topic: Topic) -> str:
+    return topic.id.hex[:8]
 
 
 def _events(
@@ -143,7 +149,8 @@ def _events(
 ) -> Iterator[bytes]:
     """It ends if the topic gets partitions, so that the client reconnects. Empty chunks let the server notice a disconnect."""
     offsets = {place.partition: b"%d:%d" % (place.partition, wanted[place].start) for place in sorted(wanted)}
-    yield b"id: %s\n\n" % b",".join(offsets.values())  # a client that reconnects before the first record misses none
+    head = f"id: {_short_id(topic)}/".encode()
+    yield b"%s%s\n\n" % (head, b",".join(offsets.values()))  # a client that reconnects before the first record misses none
     checked_s = time.monotonic()
     for batch in _batches(stack, caller, wanted, None):
         caller.verify()
@@ -152,7 +159,7 @@ def _events(
             for message in batch:
                 record = shown(message, form, caller.schemas)
                 offsets[record.partition] = b"%d:%d" % (record.partition, record.offset + 1)
-                chunk += b"id: %s\ndata: %s\n\n" % (b",".join(offsets.values()), msgspec.json.encode(record))
+                chunk += b"%s%s\ndata: %s\n\n" % (head, b",".join(offsets.values()), msgspec.json.encode(record))
         except (Rejected, AdminError):
             yield bytes(chunk)
             raise
@@ -170,7 +177,7 @@ def _until_failure(chunks: Iterator[bytes]) -> Iterator[bytes]:
     try:
         yield from chunks
     except (Rejected, AdminError) as error:
-        yield b"event: failure\ndata: %s\n\n" % msgspec.json.encode(rejection(error).failure)
+        yield rejection(error).event()
 
 
 def _spans(caller: Caller, starts: Mapping[TopicPartition, str]) -> dict[TopicPartition, Span]:

@@ -1,5 +1,6 @@
 """Produce the body of a request as one record: any bytes, or a CloudEvent."""
 
+import contextlib
 from typing import Annotated
 from urllib.parse import parse_qsl
 
@@ -10,12 +11,11 @@ from quorumlog.admin import AdminError
 from quorumlog.admin.records.partitioners import MURMUR2
 from quorumlog.web.gateway.events import STRUCTURED, read_event, unquoted
 from quorumlog.web.gateway.failures import Code, Rejected
-from quorumlog.web.gateway.producing import WINDOW, Target
+from quorumlog.web.gateway.producing import EVENT_ID, WINDOW, Target
 
-from .common import JSON, caller_of, described, media_type_of, respond, target_of
+from .common import JSON, caller_of, described, media_type_of, respond, target_of, worked
 
 router = APIRouter(tags=["Without state"])
-EVENT_ID = "event-id"
 KEY_LENGTH_MAX = 255
 BODIES = {
     "application/octet-stream": {"schema": {"type": "string", "format": "binary"}},
@@ -42,35 +42,37 @@ async def produce_body(
 ) -> Response:
     """The body is the value, and Content-Type becomes the header `content-type`. The headers `ce-*` make it a CloudEvent."""
     caller, body = caller_of(request), bytes(request.state.body)
-    event_key, headers = read_event(media_type_of(request), request.headers, body)
+    event_key, headers = await worked(request, lambda: read_event(media_type_of(request), request.headers, body))
+    value = None if headers and not body else body  # an event in binary mode without data is a tombstone
     if "content-type" in request.headers:
         headers.append(("content-type", request.headers["content-type"].encode("latin-1")))
-    headers += map(_header, header or ())
-    record_key = event_key if key is None else _key(request, key)
+    headers += map(_header, _parameters(request, "header") if header else ())
+    record_key = event_key if key is None else _parameters(request, "key")[-1]
     target = await target_of(caller, topic, () if partition is None else [partition])
     if idempotency_key is not None:
         headers.append((EVENT_ID, event_id := _event_id(idempotency_key, target)))
         if partition is None:  # each partition has its own event ids
             partition = MURMUR2.partition(event_id if record_key is None else record_key, len(target.topic.partitions))
     has_id = any(name == EVENT_ID for name, _ in headers)
-    (outcome,) = await caller.producers.send(target, [(record_key, body, partition, [*headers])], has_event_ids=has_id)
+    (outcome,) = await caller.producers.send(target, [(record_key, value, partition, [*headers])], has_event_ids=has_id)
     if isinstance(outcome, AdminError):
         raise outcome
     return respond(request, Stored(topic, outcome.partition() or 0, outcome.offset() or 0), JSON)
 
 
-def _key(request: Request, key: str) -> bytes:
+def _parameters(request: Request, name: str) -> list[bytes]:
     """The framework has replaced bytes that are not UTF-8."""
     query: str = request.scope["query_string"].decode("latin-1")
     pairs = parse_qsl(query, keep_blank_values=True, encoding="latin-1")
-    return dict(pairs).get("key", key).encode("latin-1")
+    return [value.encode("latin-1") for one, value in pairs if one == name]
 
 
-def _header(text: str) -> tuple[str, bytes]:
-    name, sign, value = text.partition("=")
-    if not name or not sign or "\0" in name:
-        raise Rejected(400, f"header is {text!r}; expected NAME=VALUE")
-    return name, value.encode()
+def _header(given: bytes) -> tuple[str, bytes]:
+    name, sign, value = given.partition(b"=")
+    if name and sign and 0 not in name:
+        with contextlib.suppress(UnicodeDecodeError):
+            return name.decode(), value
+    raise Rejected(400, f"header is {given.decode(errors='replace')!r}; expected NAME=VALUE, with a name in UTF-8")
 
 
 def _event_id(given: str, target: Target) -> bytes:

@@ -1,0 +1,78 @@
+"""Avro: the branches of numbers, and small inputs that would take much time or memory."""
+
+import json
+import tracemalloc
+
+import pytest
+
+from quorumlog.web.gateway import schemas
+from quorumlog.web.gateway.avro_json import AvroJson
+from quorumlog.web.gateway.failures import Rejected
+
+EMPTY = {"type": "record", "name": "E", "fields": [{"name": "a", "type": "null"}]}
+
+
+def codec(schema):
+    return AvroJson(json.dumps(schema), {})
+
+
+def array(items):
+    return {"type": "array", "items": items}
+
+
+@pytest.mark.parametrize(
+    ("branches", "number", "branch"),
+    [
+        (["null", "double", "long"], 2**53 + 1, "long"),
+        (["float", "double"], 1234567.891, "double"),
+        (["float", "long"], 2**24 + 1, "long"),
+        (["long", "float"], 1.5, "float"),
+    ],
+)
+def test_a_number_takes_the_branch_that_keeps_it(branches, number, branch):
+    assert codec(branches).decode(codec(branches).encode(b"%r" % number)) == {branch: number}
+
+
+def test_a_float_does_not_become_infinite():
+    assert codec("float").encode(b"3.4028235e38") == b"\xff\xff\x7f\x7f"
+    with pytest.raises(ValueError, match="is no float"):
+        codec("float").encode(b"1e39")
+
+
+def test_the_search_for_branches_has_a_limit():
+    inner = {"type": "record", "name": "B", "fields": [{"name": "n", "type": ["null", "A", "B"]}]}
+    nested = codec({"type": "record", "name": "A", "fields": [{"name": "n", "type": ["null", "A", inner]}]})
+    assert nested.encode(b'{"n":' * 40 + b"null" + b"}" * 40) == b"\2" * 39 + b"\0"
+    with pytest.raises(ValueError, match="too many branches"):
+        nested.encode(b'{"n":' * 40 + b"1" + b"}" * 40)
+
+
+@pytest.mark.parametrize(
+    "schema",
+    [
+        array("null"),
+        array(EMPTY),
+        array({"type": "fixed", "name": "F", "size": 0}),
+        {"type": "record", "name": "R", "fields": [{"name": "a", "type": EMPTY}, {"name": "b", "type": array("E")}]},
+    ],
+)
+def test_items_without_bytes_have_a_limit(schema):
+    assert codec(schema).decode(b"\4\0")
+    with pytest.raises(ValueError, match="too many parts"):
+        codec(schema).decode(b"\x80\x89\xfa\x01\0")
+
+
+def test_refused_schemas_are_not_kept(monkeypatch):
+    def refuse(*_):
+        raise Rejected(422, "no schema")
+
+    monkeypatch.setattr(schemas, "find_registry", refuse)
+    cache = schemas.Schemas(None)
+    tracemalloc.start()
+    try:
+        for number in range(10):
+            with pytest.raises(Rejected):
+                cache.registered("a-value", "AVRO", str(number) * 2**20)
+        assert tracemalloc.get_traced_memory()[0] < 5 * 2**20
+    finally:
+        tracemalloc.stop()
