@@ -43,7 +43,7 @@ def test_a_topic_that_is_created_again_takes_records(rest, cluster):
 @pytest.mark.process
 def test_a_caller_outlives_the_only_node_that_the_gateway_was_started_with(monkeypatch):
     with (
-        cluster_with({"SECURED": "SASL_PLAINTEXT"}) as cluster,
+        cluster_with({"SECURED": "SASL_PLAINTEXT"}, super_users="User:ann;User:ANONYMOUS") as cluster,
         Admin(cluster.bootstrap_servers) as admin,
         serving(Servers(cluster.bootstrap("SECURED").split(",")[0], Security("SASL_PLAINTEXT"))) as stranger,
     ):

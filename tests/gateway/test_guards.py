@@ -1,8 +1,10 @@
 """Who may use the gateway, and its limits."""
 
 import socket
+import ssl
 from dataclasses import replace
 
+import httpx2
 import pytest
 
 from quorumlog.admin import Admin, Security, Servers
@@ -12,6 +14,7 @@ from quorumlog.web.settings import Listening
 from tests.cluster.listeners import cluster_with
 from tests.cluster.raw import eventually
 from tests.gateway.client import Rest, serving
+from tests.node.certificates import Authority
 
 PASSWORD = "a long: pässword"
 
@@ -114,3 +117,34 @@ def test_each_caller_has_its_own_permissions_and_instances(monkeypatch):
             assert b"event: failure" in response.read()
         boss.get(f"{one}/records", fails=40101)
         eventually(lambda: stranger.gateway.check() or not getattr(admin.groups.find("g"), "members", ()))
+
+
+@pytest.mark.slow
+@pytest.mark.nightly
+@pytest.mark.process
+def test_tls_on_each_way_and_the_registry_gets_the_login_of_the_caller(tmp_path):
+    pair = (authority := Authority(tmp_path)).pair("node")
+    certificate, key = str(pair.certificate), str(pair.key)
+    settings = {"tls_certificate_file": certificate, "tls_key_file": key, "super_users": "User:boss;User:ANONYMOUS"}
+    with (
+        cluster_with({"SECURED": "SASL_SSL"}, nodes=1, **settings) as cluster,
+        Admin(cluster.bootstrap_servers) as admin,
+        serving(
+            Servers(cluster.bootstrap("SECURED"), Security("SASL_SSL", str(authority.file))),
+            certificate_file=certificate,
+            key_file=key,
+        ) as stranger,
+    ):
+        admin.topics.create("orders", partitions=1)
+        admin.acls.create([allowed("ann", "READ")])
+        for user in ("boss", "ann"):
+            admin.users.create(user, PASSWORD)
+        trust = ssl.create_default_context(cafile=authority.file)
+        boss, ann = (Rest(stranger.gateway, auth=(user, PASSWORD), verify=trust) for user in ("boss", "ann"))
+        ann.produce("orders", [1], "avro", value_schema='"long"', fails=40301)
+        assert httpx2.get(f"{cluster.schema_registry_url}/subjects", trust_env=False).json() == []
+        boss.produce("orders", [1], "avro", value_schema='"long"')
+        assert ann.values("orders", "avro") == [1]
+        one = boss.instance(form="avro")  # its URL must have https
+        boss.post(f"{one}/subscription", {"topics": ["orders"]})
+        assert boss.poll(one, 1)[0]["value"] == 1

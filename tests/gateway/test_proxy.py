@@ -97,6 +97,17 @@ def test_a_bad_request_stores_nothing(rest, topic, form, body, code):
     assert rest.get(f"/topics/{topic}/partitions/0/offsets")["end_offset"] == 0
 
 
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_files_as_windows_saves_them(rest, topic, encoding):
+    body = '{"records": [\r\n{"value": "£"}]}\r\n'.encode(encoding)
+    assert type_of("json") in rest.post(f"/topics/{topic}", body, fails=422)
+    rest.post(f"/topics/{topic}", body, headers={"Content-Type": type_of("json")})
+    rest.post(f"/topics/{topic}/records", '"£"\r\n'.encode(encoding))
+    assert rest.values(topic) == ["£", "£"]
+    as_event = {"Content-Type": "application/cloudevents+json"}
+    assert "byte order mark" in rest.post(f"/topics/{topic}/records", body, headers=as_event, fails=400)
+
+
 def test_an_unacceptable_response_stores_nothing(rest, topic):
     for accept in ("text/html", "application/json;q=0"):
         rest.post(f"/topics/{topic}", {"records": [{}]}, headers={"Accept": accept}, fails=406)
@@ -136,6 +147,7 @@ def test_avro_as_its_own_library_reads_it(rest, topic):
     for wrong, cause in [
         ({"id": 1.5}, "id: 1.5"),
         ({"id": 1, "price": 0.001}, "price"),
+        ({"id": 1, "price": "2.55"}, "quotation marks"),
         ({"id": 1, "nte": ""}, "nte"),
         ({}, "id"),
     ]:

@@ -8,6 +8,7 @@ A logical type is the type beneath it, so nothing is rounded. A decimal can also
 import io
 import json
 import math
+import re
 import sys
 from collections.abc import Mapping
 from decimal import Decimal
@@ -25,6 +26,7 @@ LARGEST = {"float": 3.4028235e38, "double": sys.float_info.max}
 ROUNDING = {"double": 1, "float": 2}
 STEPS_PER_BYTE = 20  # of a value: without the names of branches, each level of unions can double the work
 EXPONENT_MAX = 1_000
+AMOUNT = re.compile(r"-?[0-9]+\.[0-9]{2,}")  # as bytes, fewer than one in a million large decimals look like this
 SHOWN_MAX = 60
 
 
@@ -156,6 +158,8 @@ def _without_logical_types(text: str) -> str:
 
 
 def _bytes(text: str, schema: dict[str, Any]) -> bytes:
+    if "precision" in schema and AMOUNT.fullmatch(text):
+        raise ValueError(f"{_shown(text)} would be taken as the bytes of a decimal; write a number without quotation marks")
     made = text.encode("latin-1")
     if len(made) != schema.get("size", len(made)):
         raise ValueError(f"{_shown(text)} has {len(made)} bytes, not {schema['size']}")

@@ -1,5 +1,6 @@
 """CloudEvents 1.0, from the binding for HTTP to that for Kafka. The body, and so the mode, stays as it is."""
 
+import codecs
 import datetime
 import re
 from collections.abc import Mapping
@@ -36,6 +37,8 @@ def read_event(media_type: str, headers: Headers, body: bytes) -> tuple[bytes | 
 
 
 def _structured(body: bytes) -> dict[str, Any]:
+    if body.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):  # it would be stored, and stop consumers
+        raise Rejected(400, "the CloudEvent begins with a byte order mark; save it as UTF-8 without one")
     try:
         members = msgspec.json.decode(compact(body), type=dict[str, msgspec.Raw])
         if len(members) > ATTRIBUTES_MAX:

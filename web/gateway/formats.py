@@ -1,5 +1,6 @@
 """The formats in which keys and values appear in JSON. Numbers are never parsed, so they keep all their digits."""
 
+import codecs
 from typing import Any, Literal
 
 import msgspec
@@ -41,7 +42,7 @@ def shown(message: Message, form: Format, schemas: Schemas) -> Record:
         if content is None or form == "binary":
             return content
         try:
-            return msgspec.Raw(compact(content if form == "json" else schemas.decoded(content)))
+            return msgspec.Raw(compact(in_utf8(content) if form == "json" else schemas.decoded(content)))
         except ValueError as error:
             if name == "key" and isinstance(error, NoSchema):  # many topics have schemas only for values
                 return content
@@ -58,6 +59,13 @@ def shown(message: Message, form: Format, schemas: Schemas) -> Record:
 def size_of(message: Message) -> int:
     headers = sum(len(name) + len(value or b"") for name, value in headers_or_mark(message) or ())
     return RECORD_BYTES + len(message.key() or b"") + len(message) + headers
+
+
+def in_utf8(text: bytes) -> bytes:
+    """A file as Windows saves it, without its byte order mark. Raises ValueError."""
+    if text.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return text.decode("utf-16").encode()
+    return text.removeprefix(codecs.BOM_UTF8)
 
 
 def compact(text: bytes | bytearray) -> bytes:

@@ -1,6 +1,5 @@
 """What the routes share: media types, bodies, and their description in OpenAPI."""
 
-import codecs
 import re
 from collections.abc import Callable, Collection, Sequence
 from typing import Annotated, Any, TypeVar
@@ -11,7 +10,7 @@ from fastapi import Depends, Request, Response
 
 from quorumlog.web.gateway.callers import TOPIC_NAME, Caller, place_in
 from quorumlog.web.gateway.failures import Code, Failure, Rejected
-from quorumlog.web.gateway.formats import Format, compact
+from quorumlog.web.gateway.formats import Format, compact, in_utf8
 from quorumlog.web.gateway.producing import Target
 
 Body = TypeVar("Body")
@@ -75,16 +74,18 @@ def format_of(request: Request) -> Format:
 
 def body_of(request: Request, kind: type[Body], code: int = 422) -> Body:
     """No body is an empty object. Numbers and booleans may be written as texts."""
-    if body := request.state.body.removeprefix(codecs.BOM_UTF8):
+    if body := request.state.body:
         format_of(request)
     try:
-        text = compact(body or b"{}")
+        text = compact(in_utf8(body) or b"{}")
     except ValueError as error:
         raise Rejected(400, f"the body is not JSON in UTF-8: {error}") from None
     try:
         return msgspec.json.decode(b"{}" if text == b"null" else text, type=kind, strict=False)
     except msgspec.DecodeError as error:
-        raise Rejected(code, str(error)) from None
+        is_binary = re.search("`bytes|base64", str(error)) and "headers" not in str(error)
+        advice = f"; for keys and values in JSON, send the Content-Type {type_of('json')}" if is_binary else ""
+        raise Rejected(code, f"{error}{advice}") from None
 
 
 def accepted(request: Request, offered: Sequence[str] = GENERAL) -> str | None:
