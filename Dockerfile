@@ -18,7 +18,8 @@ extras = [project['optional-dependencies'][name] for name in sys.argv[1].replace
 print(*sum(extras, project['dependencies']), sep='\n')" "$EXTRAS" > requirements.txt \
     && pip --python /opt/quorumlog install --no-cache-dir --disable-pip-version-check --use-pep517 -c constraints.txt -r requirements.txt \
     && (cd /opt/quorumlog/lib/*/site-packages && strip uvloop/*.so fastavro/*.so obstore/*.so rocksdict/*.so \
-        yaml/*.so msgpack/*.so cryptography/hazmat/bindings/*.so) \
+        yaml/*.so msgpack/*.so cryptography/hazmat/bindings/*.so \
+        && find . -type d -name tests -prune -exec rm -r {} +) \
     && bash image-root.sh /opt/quorumlog /image \
     && install -d -o quorumlog -m 0700 /image/certs /image/var/lib/quorumlog
 COPY . .

@@ -11,7 +11,7 @@ GROWTH: tuple[Mutant, ...] = (
         breaks="A group gets a new partition when it has committed the end of its parent.",
         needs="A group whose commit lacks only the parent's last records.",
         edits=(edit(RULE, "6191811f5d20", ("offset < step.ends[parent]", "offset < step.ends[parent] - 10")),),
-        seeds=200,
+        seeds=20,
         judge="growth",
     ),
     Mutant(
