@@ -77,7 +77,11 @@ def create_tenant(
 @bootstrap_option
 @output_option
 def list_tenants(bootstrap_servers: Servers, output: str) -> None:
-    """List the tenants, and what they use."""
+    """List the tenants, and what they use.
+
+    \b
+    quorumlog tenants list
+    """
     found = admin_of(bootstrap_servers).tenants.all()
     rows = [_row(tenant) if output == "table" else asdict(tenant) for tenant in found]
     print_rows(rows, output, columns=("tenant", "prefix", "users", "topics", "partitions", "stored"))
@@ -88,7 +92,11 @@ def list_tenants(bootstrap_servers: Servers, output: str) -> None:
 @bootstrap_option
 @output_option
 def describe_tenant(name: str, bootstrap_servers: Servers, output: str) -> None:
-    """Show the users, the usage, the limits and the defaults of a tenant."""
+    """Show the users, the usage, the limits and the defaults of a tenant.
+
+    \b
+    quorumlog tenants describe shop
+    """
     tenant = admin_of(bootstrap_servers).tenants.describe(name)
     if output != "table":
         print_data(output, asdict(tenant))
@@ -130,7 +138,11 @@ def alter_tenant(name: str, as_written: bool, bootstrap_servers: Servers, **want
 @removal_options
 @bootstrap_option
 def delete_tenant(name: str, keep_topics: bool, dry_run: bool, yes: bool, bootstrap_servers: Servers) -> None:
-    """Delete a tenant. No record, offset, schema or user is deleted."""
+    """Delete a tenant. No record, offset, schema or user is deleted.
+
+    \b
+    quorumlog tenants delete shop --keep-topics
+    """
     client = admin_of(bootstrap_servers).tenants
     tenant = client.describe(name)
     if not keep_topics and (topics := client.topics(tenant)):

@@ -14,7 +14,7 @@ def subscribed():
         cluster.create_topic("orders")
         for name in ("billing", "shipping"):
             control.create(admin, control.Wish(name, "orders", control.Endpoint(f"https://{name}.test/<b>")))
-        stored.report_failure(admin, "billing", "status 410 <i>", disables=True)
+        stored.report_failure(admin, stored.read_subscription(admin, "billing"), "status 410 <i>", disables=True)
         yield cluster
 
 
