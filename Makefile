@@ -113,6 +113,7 @@ nightly: $(INSTALLED) ## what is too long for CI: fresh seeds, planted bugs, all
 	$(BIN)/python -m tests.tiering.on_kafka
 	CI=true $(BIN)/python -m tests.streams --engine all
 	CI=true $(MAKE) chaos MINUTES=10
+	CI=true $(MAKE) chaos MINUTES=3 TARGET=compose
 	$(BIN)/python -m tests.chaos.queue_soak
 	$(BIN)/python -m tests.gateway.push.soak
 	CI=true $(MAKE) million

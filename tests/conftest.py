@@ -12,7 +12,8 @@ settings.register_profile("quorumlog", deadline=None, suppress_health_check=[Hea
 settings.load_profile("quorumlog")
 
 # `make test-rest` runs these folders beside the others, which mostly wait for nodes and may need fixed ports or root.
-BESIDE = ("tests/metadata/", "tests/raft/", "tests/registry/", "tests/sim/", "tests/web/")
+# Both halves should take about the same time.
+BESIDE = tuple(f"tests/{name}/" for name in ("connect", "host", "lake", "metadata", "raft", "registry", "sim", "upgrade", "web"))
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -781,6 +781,7 @@ def test_the_demo_loses_nothing() -> None:
     assert not [process for process in psutil.process_iter(["cmdline"]) if "quorumlog-demo-" in str(process.info["cmdline"])]
 
 
+@pytest.mark.nightly
 @pytest.mark.realdata
 def test_the_demo_with_real_orders(tmp_path: Path) -> None:
     """The first lines of the real file, as a file of one's own; all of them go through tests/cluster/test_kill.py."""

@@ -9,6 +9,7 @@ from tools.bench.console import command
 
 
 @pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.process
 @pytest.mark.timeout(300)
 def test_a_quick_run_has_a_figure_for_each_goal():
