@@ -67,7 +67,9 @@ def test_a_deleted_key_stays_deleted_if_its_tombstone_was_never_saved(cluster, a
     for _ in range(3):
         write(cluster, "prices", [(b"other", b"3")])
         compact(admin)
-    assert b"gone" not in [one[3] for one in read(cluster, "prices")]
+    # Not `read`: its consumer would create __consumer_offsets, whose first back-up may come after the copy of the bucket.
+    assert b"gone" not in [one.key for one in cluster.records("prices")]
+    assert admin.topics.find("__consumer_offsets") is None
     cluster.heal()
     until(lambda: is_backed_up(admin, store, "prices"), "the second back-up")
     assert restored_prices(store) == {b"kept": b"2", b"other": b"3"}
