@@ -42,15 +42,17 @@ def compact(admin):
     admin.logs.wait_for_compaction("prices", admin.logs.compact("prices"))
 
 
-def copy_of(store):
+def copy_of(admin, store):
+    if admin.topics.find("__consumer_offsets"):  # a consumer creates it, and a restore needs its first back-up
+        until(lambda: is_backed_up(admin, store, "__consumer_offsets"), "the back-up of the groups")
     until(lambda: any(b"prices" in store.objects.get(key, b"") for key in keys_in(store, "metadata/")), "the metadata")
     old = MemoryObjects()
     old.objects = dict(store.objects)
     return old
 
 
-def restored_prices(store):
-    with Cluster(1, object_store=MemoryObjects(), restore_from=copy_of(store)) as cluster:
+def restored_prices(admin, store):
+    with Cluster(1, object_store=MemoryObjects(), restore_from=copy_of(admin, store)) as cluster:
         return {key: value for *_, key, value in read(cluster, "prices") if value is not None}
 
 
@@ -67,12 +69,10 @@ def test_a_deleted_key_stays_deleted_if_its_tombstone_was_never_saved(cluster, a
     for _ in range(3):
         write(cluster, "prices", [(b"other", b"3")])
         compact(admin)
-    # Not `read`: its consumer would create __consumer_offsets, whose first back-up may come after the copy of the bucket.
-    assert b"gone" not in [one.key for one in cluster.records("prices")]
-    assert admin.topics.find("__consumer_offsets") is None
+    assert b"gone" not in [one[3] for one in read(cluster, "prices")]
     cluster.heal()
     until(lambda: is_backed_up(admin, store, "prices"), "the second back-up")
-    assert restored_prices(store) == {b"kept": b"2", b"other": b"3"}
+    assert restored_prices(admin, store) == {b"kept": b"2", b"other": b"3"}
 
 
 @pytest.mark.slow
@@ -84,7 +84,7 @@ def test_back_ups_survive_lost_and_late_requests_and_new_leaders(cluster, admin,
         until(lambda: is_backed_up(admin, store, "prices"), "a back-up")
         if number % 2:
             cluster.move("prices", to=cluster.leader("prices") % 3 + 1)
-    assert restored_prices(store) == {b"%d" % key: b"%d" % min(key, 5) for key in range(9)}
+    assert restored_prices(admin, store) == {b"%d" % key: b"%d" % min(key, 5) for key in range(9)}
 
 
 def test_replaced_objects_and_deleted_topics_leave_the_bucket(cluster, admin, store):
@@ -107,7 +107,7 @@ def test_a_new_leader_keeps_the_old_back_up_until_it_knows_what_is_committed(clu
     cluster.create_topic("prices", configs=COMPACTED)
     write(cluster, "prices", [(b"key", b"1")])
     until(lambda: is_backed_up(admin, store, "prices"), "the back-up")
-    old, new, ends = copy_of(store), MemoryObjects(), []
+    old, new, ends = copy_of(admin, store), MemoryObjects(), []
     put = new.put
 
     async def noting(key, data, **options):
@@ -135,7 +135,7 @@ def test_a_piece_that_was_lost_is_written_again(cluster, admin, store):
     write(cluster, "prices", [(b"small", b"1")])
     until(lambda: any(len(data) > 300_000 for data in dict(store.objects).values()), "a new piece")
     until(lambda: is_backed_up(admin, store, "prices") and len(keys_in(store, "backups/")) == 2, "its list")
-    assert restored_prices(store) == {b"large": bytes(300_000), b"small": b"1"}
+    assert restored_prices(admin, store) == {b"large": bytes(300_000), b"small": b"1"}
 
 
 def test_a_topic_that_is_no_longer_compacted_has_no_back_up(cluster, admin, store):
@@ -152,7 +152,7 @@ def test_a_delayed_record_of_a_compacted_topic_is_delivered_after_a_restore(clus
     cluster.create_topic("prices", configs={**COMPACTED, "quorumlog.delay.enable": "true"})
     write(cluster, "prices", [(b"key", b"later")], headers={"deliver-after-ms": "3600000"})
     until(lambda: is_backed_up(admin, store, "prices"), "the back-up")
-    with Cluster(1, object_store=MemoryObjects(), restore_from=copy_of(store)) as restored:
+    with Cluster(1, object_store=MemoryObjects(), restore_from=copy_of(admin, store)) as restored:
         assert read(restored, "prices") == []
         restored.advance(3601)
         assert [one[4] for one in until(lambda: read(restored, "prices"), "the delivery")] == [b"later"]
