@@ -13,7 +13,7 @@ from quorumlog.wire.regex import compiled
 from ..features import FEATURE, MIRRORS
 from ..image import Image
 from ..internal_topics import SCHEMAS_TOPIC, is_internal
-from .setting import ConfigDescription, Setting, SettingSource, SettingType, selected, split_list, table_of
+from .setting import ConfigDescription, Setting, SettingSource, SettingType, describe_own, selected, split_list, table_of
 
 RUNNING, PAUSED, ENDED = "running", "paused", "ended"
 STATE, SERVERS, PASSWORD, KEY = "state", "bootstrap.servers", "sasl.password", "ssl.key.pem"
@@ -182,19 +182,7 @@ def _invalid(name: str, reason: str) -> ClusterError:
 def describe_mirror_config(image: Image, name: str, *, names: Iterable[str] | None = None) -> list[ConfigDescription]:
     """The entries of DescribeConfigs: none for a mirror that does not exist."""
     given = image.mirror_configs.get(name)
-    return [] if given is None else [_described(setting, given) for setting in selected(MIRROR_SETTINGS, names)]
-
-
-def _described(setting: Setting, given: Mapping[str, str]) -> ConfigDescription:
-    is_secret, is_given = setting.name in SECRETS, setting.name in given
-    return ConfigDescription(
-        name=setting.name,
-        value=None if is_secret else given.get(setting.name, setting.default),
-        source=SettingSource.ALL_BROKERS if is_given else SettingSource.DEFAULT,
-        is_default=not is_given,
-        read_only=False,
-        sensitive=is_secret,
-        synonyms=(),
-        type=setting.type,
-        documentation=setting.documentation,
-    )
+    if given is None:
+        return []
+    settings = selected(MIRROR_SETTINGS, names)
+    return [describe_own(one, given, SettingSource.ALL_BROKERS, is_hidden=one.name in SECRETS) for one in settings]

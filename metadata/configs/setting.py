@@ -242,3 +242,21 @@ def selected(table: Mapping[str, Setting], names: Iterable[str] | None) -> list[
     """The settings with these names in the table's order. Unknown names are skipped, as Kafka does."""
     wanted = None if names is None else set(names)
     return [setting for name, setting in table.items() if wanted is None or name in wanted]
+
+
+def describe_own(
+    setting: Setting, given: Mapping[str, str], source: SettingSource, *, is_hidden: bool = False
+) -> ConfigDescription:
+    """Of a resource that inherits nothing: a mirror, a subscription, a tenant. `source` is that of a given value."""
+    is_given = setting.name in given
+    return ConfigDescription(
+        name=setting.name,
+        value=None if is_hidden else given.get(setting.name, setting.default),
+        source=source if is_given else SettingSource.DEFAULT,
+        is_default=not is_given,
+        read_only=False,
+        sensitive=is_hidden,
+        synonyms=(),
+        type=setting.type,
+        documentation=setting.documentation,
+    )

@@ -15,7 +15,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from ..features import FEATURE, SUBSCRIPTIONS
 from ..image import Image
 from ..internal_topics import is_internal
-from .setting import ConfigDescription, Setting, SettingSource, SettingType, selected, table_of
+from .setting import ConfigDescription, Setting, SettingSource, SettingType, describe_own, selected, table_of
 from .tenant import tenants_of
 
 RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
@@ -138,19 +138,9 @@ def describe_subscription_config(
 ) -> list[ConfigDescription]:
     """The entries of DescribeConfigs: none for a subscription that does not exist."""
     given = image.subscription_configs.get(name)
-    return [] if given is None else [_described(one, given, shows_secrets) for one in selected(SUBSCRIPTION_SETTINGS, names)]
-
-
-def _described(setting: Setting, given: Mapping[str, str], shows_secrets: bool) -> ConfigDescription:
-    is_hidden, is_given = setting.name in SIGNING_SECRETS and not shows_secrets, setting.name in given
-    return ConfigDescription(
-        name=setting.name,
-        value=None if is_hidden else given.get(setting.name, setting.default),
-        source=SettingSource.GROUP if is_given else SettingSource.DEFAULT,
-        is_default=not is_given,
-        read_only=False,
-        sensitive=is_hidden,
-        synonyms=(),
-        type=setting.type,
-        documentation=setting.documentation,
-    )
+    if given is None:
+        return []
+    return [
+        describe_own(one, given, SettingSource.GROUP, is_hidden=one.name in SIGNING_SECRETS and not shows_secrets)
+        for one in selected(SUBSCRIPTION_SETTINGS, names)
+    ]

@@ -8,7 +8,7 @@ from immutables import Map
 
 from ..access.quotas import CONSUMER_BYTE_RATE, CONTROLLER_MUTATION_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE
 from ..image import Image
-from .setting import INT_MAX, LONG_MAX, ConfigDescription, Setting, SettingSource, SettingType, selected, table_of
+from .setting import INT_MAX, LONG_MAX, ConfigDescription, Setting, SettingSource, SettingType, describe_own, selected, table_of
 from .topic import TOPIC_SETTINGS
 
 PREFIX = "prefix"
@@ -122,18 +122,5 @@ def parse_tenant(name: str, given: Map[str, str]) -> Tenant:
 def describe_tenant_config(image: Image, name: str, *, names: Iterable[str] | None = None) -> list[ConfigDescription]:
     """The entries of DescribeConfigs: only the settings that it has, because none has a default."""
     given: Mapping[str, str] = image.access.tenants.get(name, {})
-    return [
-        ConfigDescription(
-            name=setting.name,
-            value=given[setting.name],
-            source=SettingSource.ALL_BROKERS,
-            is_default=False,
-            read_only=False,
-            sensitive=False,
-            synonyms=(),
-            type=setting.type,
-            documentation=setting.documentation,
-        )
-        for setting in selected(tenant_settings(sorted(given)), names)
-        if setting.name in given
-    ]
+    settings = selected(tenant_settings(sorted(given)), names)
+    return [describe_own(one, given, SettingSource.ALL_BROKERS) for one in settings if one.name in given]
