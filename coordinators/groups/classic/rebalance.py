@@ -115,9 +115,8 @@ class Rebalancer:
 
     def assign(self, group: ClassicGroup, assignments: dict[str, bytes], times: Times) -> None:
         """The leader has decided: log it, and answer the waiting members. Later requests are answered at once."""
-        record = GroupMetadata(
-            group.group_id, group.saved(times.wall_ms, self.withholding.permitted(group, assignments, times.now))
-        )
+        permitted = self.withholding.permitted(group, assignments, times.now)
+        record = GroupMetadata(group.group_id, group.saved(times.wall_ms, permitted))
         if not self.fits(record):
             self._interrupt_syncs(group, times, ErrorCode.unknown_server_error)
             self.prepare(group, times)

@@ -55,7 +55,8 @@ class TenantWorkload:
             numbers = {"partitions.max": self._plan.partitions_max, "stored.bytes.max": self._plan.stored_max}
             settings = {key: str(value) for key, value in (numbers | {"retention.ms.max": HOURS_MS[0]}).items()}
             defaults = {f"topic.{key}": value for key, value in STAMPED.items()}
-            while not await self._alter(tenant, {"prefix": prefix, f"user.{user}": "true", **settings, **defaults}):  # noqa: ASYNC110
+            wanted = {"prefix": prefix, f"user.{user}": "true", **settings, **defaults}
+            while not await self._alter(tenant, wanted):  # noqa: ASYNC110 - a request is repeated; no event is awaited
                 await asyncio.sleep(self._operator.backoff_s())
         loop = asyncio.get_running_loop()
         begun_at = loop.time()

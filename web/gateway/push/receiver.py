@@ -53,7 +53,7 @@ class CountingReader(asyncio.StreamReader):
 
     arrived = 0
 
-    def feed_data(self, data: bytes) -> None:  # type: ignore[override]
+    def feed_data(self, data: bytes) -> None:  # type: ignore[override]  # the stubs allow any iterable; transports pass bytes
         self.arrived += len(data)
         super().feed_data(data)
 
