@@ -24,6 +24,7 @@ from quorumlog.raft.identity import StorageIdentity, read_identity
 from quorumlog.raft.journal import holds_log
 from quorumlog.raft.quorum import Quorum
 from quorumlog.security.authorizer import Authorizer
+from quorumlog.security.client import Client
 from quorumlog.security.sasl.mechanisms import OAUTHBEARER
 from quorumlog.wire.ids import NodeId, Term
 
@@ -68,6 +69,7 @@ from .kafka.clients import Clients
 from .kafka.dispatch import Dispatcher
 from .kafka.fetch_sessions import FetchSessions
 from .kafka.large_requests import LargeRequests
+from .kafka.last_fetches import LastFetches
 from .kafka.listeners import KafkaListeners
 from .kafka.services import Services
 from .kafka.throttling import Throttling
@@ -161,7 +163,7 @@ class Node:
             config, image=lambda: self.cluster.image, wait_of_connection=self.throttling.wait_of_connection, now=host.clock.now
         )
         self.cluster.subscribe(self.clients.on_image)
-        self.clients.on_left, self.clients.holds_locks = self.feature(Shares).on_disconnected, self.feature(Shares).holds_locks
+        self.clients.on_left, self.clients.holds_locks = self._on_client_left, self.feature(Shares).holds_locks
         self._provider_keys = self._make_provider_keys() if OAUTHBEARER in config.sasl_mechanism_names else None
         self.services = self._make_services()
         self.cluster.subscribe(self.services.authorizer.on_image)
@@ -350,6 +352,7 @@ class Node:
             client_metrics=ClientMetrics(),
             producer_ids=producer_ids,
             fetch_sessions=FetchSessions(self.replicas.reads, host.rng.randint, sessions_max=config.fetch_sessions_max),
+            last_fetches=LastFetches(self.replicas.reads),
             groups=self._groups,
             transactions=transactions,
             markers=markers,
@@ -506,6 +509,10 @@ class Node:
 
     def _is_fresh(self) -> bool:
         return self.session.is_fresh
+
+    def _on_client_left(self, client: Client) -> None:
+        self.feature(Shares).on_disconnected(client)
+        self.services.last_fetches.forget(client)
 
     def _features_in(self, state: PartitionState) -> list[str] | None:
         """The features that have data in a partition; None if this node does not lead it."""

@@ -6,7 +6,7 @@ v15: replica state in a tag (KIP-903)    v16: endpoints of new leaders (KIP-951)
 """
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
@@ -27,6 +27,7 @@ REPLICA_STATE_FROM = 15
 ENDPOINTS_FROM = 16
 DIRECTORY_IDS_FROM = 17
 HIGH_WATERMARK_FROM = 18
+INITIAL_EPOCH, FINAL_EPOCH = 0, -1  # of a request that begins a session, and of one without a session
 
 LIMITS = struct.Struct(">iiib")
 SESSION = struct.Struct(">ii")
@@ -84,7 +85,7 @@ class FetchRequest:
     """0 read_uncommitted, 1 read_committed."""
     session_id: int
     session_epoch: int
-    topics: tuple[FetchTopic, ...]
+    topics: Iterable[FetchTopic]
     forgotten_topics: tuple[ForgottenTopic, ...]
     rack_id: str
     cluster_id: str | None
@@ -133,6 +134,8 @@ class FetchedTopic:
     name: str | None
     topic_id: UUID
     partitions: tuple[FetchedPartition, ...]
+    encoded: Sequence[bytes] = ()
+    """Further partitions, from `encode_fetched_partition`."""
 
 
 @dataclass(slots=True)
@@ -143,9 +146,16 @@ class FetchResponse:
     session_id: int = 0
     node_endpoints: tuple[NodeEndpoint, ...] = ()
     """Where the leaders are that the partitions name."""
+    encoded: Sequence[bytes] = ()
+    """Further topics, from `encode_fetched_topic`."""
 
 
-def decode_fetch(version: int, frame: Buffer, position: int = 0, *, items_max: int = ITEMS_MAX) -> FetchRequest:
+ReadTopics = Callable[[Cursor, int], Iterable[FetchTopic]]
+
+
+def decode_fetch(
+    version: int, frame: Buffer, position: int = 0, *, items_max: int = ITEMS_MAX, read_without_session: ReadTopics | None = None
+) -> FetchRequest:
     """The request whose body begins at `position`; what follows it is ignored, as Kafka does.
 
     Raises DecodeError, and TooManyItems if it names more than `items_max` topics and partitions together.
@@ -153,7 +163,7 @@ def decode_fetch(version: int, frame: Buffer, position: int = 0, *, items_max: i
     assert version in VERSIONS, version
     cursor = Cursor(frame, position, items_max=items_max)
     try:
-        request = _request(cursor, version)
+        request = _request(cursor, version, read_without_session or read_topics)
     except DecodeError as error:
         raise type(error)(f"fetch v{version} request: {error}") from None
     return request
@@ -167,12 +177,24 @@ def encode_fetch_response(version: int, response: FetchResponse) -> list[Buffer]
     return writer.finished()
 
 
-def _request(cursor: Cursor, version: int) -> FetchRequest:
+def encode_fetched_topic(version: int, topic: FetchedTopic) -> bytes:
+    writer = _ResponseWriter(version)
+    writer.topic(topic)
+    return b"".join(writer.finished())
+
+
+def encode_fetched_partition(version: int, fetched: FetchedPartition) -> bytes:
+    writer = _ResponseWriter(version)
+    writer.partition(fetched)
+    return b"".join(writer.finished())
+
+
+def _request(cursor: Cursor, version: int, read_without_session: ReadTopics) -> FetchRequest:
     flexible = version >= FLEXIBLE_FROM
     replica_id = -1 if version >= REPLICA_STATE_FROM else cursor.int32("replica_id")
     max_wait_ms, min_bytes, max_bytes, isolation_level = cursor.unpack(LIMITS, "max_wait_ms to isolation_level")
-    session_id, session_epoch = cursor.unpack(SESSION, "session") if version >= SESSIONS_FROM else (0, -1)
-    topics = _topics(cursor, version)
+    session_id, session_epoch = cursor.unpack(SESSION, "session") if version >= SESSIONS_FROM else (0, FINAL_EPOCH)
+    topics = (read_without_session if session_epoch == FINAL_EPOCH else read_topics)(cursor, version)
     forgotten_topics = _forgotten_topics(cursor, version) if version >= SESSIONS_FROM else ()
     rack_id = cursor.required_text(flexible=flexible, name="rack_id") if version >= 11 else ""
     tags = _request_tags(cursor, version) if flexible else {}
@@ -206,29 +228,36 @@ def _request_tags(cursor: Cursor, version: int) -> dict[str, Any]:
     return found
 
 
-def _topics(cursor: Cursor, version: int) -> tuple[FetchTopic, ...]:
+def read_topics(cursor: Cursor, version: int) -> tuple[FetchTopic, ...]:
     flexible = version >= FLEXIBLE_FROM
     topics_count = cursor.count(flexible=flexible, item_bytes_min=3 if flexible else 6, name="topics")
-    return tuple([_topic(cursor, version) for _ in range(topics_count)])
+    return tuple([read_topic(cursor, version) for _ in range(topics_count)])
 
 
-def _topic(cursor: Cursor, version: int) -> FetchTopic:
+def read_topic(cursor: Cursor, version: int) -> FetchTopic:
     flexible = version >= FLEXIBLE_FROM
-    name, topic_id = _topic_key(cursor, version)
+    name, topic_id = read_topic_key(cursor, version)
     partitions_count = cursor.count(flexible=flexible, item_bytes_min=16, name="partitions")
-    partitions = tuple([_partition(cursor, version) for _ in range(partitions_count)])
+    partitions = tuple([read_partition(cursor, version) for _ in range(partitions_count)])
     if flexible:
         cursor.skip_tags()
     return FetchTopic(name, topic_id, partitions)
 
 
-def _topic_key(cursor: Cursor, version: int) -> tuple[str | None, UUID]:
+def read_topic_key(cursor: Cursor, version: int) -> tuple[str | None, UUID]:
     if version >= TOPIC_IDS_FROM:
         return None, cursor.uuid("topic_id")
     return cursor.required_text(flexible=version >= FLEXIBLE_FROM, name="topic name"), NO_TOPIC_ID
 
 
-def _partition(cursor: Cursor, version: int) -> FetchPartition:
+def partition_size(version: int) -> int:
+    """The bytes of a requested partition that has no tagged fields."""
+    if version >= FLEXIBLE_FROM:
+        return PARTITION_V12.size + 1
+    return (PARTITION_V9 if version >= 9 else PARTITION_V5 if version >= 5 else PARTITION_V4).size
+
+
+def read_partition(cursor: Cursor, version: int) -> FetchPartition:
     name = "partition to partition_max_bytes"
     if version >= FLEXIBLE_FROM:
         partition, epoch, offset, last_epoch, start, max_bytes = cursor.unpack(PARTITION_V12, name)
@@ -262,7 +291,7 @@ def _forgotten_topics(cursor: Cursor, version: int) -> tuple[ForgottenTopic, ...
 
 def _forgotten_topic(cursor: Cursor, version: int) -> ForgottenTopic:
     flexible = version >= FLEXIBLE_FROM
-    name, topic_id = _topic_key(cursor, version)
+    name, topic_id = read_topic_key(cursor, version)
     partitions = cursor.int32s(flexible=flexible, name="forgotten partitions")
     if flexible:
         cursor.skip_tags()
@@ -287,27 +316,29 @@ class _ResponseWriter:
             self._pieces.append(START_V7.pack(response.throttle_time_ms, response.error_code, response.session_id))
         else:
             self._pieces.append(INT32.pack(response.throttle_time_ms))
-        self._pieces.append(count(len(response.topics), flexible=self._flexible))
+        self._pieces.append(count(len(response.topics) + len(response.encoded), flexible=self._flexible))
         for topic in response.topics:
-            self._topic(topic)
+            self.topic(topic)
+        self._pieces += response.encoded
         if self._flexible:
             has_endpoints = self._version >= ENDPOINTS_FROM and response.node_endpoints
             endpoints = [(0, encoded_endpoints(response.node_endpoints))] if has_endpoints else []
             self._pieces.append(tagged_fields(endpoints))
 
-    def _topic(self, topic: FetchedTopic) -> None:
+    def topic(self, topic: FetchedTopic) -> None:
         if self._version >= TOPIC_IDS_FROM:
             self._pieces.append(topic.topic_id.bytes)
         else:
             assert topic.name is not None, topic
             self._pieces.append(text(topic.name, flexible=self._flexible))
-        self._pieces.append(count(len(topic.partitions), flexible=self._flexible))
+        self._pieces.append(count(len(topic.partitions) + len(topic.encoded), flexible=self._flexible))
         for partition in topic.partitions:
-            self._partition(partition)
+            self.partition(partition)
+        self._pieces += topic.encoded
         if self._flexible:
             self._pieces.append(NO_TAGS)
 
-    def _partition(self, fetched: FetchedPartition) -> None:
+    def partition(self, fetched: FetchedPartition) -> None:
         start = (fetched.partition, fetched.error_code, fetched.high_watermark, fetched.last_stable_offset)
         if self._version >= 5:
             self._pieces.append(FETCHED_V5.pack(*start, fetched.log_start_offset))
@@ -331,7 +362,7 @@ class _ResponseWriter:
                 self._pieces.append(NO_TAGS)
 
     def _records(self, records: Sequence[Buffer]) -> None:
-        self._pieces.append(count(sum(len(buffer) for buffer in records), flexible=self._flexible))
+        self._pieces.append(count(sum(map(len, records)), flexible=self._flexible))
         if records:
             self._flush()
             self._buffers += records

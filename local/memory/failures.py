@@ -7,11 +7,10 @@ from typing import Any
 from quorumlog.metadata.image import Image
 from quorumlog.node.kafka.api import AnyApi, Call
 from quorumlog.node.kafka.authorization import joined
-from quorumlog.node.kafka.fetch_sessions import FINAL_EPOCH
 from quorumlog.node.kafka.refusals import refusal, refusal_of_items
 from quorumlog.node.kafka.services import Services
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.fetch import FetchedPartition, FetchedTopic, FetchRequest, FetchResponse
+from quorumlog.wire.fetch import FINAL_EPOCH, FetchedPartition, FetchedTopic, FetchRequest, FetchResponse
 from quorumlog.wire.ids import NO_TOPIC_ID
 from quorumlog.wire.produce import ProducedPartition, ProducedTopic, ProduceRequest, ProduceResponse
 

@@ -14,12 +14,11 @@ from typing import Any, TypeVar, assert_never
 from quorumlog.host.sleep import sleep
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.node.kafka.api import AnyApi, Call
-from quorumlog.node.kafka.fetch_sessions import FINAL_EPOCH, INITIAL_EPOCH
 from quorumlog.node.kafka.services import Services
 from quorumlog.security.client import Client
 from quorumlog.wire.catalogue import FETCH
 from quorumlog.wire.errors import ErrorCode
-from quorumlog.wire.fetch import FetchResponse
+from quorumlog.wire.fetch import FINAL_EPOCH, INITIAL_EPOCH, FetchResponse
 
 from ..layout import LocalClusterError
 from .failures import BY_TOPIC, concerns, failed, handled

@@ -8,7 +8,8 @@ ones, so that they do not delay the other partitions of the request.
 If the batches of a partition have no record for a consumer, it gets a placeholder instead (`wire/records/placeholders.py`).
 With `read_committed`, it gets a filler for each emptied marker (`wire/records/emptied_markers.py`).
 
-A request with a session (KIP-227) reads only those of its partitions that may have changed, and returns only changes.
+A request with a session (KIP-227) reads only those of its partitions that may have changed, and returns only changes. A request
+without one also reads only those, and repeats the last answers for the others (`node/kafka/last_fetches.py`).
 """
 
 import asyncio
@@ -27,6 +28,8 @@ from quorumlog.wire.batches import Buffer
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.fetch import (
+    FINAL_EPOCH,
+    INITIAL_EPOCH,
     TOPIC_IDS_FROM,
     VERSIONS,
     AbortedTransaction,
@@ -35,19 +38,21 @@ from quorumlog.wire.fetch import (
     FetchedTopic,
     FetchRequest,
     FetchResponse,
-    decode_fetch,
     encode_fetch_response,
 )
 from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.packed_fetch import PackedTopics, decode_packed_fetch
 from quorumlog.wire.records.emptied_markers import without_emptied_markers
 from quorumlog.wire.records.placeholders import Placeholders
 
 from ..features.mirror.source import CLIENT_ID_PREFIX as MIRROR
 from ..kafka.api import Api, Call
-from ..kafka.fetch_sessions import FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION, FetchSession, ReadSummary, WantedPartition, wanted_in
+from ..kafka.fetch_sessions import NO_SESSION, FetchSession, ReadSummary, wanted_in
 from ..kafka.large_requests import STRUCTS_AT_ONCE_MAX
+from ..kafka.last_fetches import LastFetch
 from ..kafka.permissions import READ, TOPIC, Permission
 from ..kafka.services import RecordServices
+from ..kafka.watched import WantedPartition, WatchedPartitions
 from ..replication.cold_reads import WAIT_MAX_S as COLD_WAIT_MAX_S
 from ..tasks import wait_at_most
 from .shared.closest_replica import ClosestReplica
@@ -135,9 +140,19 @@ def _begin(services: RecordServices, call: Call[FetchRequest]) -> "Fetch":
     sessions = services.fetch_sessions
     if request.session_epoch in (INITIAL_EPOCH, FINAL_EPOCH):
         sessions.close(request.session_id)  # the client ends the session, or begins a new one
-        return Fetch(services, call)
+        last = _last_fetch(services, call)
+        return Fetch(services, call) if last is None else RepeatedFetch(services, call, last)
     session = sessions.step(request, uses_topic_ids=call.version >= TOPIC_IDS_FROM, now=services.clock.now())
     return Fetch(services, call) if session is None else SessionFetch(services, call, session)
+
+
+def _last_fetch(services: RecordServices, call: Call[FetchRequest]) -> LastFetch | None:
+    request = call.message
+    if not isinstance(request.topics, PackedTopics) or not request.topics.runs:
+        return None
+    return services.last_fetches.step(
+        call.client, request.topics, (request.isolation_level, request.rack_id, call.client.principal)
+    )
 
 
 def _gets_placeholders(call: Call[FetchRequest]) -> bool:
@@ -151,7 +166,7 @@ def _is_of_mirror(call: Call[FetchRequest]) -> bool:
 
 
 class Fetch:
-    """Lives while one request without a session is handled."""
+    """Lives while one request is handled, and reads all of its partitions."""
 
     def __init__(self, services: RecordServices, call: Call[FetchRequest]) -> None:
         self._services = services
@@ -407,25 +422,69 @@ class Fetch:
         return tuple([AbortedTransaction(one.producer_id, one.first_offset) for one in aborted])
 
 
-class SessionFetch(Fetch):
-    """Lives while one request of a session is handled."""
+class WatchingFetch(Fetch):
+    """A request whose partitions are known from earlier ones, and report their changes."""
 
-    def __init__(self, services: RecordServices, call: Call[FetchRequest], session: FetchSession) -> None:
+    def __init__(self, services: RecordServices, call: Call[FetchRequest], watched: WatchedPartitions) -> None:
         super().__init__(services, call)
-        self._session = session
-        self._epoch = session.epoch
-        if services.authorizer.is_enforced:
-            session.on_acls(services.authorizer.image().access)
+        self._watched = watched
 
     def _begin(self) -> tuple[bool, Sequence[WantedPartition]]:
         return False, ()
+
+    def _new_attempt(self) -> Attempt:
+        if (authorizer := self._services.authorizer).is_enforced:
+            self._watched.on_acls(authorizer.image().access)
+        return Attempt(self._room())
+
+    def _subscribe(self, progress: asyncio.Event) -> None:
+        self._watched.subscribe(progress.set)
+
+    def _unsubscribe(self, progress: asyncio.Event) -> None:
+        self._watched.unsubscribe(progress.set)
+
+
+class RepeatedFetch(WatchingFetch):
+    """Lives while one request without a session is handled that its connection remembers."""
+
+    def __init__(self, services: RecordServices, call: Call[FetchRequest], last: LastFetch) -> None:
+        super().__init__(services, call, last)
+        self._last = last
+
+    def is_enough(self, attempt: Attempt) -> bool:
+        return attempt.is_urgent or attempt.size >= self._enough
+
+    def attempt(self) -> Attempt:
+        """Read the partitions that may have changed, and keep the answers of those that are idle."""
+        attempt, last = self._new_attempt(), self._last
+        for item in last.changed:
+            read = self._read(attempt, item)
+            last.watch(item, read.tp)
+            if read.result is None or item.wanted.fetch_offset < self._end_of(read.result) or read.is_urgent:
+                last.forget_answer(item)
+            else:
+                last.keep_answer(item, self._fetched(attempt.reads.pop()))
+        return attempt
+
+    def answer(self, attempt: Attempt) -> FetchResponse:
+        self._count_bytes(attempt.reads)
+        return self._last.complete(self._response(attempt.reads, NO_SESSION))
+
+
+class SessionFetch(WatchingFetch):
+    """Lives while one request of a session is handled."""
+
+    def __init__(self, services: RecordServices, call: Call[FetchRequest], session: FetchSession) -> None:
+        super().__init__(services, call, session)
+        self._session = session
+        self._epoch = session.epoch
 
     def is_enough(self, attempt: Attempt) -> bool:
         return attempt.is_urgent or attempt.size >= self._enough or self._session.refusal(self._epoch) is not None
 
     def attempt(self) -> Attempt:
         """Read the partitions that may have changed, and keep the results that did."""
-        attempt = Attempt(self._room())
+        attempt = self._new_attempt()
         for item in self._session.changed:
             if attempt.size and attempt.room <= 0:
                 break  # the others come first the next time
@@ -446,18 +505,12 @@ class SessionFetch(Fetch):
         self._count_bytes(attempt.reads)
         return self._response(attempt.reads, self._session.id)
 
-    def _subscribe(self, progress: asyncio.Event) -> None:
-        self._session.subscribe(progress.set)
-
-    def _unsubscribe(self, progress: asyncio.Event) -> None:
-        self._session.unsubscribe(progress.set)
-
 
 API = Api(
     key=ApiKey.FETCH,
     versions=VERSIONS,
     handle=handle_fetch,
     permissions=(Permission(READ, TOPIC, "topics.name", by_handler=True),),
-    decode=decode_fetch,
+    decode=decode_packed_fetch,
     encode=encode_fetch_response,
 )

@@ -1,52 +1,21 @@
 """Fetch sessions (KIP-227): the node keeps what a consumer fetches. Each request names only what has changed, and so does each
 response.
-
-A session also knows which of its partitions may have changed, because they wake it when more can be read. A fetch reads only
-those partitions. So a consumer of a thousand partitions costs only as much as its busy ones.
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
 from typing import NamedTuple
-from uuid import UUID
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.fetch import FetchPartition, FetchRequest, FetchTopic
-from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.fetch import INITIAL_EPOCH, FetchRequest, FetchTopic
 
 from ..replication.waits import ReadWaits
+from .watched import UNSENT, Offsets, WantedPartition, WatchedPartitions
 
 NO_SESSION = 0
-INITIAL_EPOCH, FINAL_EPOCH = 0, -1
 EPOCH_MAX = ID_MAX = 2**31 - 1
 SESSIONS_MAX = 1_000
 PARTITIONS_MAX = 200_000  # of all sessions together, at about 500 bytes each
 EVICTION_S = 120.0  # a session that was used or created within this time is not replaced by another one
-
-Offsets = tuple[int, int, int]  # high watermark, last stable offset, log start
-UNSENT: Offsets = (-1, -1, -1)
-Key = tuple[str | None, UUID, int]
-
-
-@dataclass(slots=True, eq=False)
-class WantedPartition:
-    """One partition that a consumer fetches, in one request or during a session."""
-
-    topic: str | None  # None if the request names the topic by its id
-    topic_id: UUID
-    wanted: FetchPartition
-    sent: Offsets = UNSENT
-    watched: TopicPartition | None = None  # an id gets its name when the topic is known here
-    session: "FetchSession | None" = None
-
-    @property
-    def key(self) -> Key:
-        return self.topic, self.topic_id, self.wanted.partition
-
-    def wake(self) -> None:
-        """The partition may have changed: more to read, another log start, another role. It may be called too often."""
-        if self.session is not None:
-            self.session.on_change(self)
 
 
 class ReadSummary(NamedTuple):
@@ -58,24 +27,16 @@ class ReadSummary(NamedTuple):
     is_urgent: bool = False  # an error, a divergence, another replica to read from: sent each time as long as it applies
 
 
-class FetchSession:
+class FetchSession(WatchedPartitions):
     """Lives from the first full fetch until the client ends it or another session needs its place."""
 
     def __init__(self, session_id: int, *, uses_topic_ids: bool, watches: ReadWaits, now: float) -> None:
+        super().__init__(watches)
         self.id = session_id
         self.epoch = INITIAL_EPOCH + 1  # expected in the next request
         self.uses_topic_ids = uses_topic_ids
         self.created_at = self.used_at = now
-        self.is_open = True
-        self._on_change: Callable[[], None] | None = None  # the request that waits
-        self._watches = watches
         self._isolation_level = -1
-        self._acls: object = None  # those by which the client was last permitted to read
-        self._partitions: dict[Key, WantedPartition] = {}
-        self._changed: dict[WantedPartition, None] = {}  # those that may have changed, in the order in which they get room
-
-    def __len__(self) -> int:
-        return len(self._partitions)
 
     @property
     def changed(self) -> tuple[WantedPartition, ...]:
@@ -88,7 +49,7 @@ class FetchSession:
             self._put(item)
         for topic in request.forgotten_topics:
             for partition in topic.partitions:
-                self._forget((topic.name, topic.topic_id, partition))
+                self._forget((topic.name, topic.topic_id.int, partition))
         if request.isolation_level != self._isolation_level:
             self._isolation_level = request.isolation_level
             self._changed.update(dict.fromkeys(self._partitions.values()))  # their end is another one now
@@ -98,41 +59,6 @@ class FetchSession:
         self._isolation_level = isolation_level
         for item in partitions:
             self._put(item)
-
-    def _put(self, item: WantedPartition) -> None:
-        """Add a partition, or update one that is in the session."""
-        known = self._partitions.get(item.key)
-        if known is None:
-            item.session = self
-            self._partitions[item.key] = known = item
-        known.wanted = item.wanted
-        self._changed[known] = None
-
-    def watch(self, item: WantedPartition, tp: TopicPartition) -> None:
-        """Subscribe to the partition by its name, in the same turn in which it is read, so that no change is missed."""
-        if item.watched != tp and self.is_open and item.session is self:
-            self._unwatch(item)
-            self._watches.add((tp,), item.wake)
-            item.watched = tp
-
-    def on_change(self, item: WantedPartition) -> None:
-        """The partition may have changed."""
-        self._changed[item] = None
-        self._call()
-
-    def on_acls(self, acls: object) -> None:
-        """If they have changed, read each partition again: the client may have lost the permission for one."""
-        if acls is not self._acls:
-            self._acls = acls
-            self._changed.update(dict.fromkeys(self._partitions.values()))
-
-    def subscribe(self, callback: Callable[[], None]) -> None:
-        """Call this when a partition may have changed. A session has one request at a time: an earlier one is woken."""
-        self._on_change = callback
-
-    def unsubscribe(self, callback: Callable[[], None]) -> None:
-        if self._on_change == callback:
-            self._on_change = None
 
     def refusal(self, epoch: int) -> ClusterError | None:
         """The reason why a request of this session epoch gets no more data; None if it may go on."""
@@ -163,33 +89,11 @@ class FetchSession:
         elif summary.is_at_end:
             del self._changed[item]
 
-    def close(self) -> None:
-        self.is_open = False
-        for item in self._partitions.values():
-            self._unwatch(item)
-        self._call()
-
     def advance(self, now: float) -> None:
-        """A request was accepted; the next one has another epoch."""
+        """A request was accepted; the next one has another epoch. An earlier one that still waits is woken."""
         self.epoch = self.epoch % EPOCH_MAX + 1
         self.used_at = now
         self._call()
-
-    def _call(self) -> None:
-        if self._on_change is not None:
-            self._on_change()
-
-    def _forget(self, key: Key) -> None:
-        item = self._partitions.pop(key, None)
-        if item is not None:
-            item.session = None
-            self._changed.pop(item, None)
-            self._unwatch(item)
-
-    def _unwatch(self, item: WantedPartition) -> None:
-        if item.watched is not None:
-            self._watches.remove((item.watched,), item.wake)
-            item.watched = None
 
 
 class FetchSessions:

@@ -33,6 +33,7 @@ from .authentication import Authenticator
 from .client_metrics import ClientMetrics
 from .fetch_sessions import FetchSessions
 from .large_requests import LargeRequests
+from .last_fetches import LastFetches
 from .throttling import Throttling
 
 
@@ -65,6 +66,7 @@ class RecordServices(Basics):
     delays: Delays
     verifier: Verifier
     fetch_sessions: FetchSessions
+    last_fetches: LastFetches
     cold_reads: ColdReads
     controller: ControllerClient
     answer_room: Callable[[], int]  # bytes that a response may have now, so that all fit into memory

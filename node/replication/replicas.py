@@ -189,6 +189,7 @@ class Replicas:
         assert self.image is not None
         if self.image.remotes or partition.tier.recorded is not None:
             partition.apply_remote(self.image.remote(state.topic_id, state.partition))
+            self.reads.wake(partition.tp)  # its log start may have moved
         old_mirror = partition.mirror
         partition.apply_mirror(self.image.mirror_of(*partition.tp))
         partition.apply_state(state, self._clock.now())

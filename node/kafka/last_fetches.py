@@ -1,0 +1,115 @@
+"""Remembers the last Fetch request of each connection that has no fetch session, with the encoded answers of its idle partitions.
+
+A client such as librdkafka names all its partitions in each request, and gets all of them in each response. The node compares the
+bytes of a request with those of the previous one. It decodes, reads and encodes only the partitions whose bytes differ, or that
+have changed in the meantime.
+"""
+
+from collections.abc import Hashable
+from itertools import chain, filterfalse
+
+from quorumlog.security.client import Client
+from quorumlog.wire.fetch import FetchedPartition, FetchedTopic, FetchResponse, encode_fetched_partition, encode_fetched_topic
+from quorumlog.wire.packed_fetch import PackedPartition, PackedTopics
+
+from ..replication.waits import ReadWaits
+from .watched import WantedPartition, WatchedPartitions
+
+PARTITIONS_MAX = 20_000  # of all connections together, at about 1 kB each
+
+TopicKey = tuple[str | None, int]
+
+
+class LastFetch(WatchedPartitions):
+    """Lives until its connection ends, or sends a request with other `terms`: all else on which the answers depend."""
+
+    def __init__(self, version: int, terms: Hashable, watches: ReadWaits) -> None:
+        super().__init__(watches)
+        self.version, self.terms = version, terms
+        self._order: list[bytes] = []  # the runs of the last request
+        self._runs: dict[bytes, dict[PackedPartition, WantedPartition]] = {}
+        self._answers: dict[TopicKey, dict[int, bytes]] = {}  # of idle partitions
+        self._idle_topics: dict[TopicKey, bytes] = {}
+        self._other_topics: dict[TopicKey, WantedPartition] = {}  # each with one of its partitions
+
+    @property
+    def changed(self) -> list[WantedPartition]:
+        """The partitions to read, in the order of the request. The client rotates it, so that each one gets room in turn."""
+        if len(self._changed) < 2:
+            return list(self._changed)
+        requested = chain.from_iterable(map(dict.values, map(self._runs.__getitem__, self._order)))
+        return list(filter(self._changed.__contains__, requested))
+
+    def update(self, topics: PackedTopics) -> None:
+        """Apply the differences between the last request and this one."""
+        runs, self._order = self._runs, topics.runs
+        before: dict[PackedPartition, WantedPartition] = {}
+        for run in list(filterfalse(set(topics.runs).__contains__, runs)):
+            before |= runs.pop(run)
+        named: set[WantedPartition] = set()
+        for run in filterfalse(runs.__contains__, topics.runs):
+            runs[run] = {
+                packed: before.pop(packed, None) or self._put(WantedPartition(*topics.unpack(packed)))
+                for packed in topics.partitions_in(run)
+            }
+            named.update(runs[run].values())
+        for item in filterfalse(named.__contains__, before.values()):
+            self.forget_answer(item)
+            self._forget(item.key)
+
+    def keep_answer(self, item: WantedPartition, answer: FetchedPartition) -> None:
+        """Nothing can be read from the partition. It gets this answer until it wakes, or the client requests something else."""
+        self._answers_to_change(item)[answer.partition] = encode_fetched_partition(self.version, answer)
+        del self._changed[item]
+
+    def forget_answer(self, item: WantedPartition) -> None:
+        self._answers_to_change(item).pop(item.wanted.partition, None)
+
+    def complete(self, response: FetchResponse) -> FetchResponse:
+        """Add the kept answers to a response that has all other partitions."""
+        idle, self._other_topics = self._other_topics, {}
+        for topic in response.topics:
+            key = topic.name, topic.topic_id.int
+            topic.encoded = list(self._answers[key].values())
+            self._other_topics[key] = idle.pop(key)
+        for key, item in idle.items():
+            if answers := list(self._answers[key].values()):
+                self._idle_topics[key] = encode_fetched_topic(self.version, FetchedTopic(item.topic, item.topic_id, (), answers))
+            else:
+                del self._answers[key]
+        response.encoded = list(self._idle_topics.values())
+        return response
+
+    def _answers_to_change(self, item: WantedPartition) -> dict[int, bytes]:
+        key = item.topic, item.topic_id.int
+        self._idle_topics.pop(key, None)
+        self._other_topics[key] = item
+        return self._answers.setdefault(key, {})
+
+
+class LastFetches:
+    """Owned by the node. If there is no room for the partitions of a request, all of them are read."""
+
+    def __init__(self, watches: ReadWaits, *, partitions_max: int = PARTITIONS_MAX) -> None:
+        self._watches = watches
+        self._room = partitions_max
+        self._of: dict[Client, LastFetch] = {}
+
+    def step(self, client: Client, topics: PackedTopics, terms: Hashable) -> LastFetch | None:
+        """The connection's last fetch, updated by this request. None if the request cannot be remembered."""
+        last = self._of.get(client)
+        if last is None or last.version != topics.version or last.terms != terms:
+            self.forget(client)
+            last = self._of[client] = LastFetch(topics.version, terms, self._watches)
+        if topics.partition_count <= (room := self._room + len(last)):
+            last.update(topics)
+            self._room = room - len(last)
+            if len(last) == topics.partition_count:  # otherwise the request names a partition twice
+                return last
+        self.forget(client)
+        return None
+
+    def forget(self, client: Client) -> None:
+        if (last := self._of.pop(client, None)) is not None:
+            self._room += len(last)
+            last.close()

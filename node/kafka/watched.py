@@ -1,0 +1,108 @@
+"""The partitions that one consumer fetches again and again, and which of them may have changed since they were last read.
+
+The partitions wake it when more can be read, so a consumer of a thousand partitions costs only as much as its busy ones.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from uuid import UUID
+
+from quorumlog.wire.fetch import FetchPartition
+from quorumlog.wire.ids import TopicPartition
+
+from ..replication.waits import ReadWaits
+
+Offsets = tuple[int, int, int]  # high watermark, last stable offset, log start
+UNSENT: Offsets = (-1, -1, -1)
+Key = tuple[str | None, int, int]
+
+
+@dataclass(slots=True, eq=False)
+class WantedPartition:
+    """One partition that a consumer fetches, in one request or in several."""
+
+    topic: str | None  # None if the request names the topic by its id
+    topic_id: UUID
+    wanted: FetchPartition
+    sent: Offsets = UNSENT
+    watched: TopicPartition | None = None  # an id gets its name when the topic is known here
+    owner: "WatchedPartitions | None" = None
+
+    @property
+    def key(self) -> Key:
+        return self.topic, self.topic_id.int, self.wanted.partition
+
+    def wake(self) -> None:
+        """The partition may have changed: more to read, another log start, another role. It may be called too often."""
+        if self.owner is not None:
+            self.owner.on_change(self)
+
+
+class WatchedPartitions:
+    """What a fetch session and the last fetch of a connection have in common. Its owner closes it."""
+
+    def __init__(self, watches: ReadWaits) -> None:
+        self.is_open = True
+        self._on_change: Callable[[], None] | None = None  # the request that waits
+        self._watches = watches
+        self._acls: object = None  # those by which the client was last permitted to read
+        self._partitions: dict[Key, WantedPartition] = {}
+        self._changed: dict[WantedPartition, None] = {}
+
+    def __len__(self) -> int:
+        return len(self._partitions)
+
+    def watch(self, item: WantedPartition, tp: TopicPartition) -> None:
+        """Subscribe to the partition by its name, in the same turn in which it is read, so that no change is missed."""
+        if item.watched != tp and self.is_open and item.owner is self:
+            self._unwatch(item)
+            self._watches.add((tp,), item.wake)
+            item.watched = tp
+
+    def on_change(self, item: WantedPartition) -> None:
+        """The partition may have changed."""
+        self._changed[item] = None
+        self._call()
+
+    def on_acls(self, acls: object) -> None:
+        """If they have changed, read each partition again: the client may have lost the permission for one."""
+        if acls is not self._acls:
+            self._acls = acls
+            self._changed.update(dict.fromkeys(self._partitions.values()))
+
+    def subscribe(self, callback: Callable[[], None]) -> None:
+        """Call this when a partition may have changed. One request waits at a time."""
+        self._on_change = callback
+
+    def unsubscribe(self, callback: Callable[[], None]) -> None:
+        if self._on_change == callback:
+            self._on_change = None
+
+    def close(self) -> None:
+        self.is_open = False
+        for item in self._partitions.values():
+            self._unwatch(item)
+        self._call()
+
+    def _put(self, item: WantedPartition) -> WantedPartition:
+        """Add a partition, or update the one that is known. Returns the one that is kept."""
+        known = self._partitions.setdefault(item.key, item)
+        known.owner, known.wanted = self, item.wanted
+        self._changed[known] = None
+        return known
+
+    def _forget(self, key: Key) -> None:
+        item = self._partitions.pop(key, None)
+        if item is not None:
+            item.owner = None
+            self._changed.pop(item, None)
+            self._unwatch(item)
+
+    def _call(self) -> None:
+        if self._on_change is not None:
+            self._on_change()
+
+    def _unwatch(self, item: WantedPartition) -> None:
+        if item.watched is not None:
+            self._watches.remove((item.watched,), item.wake)
+            item.watched = None

@@ -1,0 +1,165 @@
+"""A connection without a fetch session gets the responses of the plain path, and pays only for what has changed."""
+
+import asyncio
+import random
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from itertools import groupby
+from unittest.mock import patch
+from uuid import UUID
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from quorumlog.node.kafka.last_fetches import LastFetches
+from quorumlog.node.replication.waits import ReadWaits
+from quorumlog.partitions.reading import Reader
+from quorumlog.security.client import Client
+from quorumlog.wire.codec import encode_request
+from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.cursor import DecodeError
+from quorumlog.wire.fetch import VERSIONS, decode_fetch
+from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.packed_fetch import decode_packed_fetch
+from tests.fakes.virtual_time import run
+from tests.node.features.shares.stage import Queue
+from tests.node.handlers.stage import Stage
+from tests.partitions.stage import batch_of
+
+ANY_ID = {"a": UUID(int=1), "b": UUID(int=2)}
+
+
+def request_of(wanted, ids=ANY_ID, **fields):
+    """`wanted`: topic, partition, offset and leader epoch of each."""
+    names = ("partition", "fetch_offset", "current_leader_epoch")
+    topics = [
+        {
+            "topic": topic,
+            "topic_id": ids[topic],
+            "partitions": [dict(zip(names, one[1:], strict=True), partition_max_bytes=1000) for one in some],
+        }
+        for topic, some in groupby(wanted, key=lambda one: one[0])
+    ]
+    return {"max_wait_ms": 0, "min_bytes": 1, "max_bytes": 10_000, "session_epoch": -1, "topics": topics} | fields
+
+
+class Scene(Queue):
+    async def fetch(self, version, body):
+        topics = (await self.ask(ApiKey.FETCH, version, body))["responses"]
+        found = [(str(topic.get("topic") or topic["topic_id"]), one) for topic in topics for one in topic["partitions"]]
+        return sorted(found, key=lambda pair: (pair[0], pair[1]["partition_index"]))
+
+    async def append(self, topic, partition):
+        await self.node.forwarder.append(TopicPartition(topic, partition), batch_of([b"value"]))
+
+    async def change(self, rng, topic, index):
+        replicas = self.node.replicas
+        partition = replicas.partitions[TopicPartition(topic, index)]
+        match rng.choice(["append"] * 4 + ["delete", "elect", "create again", "deny", "allow", "nothing"]):
+            case "append" if partition.leader_id == 1:
+                await self.append(topic, index)
+            case "delete" if partition.leader_id == 1:
+                partition.appender.delete_records(-1)
+            case "elect":
+                epochs = {"leader_epoch": partition.leader_epoch + 1, "partition_epoch": partition.partition_epoch + 1}
+                state = self.node.cluster.image.partition(topic, index)
+                partition.apply_state(replace(state, leader=rng.choice((1, 1, -1)), **epochs), 0.0)
+            case "create again":
+                await self.allow_all()
+                await self.ask(ApiKey.DELETE_TOPICS, 5, {"topic_names": [topic], "timeout_ms": 1000})
+                self.ids[topic] = rng.choice((await self.create(topic, 3), self.ids[topic]))
+            case "deny":
+                rule = {
+                    "resource_type": 2,
+                    "resource_name": topic,
+                    "resource_pattern_type": 3,
+                    "principal": "User:*",
+                    "host": "*",
+                }
+                await self.ask(ApiKey.CREATE_ACLS, 2, {"creations": [rule | {"operation": 3, "permission_type": 2}]})
+            case "allow":
+                await self.allow_all()
+        replicas.effects.perform(partition)
+        await asyncio.sleep(0.01)
+
+    async def allow_all(self):
+        kinds = dict.fromkeys(("resource_type_filter", "pattern_type_filter", "operation", "permission_type"), 1)
+        await self.ask(
+            ApiKey.DELETE_ACLS,
+            2,
+            {"filters": [kinds | dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))]},
+        )
+
+
+@asynccontextmanager
+async def scene_with(partitions):
+    stage = Stage(authorization="acl", allow_everyone_if_no_acl_found="true")
+    await stage.start()
+    scene = Scene(stage)
+    scene.ids = {topic: await scene.create(topic, partitions) for topic in "ab"}
+    yield scene
+    await stage.node.stop()
+    assert stage.fatal == []
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_each_response_equals_that_of_the_plain_path(version):
+    """Records, log starts, leaders, epochs, topics and ACLs change. The client rotates, omits and repeats partitions."""
+
+    async def script():
+        rng, wanted = random.Random(version), [(topic, index, 0, -1) for topic in "ab" for index in range(3)]
+        async with scene_with(3) as scene:
+            for step in range(100):
+                await scene.change(rng, *rng.choice(wanted)[:2])
+                moved = scene.node.replicas.partitions[TopicPartition(*wanted.pop(rng.choice((0, 0, 3)))[:2])]
+                wanted.append((*moved.tp, moved.log_end_offset, rng.choice((-1, moved.leader_epoch))))
+                named = rng.choice([wanted] * 10 + [wanted[:2], [*wanted, (*moved.tp, 0, -1)]])
+                body = request_of(named, scene.ids, max_bytes=rng.choice((1, 10_000)), isolation_level=step // 50)
+                with patch.object(LastFetches, "step", return_value=None):
+                    plain = await scene.fetch(version, body)
+                assert await scene.fetch(version, body) == plain, step
+
+    run(script())
+
+
+def test_a_new_record_costs_one_read_whatever_the_number_of_partitions():
+    async def script():
+        wanted = [(topic, index, 0, -1) for topic in "ab" for index in range(130)]
+        async with scene_with(130) as scene:
+            await scene.fetch(16, request_of(wanted, scene.ids))
+            with patch.object(Reader, "read", autospec=True, side_effect=Reader.read) as read:
+                waiting = asyncio.create_task(scene.fetch(16, request_of(wanted[1:] + wanted[:1], scene.ids, max_wait_ms=60_000)))
+                await asyncio.sleep(0.1)
+                await scene.append("b", 7)
+                found = await asyncio.wait_for(waiting, 1)
+            assert [one["partition_index"] for _, one in found if one["records"]] == [7]
+            assert (len(found), read.call_count) == (260, 1)
+            scene.node.clients.on_left(scene.client)
+            assert not scene.node.replicas.reads.is_awaited
+
+    run(script())
+
+
+def test_the_partitions_of_all_connections_are_bounded():
+    topics = decode_packed_fetch(16, encode_request(ApiKey.FETCH, 16, request_of([("a", 0, 0, -1), ("b", 0, 0, -1)]))).topics
+    fetches, first, second = LastFetches(ReadWaits(), partitions_max=3), Client("first"), Client("second")
+    assert [fetches.step(client, topics, ()) is not None for client in (first, second, first)] == [True, False, True]
+    fetches.forget(first)
+    assert fetches.step(second, topics, ()) is not None
+
+
+@given(st.sampled_from(VERSIONS), st.dictionaries(st.integers(0, 200), st.integers(0, 255), max_size=2), st.integers(0, 600))
+def test_both_decoders_agree_also_about_damaged_requests(version, damage, size):
+    frame = bytearray(encode_request(ApiKey.FETCH, version, request_of([("a", 0, 5, 1), ("a", 1, 6, 1), ("b", 0, 7, 2)])))
+    for at, byte in damage.items():
+        frame[at % len(frame)] = byte
+
+    def outcome(decode):
+        try:
+            request = decode(version, frame[:size])
+        except DecodeError as error:
+            return str(error)
+        return replace(request, topics=tuple(request.topics))
+
+    assert outcome(decode_packed_fetch) == outcome(decode_fetch)

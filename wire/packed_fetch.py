@@ -1,0 +1,96 @@
+"""Fetch requests whose topics stay bytes until they are needed, so that two requests can be compared without decoding them.
+
+A *run* is one item of the array of topics. A request may have several runs of one topic.
+
+    run    topic name or id | number of partitions | partitions, all of one size | no tagged fields
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from uuid import UUID
+
+from .cursor import ITEMS_MAX, Buffer, Cursor, DecodeError
+from .fetch import (
+    FLEXIBLE_FROM,
+    TOPIC_IDS_FROM,
+    FetchPartition,
+    FetchRequest,
+    FetchTopic,
+    decode_fetch,
+    partition_size,
+    read_partition,
+    read_topic,
+    read_topic_key,
+    read_topics,
+)
+
+ID_BYTES = 16
+TOPIC_BYTES_MAX = 256  # no valid name is longer, with its length
+BYTES_MAX = 1 << 20  # of the rest of a request, which is copied
+
+PackedPartition = tuple[bytes, bytes]  # the topic, and the fields of the partition
+
+
+@dataclass(slots=True)
+class PackedTopics:
+    """The topics of one request. Iterating decodes them."""
+
+    version: int
+    runs: list[bytes]
+    partition_count: int
+
+    def __iter__(self) -> Iterator[FetchTopic]:
+        return (read_topic(Cursor(run), self.version) for run in self.runs)
+
+    def partitions_in(self, run: bytes) -> list[PackedPartition]:
+        topic_end, first, count = _start_of_run(run, 0, self.version)
+        topic, size = run[:topic_end], partition_size(self.version)
+        return [(topic, run[at : at + size]) for at in range(first, first + count * size, size)]
+
+    def unpack(self, packed: PackedPartition) -> tuple[str | None, UUID, FetchPartition]:
+        cursor = Cursor(packed[0] + packed[1])
+        return *read_topic_key(cursor, self.version), read_partition(cursor, self.version)
+
+
+def decode_packed_fetch(version: int, frame: Buffer, position: int = 0, *, items_max: int = ITEMS_MAX) -> FetchRequest:
+    """As `decode_fetch`. The topics of an ordinary request without a session are `PackedTopics`."""
+    return decode_fetch(version, frame, position, items_max=items_max, read_without_session=_packed_if_ordinary)
+
+
+def _packed_if_ordinary(cursor: Cursor, version: int) -> PackedTopics | tuple[FetchTopic, ...]:
+    try:
+        topics, size = _packed(bytes(cursor.frame[cursor.position : cursor.position + BYTES_MAX]), version)
+    except (DecodeError, IndexError):
+        return read_topics(cursor, version)  # which names the cause, if the request is invalid
+    cursor.claim_items(len(topics.runs) + topics.partition_count, 0, "topics")
+    cursor.take(size, "topics")
+    return topics
+
+
+def _packed(data: bytes, version: int) -> tuple[PackedTopics, int]:
+    """The topics with which `data` begins, and their size. Raises DecodeError or IndexError if they cannot be packed."""
+    cursor, is_flexible, size = Cursor(data), version >= FLEXIBLE_FROM, partition_size(version)
+    run_count = cursor.count(flexible=is_flexible, item_bytes_min=size, name="topics")
+    runs, start, total = [], cursor.position, 0
+    for _ in range(run_count):
+        _, first, count = _start_of_run(data, start, version)
+        end = first + count * size + is_flexible
+        if count <= 0 or (is_flexible and (data[end - 1] or any(data[first + size - 1 : end : size]))):
+            raise DecodeError("a topic has no partitions, or there are tagged fields")
+        runs.append(data[start:end])
+        start, total = end, total + count
+    cursor.claim_items(total, size, "partitions")
+    cursor.take(start - cursor.position, "topics")
+    return PackedTopics(version, runs, total), start
+
+
+def _start_of_run(data: bytes, start: int, version: int) -> tuple[int, int, int]:
+    """Where the name or id of the topic ends, where the partitions begin, and their number."""
+    if version >= TOPIC_IDS_FROM and (length := data[start + ID_BYTES]) < 0x80:  # a varint of one byte
+        return start + ID_BYTES, start + ID_BYTES + 1, length - 1
+    cursor = Cursor(data, start)
+    read_topic_key(cursor, version)
+    if (topic_end := cursor.position) - start > TOPIC_BYTES_MAX:
+        raise DecodeError("the name of a topic is too long")
+    count = cursor.length(flexible=version >= FLEXIBLE_FROM, name="partitions")
+    return topic_end, cursor.position, count
