@@ -2,7 +2,8 @@
 
 A commit marker proves that the source had all records of its transaction. If each partition has caught up since the marker was
 copied, these records are here, and a partition that lacks its own marker shows the transaction as open. So only the open
-transactions, and those whose markers came after the slowest partition last caught up, can be incomplete.
+transactions, and those whose markers came after the slowest partition last caught up, can be incomplete. A delayed record
+can arrive without its marker, if the source has deleted that. The leader then reports a commit of an unknown producer.
 """
 
 from collections.abc import Iterator, Sequence

@@ -43,6 +43,14 @@ class Reach:
         is_covered = not ordered or ordered[0][0] >= note.decision
         return [] if is_covered else [place for horizon, place in ordered if horizon < note.decision]
 
+    def confirmed_ms(self) -> dict[Place, int]:
+        """Up to when each partition is known to be uploaded, or 0."""
+        return {place: self._horizons.times_ms.get(place, 0) for place in sorted(self._uploaded)}
+
+    def is_behind(self, place: Place) -> bool:
+        """Whether its horizon lacks decisions that are known."""
+        return self._horizons.reached.get(place) != self._horizons.decided
+
     def _order(self, places: frozenset[Place], shard: int, is_after_image: bool) -> list[tuple[Offset, Place]]:
         """Another partition was either created after the metadata was saved, or given up before."""
         known = [(self._horizons.of(place, shard), place) for place in (places or self._uploaded) & self._uploaded]
@@ -57,7 +65,7 @@ class Cut:
     ends: dict[Place, Offset] = field(default_factory=dict)  # of the partitions that end earlier than in the bucket
     behind: set[Place] = field(default_factory=set)  # the cause: partitions that lack a marker
     removed: list[Commit] = field(default_factory=list)
-    partial: list[Commit] = field(default_factory=list)  # incomplete, and not removed
+    partial: list[Commit] = field(default_factory=list)  # incomplete, and not removed from all partitions
     committed: set[tuple[Place, int]] = field(default_factory=set)  # with the producer id: open at the end, and not aborted
 
 
@@ -83,6 +91,12 @@ def find_cut(commits: Collection[Commit], reach: Reach, fixed_to: Mapping[Place,
         places = (place for place, part in commit.parts.items() if part.first < cut.ends.get(place, maxsize) <= part.marker)
         cut.committed.update((place, commit.producer_id) for place in places)
     return cut
+
+
+def may_have_remains(commit: Commit, forgotten_ms: Mapping[Place, int]) -> bool:
+    """Whether a partition may keep effects of the transaction without its records (`Survey.forgotten_ms`)."""
+    unseen = (one for one in commit.note.places or forgotten_ms if one not in commit.parts or not commit.parts[one].end)
+    return any(commit.note.decided_ms <= forgotten_ms.get(place, -1) for place in unseen)
 
 
 def _by_end(commits: Iterable[Commit]) -> dict[Place, list[Commit]]:

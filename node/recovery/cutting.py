@@ -15,7 +15,7 @@ from quorumlog.wire.ids import Offset
 
 from .copied import Copied
 from .copying import NO_PRODUCERS, each_partition
-from .cut import Commit, Cut, find_cut
+from .cut import Commit, Cut, find_cut, may_have_remains
 from .survey import Survey
 from .trace import Marked
 
@@ -35,6 +35,8 @@ class Cutting:
             since_ms = needed_ms
             cut = find_cut(await self._commits(since_ms), self._found.reach, fixed_to)
             needed_ms = min((one.note.decided_ms for one in (*cut.removed, *cut.partial)), default=since_ms)
+        forgotten_ms = self._found.forgotten_ms
+        cut.partial += (one for one in cut.removed if may_have_remains(one, forgotten_ms))
         return cut
 
     async def apply(self, cut: Cut) -> None:

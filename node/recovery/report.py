@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from itertools import groupby
 from typing import Any
 
@@ -11,7 +12,7 @@ from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.metadata.levels import JOURNEYS
 from quorumlog.partitions.remote.commits import Place
 
-from .cut import Commit, Cut
+from .cut import Commit, Cut, Reach
 from .image import setting_changes
 from .left_behind import left_behind
 from .plan import Plan
@@ -89,15 +90,27 @@ def _limits(found: Survey) -> Iterator[str]:
         )
     if has_transactions and any(not one.is_uploaded and one.topic != TRANSACTIONS_TOPIC for one in found.sources):
         yield "a transaction is restored without its records in topics that were not uploaded"
+    if has_transactions and found.reach is not None:
+        yield from _beyond_the_cut(found, found.reach)
     if level < JOURNEYS and (topics := sorted({one.topic for one in found.sources if one.backup and one.dedup_window_ms})):
         yield f"at level {level}, the event ids of records that compaction has removed are lost: {some_names(topics)}"
 
 
+def _beyond_the_cut(found: Survey, reach: Reach) -> Iterator[str]:
+    """Transactions that cannot be named, because the bucket has no note of them."""
+    confirmed, forgotten_ms = reach.confirmed_ms(), max(found.forgotten_ms.values(), default=0)
+    if late := [place for place, time_ms in confirmed.items() if time_ms < forgotten_ms and reach.is_behind(place)]:
+        since_ms = min(confirmed[place] for place in late)
+        keeping = _names(found, (place for place, time_ms in found.forgotten_ms.items() if time_ms > since_ms))
+        yield (
+            f"{keeping} can have delayed records or deletions of transactions whose markers have expired, and whose records in "
+            f"{_names(found, late)} were not uploaded"
+        )
+
+
 def losses_of(cut: Cut, found: Survey) -> Iterator[str]:
     """Call it before the cut is applied."""
-
-    def names(places: Iterable[Place]) -> str:
-        return some_names(sorted(f"{found.image.topic_names.get(topic_id, topic_id)}-{number}" for topic_id, number in places))
+    names = partial(_names, found)
 
     def since(commits: Iterable[Commit]) -> str:
         return _time(min(one.note.decided_ms for one in commits))
@@ -115,6 +128,10 @@ def losses_of(cut: Cut, found: Survey) -> Iterator[str]:
     for commit in sorted(cut.partial, key=lambda commit: commit.note.decided_ms)[:PARTIAL_NAMED_MAX]:
         places = names(commit.note.places or commit.parts)
         yield f"a part of the transaction of producer {commit.producer_id} at {since([commit])} in {places}"
+
+
+def _names(found: Survey, places: Iterable[Place]) -> str:
+    return some_names(sorted(f"{found.image.topic_names.get(topic_id, topic_id)}-{number}" for topic_id, number in places))
 
 
 def _topic(name: str, sources: Sequence[Source]) -> dict[str, Any]:

@@ -1,6 +1,6 @@
 """Finds out what the old prefix contains. Like all of a restore, it only reads there."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -8,10 +8,10 @@ from typing import NamedTuple
 from uuid import UUID
 
 from quorumlog.host.objects import NoSuchObject, ObjectStore
-from quorumlog.metadata.configs.topic import effective_topic_config
+from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.features.compaction import CLEANUP_POLICY
 from quorumlog.metadata.image import Image, PartitionState
-from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
+from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from quorumlog.metadata.levels import JOURNEYS
 from quorumlog.metadata.machine import load_image
 from quorumlog.metadata.records import CorruptRecord
@@ -37,6 +37,7 @@ from .cut import Reach
 from .plan import Plan, Refused
 
 EPOCH_MARGIN = 1000  # elections after the last metadata in the bucket: clients that live on must see the epoch rise
+CLOCK_MARGIN_MS = 60_000  # between two nodes
 
 
 class Kind(StrEnum):
@@ -112,6 +113,7 @@ class Survey:
     damage: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
     reach: Reach | None = None  # None if transactions cannot be checked
+    forgotten_ms: dict[Place, int] = field(default_factory=dict)  # transactions up to then may have effects there, and no marker
 
     @property
     def bucket_id(self) -> UUID:
@@ -172,10 +174,23 @@ async def survey(old: ObjectStore, plan: Plan) -> Survey:
             if kind is not Kind.NONE:
                 head = (manifests if kind is Kind.TIERED else lists).get((topic.topic_id, number))
                 await _read_log(old, plan, found, source, head)
+            if times_ms := list(_forgotten_ms(source, config)):
+                found.forgotten_ms[source.place] = max(times_ms) + CLOCK_MARGIN_MS
     found.left_out += _later_partitions(plan, found.image, manifests)
     await _check_objects(old, found)
     found.reach = _reach(old.url, plan, found) if found.image.level >= JOURNEYS else None
     return found
+
+
+def _forgotten_ms(source: Source, config: TopicConfig) -> Iterator[int]:
+    """A delayed record can outlast the marker of its transaction, and so can the deletion of a key."""
+    manifest, backup = source.manifest, source.backup
+    if manifest and manifest.start_offset and (config.quorumlog_delay_enable or manifest.delays_end > manifest.start_offset):
+        yield manifest.segments[0].uploaded_ms if manifest.segments else manifest.written_ms
+    if backup and backup.start_offset and config.quorumlog_delay_enable:
+        yield backup.written_ms
+    if backup and backup.compacted_to and source.topic != OFFSETS_TOPIC:  # no transaction deletes an offset
+        yield backup.written_ms - config.delete_retention_ms
 
 
 def _reach(url: str, plan: Plan, found: Survey) -> Reach | None:

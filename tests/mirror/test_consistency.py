@@ -109,6 +109,24 @@ def test_after_a_failover_no_group_is_ahead_of_its_outputs_and_a_torn_transactio
     assert (values(new, "invoices"), new.client.groups.offsets("billing")) == ([], {ORDERS: 1})
 
 
+def test_a_failover_names_a_timer_whose_marker_the_source_had_deleted(old, new):
+    old.create_topic("later", configs={"quorumlog.delay.enable": "true"})
+    producer = in_transaction(old, "orders")
+    producer.produce("later", "remind", headers={"deliver-after-ms": "3600000"})
+    producer.commit_transaction(TIMEOUT_S)
+    later = TopicPartition("later", 0)
+    eventually(lambda: old.client.topics.watermarks([later], committed=True)[later].end > 2, "the marker", TIMEOUT_S)
+    old.client.topics.delete_records({later: 3})
+
+    def take(copy, records, original=Copy.take, **marks):
+        return original(copy, b"" if copy._partition.tp == ORDERS else records, **marks)
+
+    with patch.object(Copy, "take", take):
+        create(new, "standby", old, "--topics", ".*")
+        wait_for(new, "standby", state="copying")
+        assert "the last transactions before later-0" in run(new, "mirror", "failover", "standby").output
+
+
 def test_the_way_back_is_refused_while_a_transaction_is_open(old, new):
     producer = in_transaction(old, "orders")
     create(new, "standby", old, "--topic", "orders")

@@ -73,7 +73,9 @@ class LedCopy(Duty):
         self._checked_epoch = -1  # the source's log in this leader epoch continues the copy
         self.complete_at = -math.inf  # all that the source had at this time is committed here
         self._goal: tuple[Offset, float] | None = None  # a later end of the source, with its time
-        unknown = [Commit(clock.now(), -1, partition.log_end_offset)] if partition.known_producers() else []
+        may_have_commits = partition.known_producers() or partition.has_delayed_records
+        unknown = [Commit(clock.now(), -1, partition.log_end_offset)] if may_have_commits else []
+        self._unseen: list[Commit] = []  # stands for markers that the source had removed before they could be copied
         self._commits = deque(unknown, COMMITS_MAX)
         self.on_recorded(image)
 
@@ -178,6 +180,9 @@ class LedCopy(Duty):
             logger.info("mirror %s: %s is copied again", self.mirror, self.partition.tp)
         self._failure, self._lacking_since, self._checked_at = None, None, requested_at
         self._commits += (Commit(self._clock.now(), one.producer_id, one.base_offset) for one in self.copy.commits)
+        partition, may_skip = self.partition, self.complete_at == -math.inf or self.copy.is_suspect
+        if may_skip and partition.has_delayed_records and (self.copy.source_start or partition.is_compacted):
+            self._unseen = [Commit(self._clock.now(), -1, partition.log_end_offset)]  # a delayed record outlasts its marker
         if self.copy.is_suspect:
             self.suspect_below, self.copy.is_suspect = self.partition.log_end_offset, False
         if self._goal is None or self._goal[0] == self.copy.source_end:
@@ -240,6 +245,7 @@ class LedCopy(Duty):
         partition, commits = self.partition, [one for one in self._commits if one.copied_at >= since]
         if len(commits) == COMMITS_MAX and commits[0].producer_id >= 0:
             commits.insert(0, commits[0]._replace(producer_id=-1))
+        commits += (one for one in self._unseen if one.copied_at >= since)
         yield from (reports.TransactionPart(one.producer_id, *partition.tp, one.offset, False) for one in commits)
         for producer_id, _ in partition.known_producers():
             if (start := partition.transaction_start(producer_id)) is not None:

@@ -30,11 +30,12 @@ class HorizonWriter:
 
     def __init__(self, bucket: Bucket, parts: Parts, health: Health, uploads: Callable[[], Sequence[Upload]]) -> None:
         self._bucket, self._health, self._uploads = bucket, health, uploads
+        self._clock = parts.leading.clock
         self._cluster, self._replicas, self._new_uuid = parts.leading.cluster, parts.leading.replicas, parts.host.new_uuid
         self._interval_s = max(parts.config.remote_upload_interval_ms / 1000, INTERVAL_MIN_S)
         self._known = Horizons()
         self._stored: dict[str, Horizons] = {}  # by key
-        self._goals: dict[Upload, tuple[Goal, Decisions]] = {}
+        self._goals: dict[Upload, tuple[Goal, Decisions, int]] = {}  # each with its horizon and time
         self._turn = asyncio.Lock()
 
     async def run(self) -> None:
@@ -80,8 +81,9 @@ class HorizonWriter:
         decided, reached = self._known.decided, self._known.reached
         behind = [one for one in self._uploads() if one not in self._goals and reached.get(_place(one)) != decided]
         if behind or self._switched_off(decided):
+            wall_ms = self._clock.wall_ms()
             await self._bucket.catch_up()  # a deposed leader may lack records of these transactions
-            self._goals |= {one: (Goal(one), decided) for one in behind}
+            self._goals |= {one: (Goal(one), decided, wall_ms) for one in behind}
             self._known = self._known.merged(Horizons((), dict.fromkeys(self._switched_off(decided), decided)))
             self._collect()
 
@@ -98,7 +100,8 @@ class HorizonWriter:
         recorded = (one for one in goals if one.error is None or not self._bucket.is_stopping)
         reached = {_place(one): goals[one][1] for one in recorded if goals[one][0].is_reached()}
         self._goals = {one: goal for one, goal in goals.items() if _place(one) not in reached}
-        self._known = self._known.merged(Horizons((), reached))
+        times_ms = {_place(one): wall_ms for one, (_, _, wall_ms) in goals.items() if _place(one) in reached}
+        self._known = self._known.merged(Horizons((), reached, times_ms))
 
     async def _replace_stored(self) -> None:
         key = HORIZONS + self._new_uuid().hex

@@ -11,7 +11,7 @@ from quorumlog.node.recovery import restoration
 from quorumlog.wire.lineage import inherited
 from tests.fakes.virtual_time import run
 from tests.node.cluster import TOPIC, cluster_of, on_nodes
-from tests.node.features.test_delays import delete_records
+from tests.node.features.test_delays import DELAYS, delete_records, later
 from tests.node.recovery.disaster import BUCKET, COMPACTED, TIERED, Writer, block, committed, downgrade, offset_of, restored
 from tests.partitions.delays.stage import record
 from tests.sorting import slow_except
@@ -187,3 +187,46 @@ async def test_a_bucket_without_its_horizons_is_damaged(cluster):
     with patch.object(restoration, "FIRST_HORIZON_MS", 5_000), pytest.raises(restoration.Refused, match="horizons/ is empty"):
         async with restored(objects):
             pass
+
+
+@pytest.mark.parametrize("stuck", ["horizons", "a"])
+@pytest.mark.parametrize("topic", ["b", "c"])
+def test_a_timer_that_outlasts_the_marker_of_its_transaction_is_reported(topic, stuck):
+    async def main():
+        async with cluster_of(1, **BUCKET) as cluster:
+            ids, writer = await begin(cluster)
+            await cluster.configure(TOPIC, topic, DELAYS | ({"cleanup.policy": "compact,delete"} if topic == "c" else {}))
+            await commit(writer, b"1", "a")
+            block(cluster.objects, ids.get(stuck, stuck))
+            await writer.send(topic, later(b"timer", 3_600_000))
+            await commit(writer, b"2", "a")
+            assert await delete_records(cluster[1], topic, 10_000) == 0
+            await asyncio.sleep(10)
+            async with restored(cluster.objects.objects) as new:
+                new.clock.ahead_ms = 7_200_000
+                await asyncio.sleep(5)
+                assert (await committed(new, "a"), await committed(new, topic)) == ([b"1"], [b"timer"])
+                if stuck == "a":  # the bucket has no marker at all
+                    assert f"{topic}-0 can have delayed records" in new.report.notes[0] and "in a-0 were" in new.report.notes[0]
+                else:
+                    assert new.report.left_out[-1].startswith("a part of the transaction")
+
+    run(main())
+
+
+@on_nodes(1, **BUCKET)
+async def test_a_deletion_that_outlasts_the_marker_of_its_transaction_is_reported(cluster):
+    _, writer = await begin(cluster)
+    await commit(writer, b"1", "ac")
+    block(cluster.objects, "horizons")
+    await writer.send("c", record(None))
+    await commit(writer, b"2", "a")
+    await commit(writer, b"3", "b")
+    await writer.send("c", record(b"aborted"))  # compaction keeps the last marker of a producer
+    await writer.end(is_commit=False)
+    for request in "1234":
+        await cluster.configure(TOPIC, "c", {"quorumlog.compaction.request": request, "delete.retention.ms": "1000"})
+        await asyncio.sleep(20)
+    async with restored(cluster.objects.objects) as new:
+        assert await outputs(new) == [[b"1"], [b"3"], []]
+        assert new.report.left_out[-1].startswith("a part of the transaction")
