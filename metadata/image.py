@@ -208,6 +208,8 @@ class Image:
     next_producer_id: int = 0
     next_broker_epoch: BrokerEpoch = FIRST_BROKER_EPOCH
     bucket: Bucket | None = None
+    # The index of the last upgrade to level 4 with a bucket: since then, commit markers have notes. A draft does not know it.
+    notes_from: int = field(default=0, compare=False)
     remotes: Map[UUID, Map[int, RemoteLog]] = field(default_factory=Map)  # by topic id and partition
     mirror_configs: Map[str, Map[str, str]] = field(default_factory=Map, repr=False)  # by the mirror's name; with secrets
     mirrored: Map[str, Mirrored] = field(default_factory=Map)  # by topic

@@ -16,7 +16,7 @@ from .access.records import records_that_make_access
 from .codec import decode_batch, record_messages, records_of
 from .dataclass_protobuf import parse
 from .image import Image
-from .levels import SUPPORTED, Levels
+from .levels import JOURNEYS, SUPPORTED, Levels
 from .persistent import Map
 from .records import (
     BrokerRecord,
@@ -65,6 +65,8 @@ class MetadataMachine:
         image = replay_all(self.image, records, index, time_ms)
         if image.level not in self._supported:
             raise UnsupportedLevel(image.level, self._supported)
+        if self.image.level < JOURNEYS <= image.level and image.bucket is not None:
+            image = replace(image, notes_from=index)
         self.image = image
         self._on_image(image, records)
 
@@ -90,7 +92,7 @@ def _pieces_of(image: Image) -> Iterator[bytes]:
     yield _piece(format=image.level, cluster_id=image.cluster_id, index=image.index, next_broker_epoch=image.next_broker_epoch)
     for record in records_that_make(image):
         yield _piece(records=record_messages([record]))
-    yield _piece(time_ms=image.time_ms)
+    yield _piece(time_ms=image.time_ms, notes_from=image.notes_from)
 
 
 def _piece(**fields: Any) -> bytes:
@@ -107,11 +109,11 @@ def load_image(data: bytes, supported: Levels = SUPPORTED) -> Image:
     except ValueError as error:
         raise CorruptRecord(f"metadata snapshot of {len(data)} bytes: {error}") from error
     image = replay_all(Image(cluster_id=snapshot.cluster_id, level=snapshot.format), records, snapshot.index)
-    return replace(image, next_broker_epoch=snapshot.next_broker_epoch, time_ms=snapshot.time_ms)
+    return replace(image, next_broker_epoch=snapshot.next_broker_epoch, time_ms=snapshot.time_ms, notes_from=snapshot.notes_from)
 
 
 def records_that_make(image: Image) -> Iterator[Record]:
-    """Everything but cluster id, level, index, time and next broker epoch, in one fixed order."""
+    """Everything but cluster id, level, indexes, time and next broker epoch, in one fixed order."""
     # By epoch, as they came: replay demands that epochs rise.
     for broker in sorted(image.brokers.values(), key=lambda broker: broker.broker_epoch):
         yield BrokerRecord(**{name: getattr(broker, name) for name in broker.__slots__})

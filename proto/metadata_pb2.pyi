@@ -465,17 +465,19 @@ class Batch(_message.Message):
     def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., time_ms: _Optional[int] = ...) -> None: ...
 
 class Snapshot(_message.Message):
-    __slots__ = ("format", "cluster_id", "index", "next_broker_epoch", "records", "time_ms")
+    __slots__ = ("format", "cluster_id", "index", "next_broker_epoch", "records", "time_ms", "notes_from")
     FORMAT_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     NEXT_BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FROM_FIELD_NUMBER: _ClassVar[int]
     format: int
     cluster_id: str
     index: int
     next_broker_epoch: int
     records: _containers.RepeatedCompositeFieldContainer[Record]
     time_ms: int
-    def __init__(self, format: _Optional[int] = ..., cluster_id: _Optional[str] = ..., index: _Optional[int] = ..., next_broker_epoch: _Optional[int] = ..., records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., time_ms: _Optional[int] = ...) -> None: ...
+    notes_from: int
+    def __init__(self, format: _Optional[int] = ..., cluster_id: _Optional[str] = ..., index: _Optional[int] = ..., next_broker_epoch: _Optional[int] = ..., records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., time_ms: _Optional[int] = ..., notes_from: _Optional[int] = ...) -> None: ...

@@ -98,10 +98,10 @@ async def _restore(config: NodeConfig, source: str, choice: Choice, *, dry_run: 
         await restoration.prepare(storage[1] if storage else None, SystemClock().wall_ms())
         if storage and names != {STORE_DIRECTORY} and restore_id_of(storage[1]) is None:
             raise Refused(f"{config.data_dir} contains {min(names - {STORE_DIRECTORY})}: a restore needs an empty directory")
+        if dry_run:
+            restoration.preview()
         shown = list(restoration.report.lines())
         _print(shown, is_json)
-        if dry_run and restoration.report.groups is None:
-            _print(["a dry run reads no records: the restore may end partitions earlier, to keep transactions whole"], is_json)
         if not dry_run:
             await restoration.run(*(storage or stack.enter_context(open_storage(config.data_dir, create=True))), _progress)
             report = restoration.report

@@ -73,7 +73,8 @@ class Copy:
     async def _transfer(self, source: Source) -> Copied:
         objects, key = source.objects(), f"{PROGRESS}{source.state.topic_id.hex}/{source.state.partition}"
         stored = await read_document(self._new, key) if objects else None
-        trace = Trace(source.log.start_offset if source.log else 0, source.backup.compacted_to if source.backup else 0)
+        start, compacted_to = source.log.start_offset if source.log else 0, source.backup.compacted_to if source.backup else 0
+        trace = Trace(start, compacted_to, self._found.image.notes_from)
         copied = Copied(source, progress := Progress.of(stored) if stored else Progress(trace))
         await self._transfer_event_ids(copied)
         self._advance(sum(one.size for one in objects[: progress.done]))

@@ -99,6 +99,11 @@ def _limits(found: Survey) -> Iterator[str]:
 def _beyond_the_cut(found: Survey, reach: Reach) -> Iterator[str]:
     """Transactions that cannot be named, because the bucket has no note of them."""
     confirmed, forgotten_ms = reach.confirmed_ms(), max(found.forgotten_ms.values(), default=0)
+    if late := [place for place, time_ms in confirmed.items() if time_ms < found.unchecked_ms]:
+        yield (
+            f"transactions up to {_time(found.unchecked_ms)} are from before the upgrade to level {JOURNEYS} or from another "
+            f"cluster. They can be restored in part, because the uploads of {_names(found, late)} are not confirmed that far"
+        )
     if late := [place for place, time_ms in confirmed.items() if time_ms < forgotten_ms and reach.is_behind(place)]:
         since_ms = min(confirmed[place] for place in late)
         keeping = _names(found, (place for place, time_ms in found.forgotten_ms.items() if time_ms > since_ms))
@@ -106,6 +111,20 @@ def _beyond_the_cut(found: Survey, reach: Reach) -> Iterator[str]:
             f"{keeping} can have delayed records or deletions of transactions whose markers have expired, and whose records in "
             f"{_names(found, late)} were not uploaded"
         )
+
+
+def expected_cut(plan: Plan, found: Survey) -> Iterator[str]:
+    """What the horizons show. The cut itself depends on all records, and so would cost a download of the whole bucket."""
+    if found.reach is None or TRANSACTIONS_TOPIC not in found.image.topics:
+        return
+    confirmed = found.reach.confirmed_ms()
+    behind = sorted(filter(found.reach.is_behind, confirmed), key=confirmed.__getitem__)
+    if uploads := [f"{_names(found, [one])} ({_time(confirmed[one]) if confirmed[one] else 'never'})" for one in behind]:
+        yield f"these partitions may lack transactions; their uploads were last confirmed: {some_names(uploads)}"
+    since_ms = min(confirmed.values(), default=0)
+    which = f"transactions from {_time(since_ms)} on" if since_ms else "transactions"
+    fate = "restored in part" if plan.keep_partial_transactions else "left out, with the later records of their partitions"
+    yield f"a dry run reads no records: if {which} are incomplete, they will be {fate}"
 
 
 def losses_of(cut: Cut, found: Survey) -> Iterator[str]:

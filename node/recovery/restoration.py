@@ -24,7 +24,7 @@ from .cutting import Cutting
 from .disk import DataDirectory, LocalLog, check_first_directory, restore_id_of
 from .image import restored_image
 from .plan import PLAN, RESULT, Plan, Refused, encode_document, read_document
-from .report import Report, losses_of, report_of
+from .report import Report, expected_cut, losses_of, report_of
 from .survey import Survey, read_heads, read_metadata, survey
 
 Progress = Callable[[str, int | None], Callable[[int], None]]  # begins a step of so many bytes, and returns what advances it
@@ -61,6 +61,11 @@ class Restoration:
             raise Refused(f"{self._config.data_dir} belongs to a restore into another prefix: a restore needs an empty directory")
         await self._adopt(Plan(**stored) if stored else await self._new_plan(wall_ms))
         await check_first_directory(self._new, self._config.node_id, None if store is None else store.get(RESTORE_KEY))
+
+    def preview(self) -> None:
+        """In place of `run`: add to the report what is known about the cut without the records."""
+        if self._survey is not None:
+            self.report.notes += expected_cut(self._plan, self._survey)
 
     async def run(self, disk: Disk, store: KVStore, progress: Progress) -> None:
         self._check_damage()
@@ -145,6 +150,7 @@ class Restoration:
             )
             found.reach = None
         self._check_damage()
+        found.unchecked_ms = max((one.progress.trace.unchecked_ms for one in partitions), default=0)
         cutting = Cutting(self._new, found, partitions)
         cut = await cutting.find(keeps_all=plan.keep_partial_transactions)
         found.left_out += losses_of(cut, found)

@@ -1,5 +1,6 @@
 """What a restore learns from the batches of a partition, in their order. No I/O."""
 
+from bisect import bisect_left
 from dataclasses import dataclass, field
 from sys import maxsize
 from typing import NamedTuple
@@ -35,9 +36,11 @@ class Trace:
 
     start_offset: Offset = 0
     compacted_to: Offset = 0
+    notes_from: int = 0  # earlier notes are ignored: a lower level has followed, in which the horizons did not advance
     leader_epoch: LeaderEpoch = 0  # of the last batch
     open_ones: Open = field(default_factory=dict)
     newest_ms: int = -maxsize  # the latest decision in a note
+    unchecked_ms: int = 0  # the latest commit without a usable note
     floor: Offset = 0  # of delayed records
     entries: list[Offset] = field(default_factory=list)  # the last entry of each object, from the floor on
     floor_needed_to: Offset = 0  # the end of the last FLOOR entry that may have let waiting records be deleted
@@ -62,7 +65,9 @@ class Trace:
             elif header.is_transactional:
                 first, epoch, _ = self.open_ones.get(header.producer_id, (header.base_offset, header.producer_epoch, 0))
                 self.open_ones[header.producer_id] = [first, epoch, header.next_offset]
-        self.entries = [offset for offset in (*self.entries, last_entry) if offset >= max(self.floor, self.start_offset)]
+        if last_entry >= self.start_offset:
+            self.entries.append(last_entry)
+        del self.entries[: bisect_left(self.entries, self.floor)]
         return list(filter(None, found))
 
     def _on_floor(self, floor: Offset, end: Offset) -> None:
@@ -72,7 +77,10 @@ class Trace:
 
     def _on_marker(self, batch: Buffer, header: BatchHeader, bucket_id: UUID) -> Marked | None:
         first, _, end = self.open_ones.pop(header.producer_id, (header.base_offset, 0, 0))
-        if (marker := read_marker(batch, header)) is None or (note := decode_note(marker.note, bucket_id)) is None:
+        if (marker := read_marker(batch, header)) is None or not marker.is_commit:
+            return None
+        if (note := decode_note(marker.note, bucket_id)) is None or note.image_index < self.notes_from:
+            self.unchecked_ms = max(self.unchecked_ms, header.newest_timestamp)
             return None
         self.newest_ms = max(self.newest_ms, note.decided_ms)
         part = Part(first, end if end > self.start_offset else 0, header.base_offset)

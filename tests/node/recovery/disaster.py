@@ -42,6 +42,15 @@ async def restored(objects, **choice):
         yield machine
 
 
+async def previewed(cluster):
+    """The report of a dry run."""
+    config = load_config(environment={}, overrides=cluster.settings | {"node_id": "1", "cluster_id": "after"})
+    restoration = Restoration(config, Choice(), old=cluster.objects, new=MemoryObjects("memory://new"))
+    await restoration.prepare(None, 0)
+    restoration.preview()
+    return restoration.report
+
+
 def block(store, text):
     """Puts never end if their key has this text. Returns the event that lets them continue."""
     put, freed = store.put, asyncio.Event()
@@ -122,7 +131,15 @@ class Writer:
 
 
 async def downgrade(cluster):
-    """To level 3. Returns the refusal."""
-    body = {"timeout_ms": 5_000, "feature_updates": [{"feature": "quorumlog.version", "max_version_level": 3, "upgrade_type": 2}]}
+    return await _change_level(cluster, max_version_level=3, upgrade_type=2)
+
+
+async def upgrade(cluster):
+    return await _change_level(cluster, max_version_level=4, upgrade_type=1)
+
+
+async def _change_level(cluster, **update):
+    """Returns the refusal."""
+    body = {"timeout_ms": 5_000, "feature_updates": [{"feature": "quorumlog.version", **update}]}
     answer = await cluster[1].ask_as(CLIENT, ApiKey.UPDATE_FEATURES, 2, body)
     return answer["error_message"] if answer["error_code"] else None

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import re
 from dataclasses import replace
 from unittest.mock import patch
 
@@ -12,7 +13,19 @@ from quorumlog.wire.lineage import inherited
 from tests.fakes.virtual_time import run
 from tests.node.cluster import TOPIC, cluster_of, on_nodes
 from tests.node.features.test_delays import DELAYS, delete_records, later
-from tests.node.recovery.disaster import BUCKET, COMPACTED, TIERED, Writer, block, committed, downgrade, offset_of, restored
+from tests.node.recovery.disaster import (
+    BUCKET,
+    COMPACTED,
+    TIERED,
+    Writer,
+    block,
+    committed,
+    downgrade,
+    offset_of,
+    previewed,
+    restored,
+    upgrade,
+)
 from tests.partitions.delays.stage import record
 from tests.sorting import slow_except
 
@@ -230,3 +243,50 @@ async def test_a_deletion_that_outlasts_the_marker_of_its_transaction_is_reporte
     async with restored(cluster.objects.objects) as new:
         assert await outputs(new) == [[b"1"], [b"3"], []]
         assert new.report.left_out[-1].startswith("a part of the transaction")
+
+
+@on_nodes(1, **BUCKET)
+async def test_horizons_from_before_a_downgrade_remove_nothing(cluster):
+    _, writer = await begin(cluster)
+    await commit(writer, b"1", "ab")
+    block(cluster.objects, "horizons")
+    await commit(writer, b"2", "ab", wait_s=0)
+    assert await downgrade(cluster) is None
+    assert await delete_records(cluster[1], "b") == 0
+    await commit(writer, b"3", "ac")
+    assert await upgrade(cluster) is None
+    await asyncio.sleep(10)
+    async with restored(cluster.objects.objects) as new:
+        assert await outputs(new) == [[b"1", b"2", b"3"], [], [b"3"]]
+
+
+@on_nodes(1, **BUCKET)
+async def test_transactions_of_level_3_are_in_doubt_until_later_horizons_confirm_them(cluster):
+    ids, writer = await begin(cluster)
+    await commit(writer, b"1", "ab")
+    assert await downgrade(cluster) is None
+    freed = block(cluster.objects, ids["b"])
+    await commit(writer, b"2", "ab")
+    assert await upgrade(cluster) is None
+    await commit(writer, b"3", "ab")
+    async with restored(cluster.objects.objects) as new:
+        assert await outputs(new) == [[b"1", b"2"], [b"1"], []]
+        assert "can be restored in part, because the uploads of b-0 are" in new.report.notes[0]
+    freed.set()
+    await asyncio.sleep(10)
+    async with restored(cluster.objects.objects) as new:
+        assert (await committed(new, "b"), new.report.notes) == ([b"1", b"2", b"3"], [])
+
+
+@on_nodes(1, **BUCKET)
+async def test_a_dry_run_names_the_partitions_that_are_behind_and_a_time_before_the_cut(cluster):
+    ids, writer = await begin(cluster)
+    await commit(writer, b"1", "ab")
+    (before,) = (await previewed(cluster)).notes
+    block(cluster.objects, ids["b"])
+    await commit(writer, b"2", "ab")
+    behind, cut = (await previewed(cluster)).notes
+    since = re.search(r"from (\S+) on", cut)[1]
+    assert behind.endswith(f": b-0 ({since})") and cut == before
+    async with restored(cluster.objects.objects) as new:
+        assert since < re.search(r"from (\S+) on", new.report.left_out[0])[1]
