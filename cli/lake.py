@@ -194,3 +194,44 @@ def status(
     print_rows(rows, output, COLUMNS, data=list(map(asdict, found)))
     if problems := [one.problem for one in found if one.problem]:
         raise click.ClickException("\n".join(dict.fromkeys(problems)))
+
+
+@lake.command()
+@lake_options
+@click.option("--topic", required=True, metavar="NAME", help="The topic whose capture continues elsewhere.")
+@click.option(
+    "--to",
+    "targets",
+    multiple=True,
+    required=True,
+    type=assignment,
+    metavar="PARTITION=OFFSET",
+    help="The next offset. Repeatable.",
+)
+@admin_option
+@output_option
+def move(
+    open_lake: Callable[..., "contextlib.AbstractContextManager[Lake]"],
+    topic: str,
+    targets: tuple[tuple[str, str], ...],
+    admin: Admin,
+    output: str,
+) -> None:
+    """Let the capture into DESTINATION continue at other offsets, after the cluster has lost records.
+
+    `lake status` shows where the new records begin. All rows stay, so the table can then have an offset twice.
+
+    \b
+    quorumlog lake move ./lake --topic orders --to 0=1200 --to 3=980
+    """
+    from quorumlog.connect.lake.decoding import FieldDecoder
+    from quorumlog.connect.lake.sink import Options, Sink
+
+    if not all(part.isdecimal() for target in targets for part in target):
+        raise click.UsageError("--to takes a partition and an offset, such as 0=1200")
+    offsets = {int(number): int(offset) for number, offset in targets}
+    with StopSignals() as stop, open_lake(may_create=False) as opened:
+        decoder = FieldDecoder(lambda: registry_of(None, admin.servers))
+        former = Sink(admin, opened, decoder, Options(), stop).move(topic, offsets)
+    rows = [{"topic": topic, "partition": one, "from": former[one], "to": offsets[one]} for one in sorted(offsets)]
+    print_rows(rows, output, ("topic", "partition", "from", "to"))

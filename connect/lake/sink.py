@@ -2,7 +2,7 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from uuid import UUID
 
@@ -12,7 +12,7 @@ from quorumlog.admin import Admin, AdminError, NotFound, PartialFailure, TopicPa
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.records import clients, continuity
 from quorumlog.admin.records.continuity import Gap, RecordsLost, same_topic
-from quorumlog.admin.records.history import NO_EPOCH, Diverged, StoredPosition, resume
+from quorumlog.admin.records.history import NO_EPOCH, Diverged, OtherTopic, StoredPosition, resume
 from quorumlog.admin.records.positions import Span
 from quorumlog.admin.records.reading import GAPLESS, Batching, Polled, Reader
 from quorumlog.admin.retry import pause_after
@@ -121,6 +121,28 @@ class Sink:
                 self._show(self._progress)
                 self._stop.wait(pause_after(self._failures, first_s=0.5, max_s=15))
 
+    def move(self, name: str, offsets: Mapping[int, int]) -> dict[int, int]:
+        """Let partitions continue at these offsets of the present topic, and return their former ones. Raises AdminError.
+
+        A table has one topic id, so all partitions that do not continue must be moved at once.
+        """
+        table = self._lake.table(name)
+        if (state := table.read() and table.recover()) is None:
+            raise LakeError(f"topic {name!r} is not captured there")
+        topic, known = topic_of(self._admin, name, state), state.positions()
+        ends = {place.partition: log.end for place, log in self._admin.topics.watermarks(topic.places()).items()}
+        for number, offset in offsets.items():
+            if not 0 <= number < len(known):
+                raise LakeError(f"the table has no offset for {name}:{number}")
+            if not 0 <= offset <= (end := ends.get(number, 0)):
+                raise LakeError(f"{name}:{number} has no offset {offset}; it ends at {end}")
+            known[number] = StoredPosition(offset)
+        try:
+            self._commit(_Work(table, state, resumed(self._admin, topic, known), Batch(state.kind, self._decoder)))
+        except (Conflict, _TopicChanged):
+            raise LakeError(f"the topic {name!r} or its table has changed meanwhile: check `quorumlog lake status`") from None
+        return {number: state.offsets[number] for number in offsets}
+
     def _resume(self, name: str) -> _Work:
         table = self._lake.table(name)
         stored = table.recover()
@@ -173,7 +195,7 @@ class Sink:
                     committed_at = time.monotonic()
                     advanced_at += committed_at - now
                 for gap in polled.gaps.values():
-                    self._explain(gap)
+                    self._explain(gap, works[gap.partition.topic])
                 if is_stalled:
                     reason = clients.complaint(self._admin.servers) or "a partition may have no leader"
                     raise Unavailable(f"no records arrive for {PATIENCE_S:g} s: {reason}")
@@ -199,7 +221,7 @@ class Sink:
             self._failures, self._progress.problem = 0, ""
         return False
 
-    def _explain(self, gap: Gap) -> None:
+    def _explain(self, gap: Gap, work: _Work) -> None:
         """Raise the cause of a gap. If its records were deleted, it returns: `_resume` decides about that."""
         name, number = gap.partition
         if gap.is_unknown:
@@ -207,6 +229,7 @@ class Sink:
         try:
             continuity.offset_after(self._admin, gap)
         except RecordsLost as lost:
+            resumed(self._admin, self._same_topic(work), work.positions)  # its error knows where the new records begin
             raise LakeError(lost_text(name, number, gap.offset, lost.end)) from None
 
     def _same_topic(self, work: _Work) -> Topic:
@@ -267,10 +290,19 @@ def resumed(admin: Admin, topic: Topic, known: Sequence[StoredPosition]) -> list
     try:
         return list(resume(admin, topic.name, positions).values())
     except PartialFailure as failure:
-        for error in failure.errors.values():
-            if isinstance(error, Diverged | NotFound):
-                raise LakeError(f"{error}. The stored offsets do not apply: capture the topic into another place") from None
-        raise
+        if not (lost := {number: one for number, one in sorted(failure.errors.items()) if isinstance(one, Diverged | NotFound)}):
+            raise
+        offsets = {number: 0 if isinstance(one, OtherTopic | NotFound) else one.offset for number, one in lost.items()}
+        raise LakeError(f"{lost[min(lost)]}. {_remedy(topic.name, offsets)}") from None
+
+
+def _remedy(topic: str, offsets: Mapping[int, int | None]) -> str:
+    """`offsets` has where the new records of each partition begin, if that is known."""
+    moves = " ".join(f"--to {number}={'OFFSET' if offset is None else offset}" for number, offset in offsets.items())
+    return (
+        "Capture the topic into another place, or keep the rows of the lost records and continue: "
+        f"quorumlog lake move DESTINATION --topic {topic} {moves}"
+    )
 
 
 def deleted_text(topic: str, number: int, offset: int, start: int) -> str:
@@ -280,7 +312,7 @@ def deleted_text(topic: str, number: int, offset: int, start: int) -> str:
 def lost_text(topic: str, number: int, offset: int, end: int) -> str:
     return (
         f"{topic}:{number} does not continue at offset {offset}; it ends at {end}. The cluster has lost or replaced records that "
-        "were captured: capture the topic into another place"
+        f"were captured. {_remedy(topic, {number: None})}"
     )
 
 

@@ -37,9 +37,26 @@ def test_a_truncation_is_noticed_behind_a_marker(tmp_path, commit):
         if commit:
             assert "lost or replaced records from offset 2" in scene.refusal()
             assert "lost or replaced records from offset 2" in scene.call("status").stderr
-        else:
-            scene.capture()
-    assert scene.column("n") == ([0, 1] if commit else [0, 2, 3, 4])
+            assert scene.call("move", "--to", "0=2").exit_code == 0
+        scene.capture()
+    assert sorted(scene.column("n")) == ([0, 1, 2, 3, 4] if commit else [0, 2, 3, 4])
+
+
+def test_a_capture_continues_after_a_loss_only_when_it_is_moved(scene):
+    old = scene.cluster
+    send(old, scene.topic, *rows(0))
+    with Cluster(nodes=1) as new:
+        promote(new, old, scene.topic)
+        send(old, scene.topic, *rows(1, 2))
+        scene.capture()
+        scene.cluster = new
+        send(new, scene.topic, *rows(3, 4, 5))
+        assert [scene.call("move", "--to", wrong).exit_code for wrong in ("0=99", "1=0", "0=OFFSET")] == [1, 1, 2]
+        assert f"lake move DESTINATION --topic {scene.topic} --to 0=1" in scene.refusal("--skip-deleted")
+        moved = json.loads(scene.call("move", "--to", "0=1", "--output", "json").stdout)
+        assert moved == [{"topic": scene.topic, "partition": 0, "from": 3, "to": 1}]
+        scene.capture()
+    assert sorted(scene.column("n")) == [0, 1, 2, 3, 4, 5]
 
 
 def test_states_are_exchanged_with_the_released_version(parquet):
