@@ -1,6 +1,7 @@
 """Queues, timers, event ids and rules arrive with a mirror. What the destination has created itself stays."""
 
 import json
+from unittest.mock import patch
 from uuid import uuid4
 
 import pytest
@@ -8,7 +9,7 @@ import pytest
 from quorumlog.admin import TopicPartition
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.subscriptions import control, stored
-from quorumlog.node.features.mirror import topics
+from quorumlog.node.features.mirror import owned, topics
 from quorumlog.node.features.mirror.source import SourceError
 from quorumlog.wire.lineage import Fork
 from quorumlog.wire.reports import LINEAGE, forks_in
@@ -167,8 +168,10 @@ def test_rules_need_the_permission_to_create_acls(old, start):
 def test_what_an_operator_creates_in_place_of_a_refused_copy_stays(old, new):
     old.client.tenants.create("shop")
     new.client.tenants.create("other", prefix="shop.")
-    create(new, "move", old, "--topic", "orders", "--rules")
-    assert "this cluster refuses it" in run(new, "mirror", "verify", "move", status=1).output
+    with patch.object(owned, "NoteCopied", wraps=owned.NoteCopied) as claims:
+        create(new, "move", old, "--topic", "orders", "--rules")
+        assert "this cluster refuses it" in run(new, "mirror", "verify", "move", status=1).output
+    assert not claims.called, "a refused copy writes no metadata"
     old.client.tenants.delete("shop")
     run(new, "mirror", "verify", "move", status=1)
     new.client.tenants.create("shop", prefix="store.")

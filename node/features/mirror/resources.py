@@ -22,7 +22,7 @@ from quorumlog.wire.client.conversation import Request
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.errors import ClusterError
 
-from .owned import follow
+from .owned import follow, portions
 from .round import Round
 from .source import SourceError, check
 
@@ -123,15 +123,25 @@ async def _follow(now: Round, kind: ResourceKind, theirs: Settings, ours: Mappin
         changes = (ConfigChange(key, ConfigOperation.SET, value) for key, value in sorted(theirs.get(name, {}).items()))
         return ResourceChanges(kind, name, tuple(changes), replaces=True)
 
-    async def write(keys: list[str]) -> None:
-        reply = await now.decide(AlterConfigs(tuple(replacement(names[key]) for key in keys)))
+    async def alter(keys: list[str], *, validate_only: bool = False) -> list[str]:
+        """Returns the refused ones."""
+        reply = await now.decide(AlterConfigs(tuple(replacement(names[key]) for key in keys), validate_only=validate_only))
         assert isinstance(reply, AlterConfigsReply), reply
+        refused = []
         for key, result in zip(keys, reply.resources, strict=True):
             if result.error_code in REFUSALS:
                 now.differences.append(f"{key}: not copied, because this cluster refuses it: {result.error_message}")
-                if not ours.get(names[key]):  # an operator may create it instead
-                    await now.decide(NoteCopied(now.mirror, removed=(key,)))
+                refused.append(key)
             elif result.error_code:
                 raise ClusterError(result.error_code, f"{key}: {result.error_message}")
+        return refused
 
-    await follow(now, by_key(theirs), by_key(ours), write)
+    async def write(keys: list[str]) -> None:
+        if missing := tuple(key for key in await alter(keys) if key not in held):  # an operator may create them instead
+            await now.decide(NoteCopied(now.mirror, removed=missing))
+
+    wanted, held = by_key(theirs), by_key(ours)
+    for some in portions([key for key in wanted if now.has_level and key not in held and key not in now.image.copied]):
+        for key in await alter(some, validate_only=True):  # each round would claim and release it
+            del wanted[key]
+    await follow(now, wanted, held, write)
