@@ -71,18 +71,16 @@ class Delays(Feature, Step, Listener):
     # --- the step of a batch
 
     def examine(self, partition: Partition, batch: Inspected) -> Inspected | None:
-        return batch if batch.split is None or self.clocks.is_known.is_set() else None
+        return self._reported(batch) if batch.split is None or self.clocks.is_known.is_set() else None
 
     async def examine_slowly(self, partition: Partition, batch: Inspected) -> Inspected:
         if batch.split is not None:
             await wait_at_most(self.clocks.is_known, TIMEOUT_S)
-        return batch
+        return self._reported(batch)
 
     def admit(self, partition: Partition, batch: Inspected) -> Inspected:
         """The batch with the time from which its delays count, or with a refusal."""
-        if batch.refusal is not None:
-            return self._reported(batch)
-        if batch.split is None:
+        if batch.refusal is not None or batch.split is None:
             return batch
         if (runner := self.runners.get(partition)) is None or not self.clocks.is_known.is_set():
             reason = f"{partition.tp}: no other node has told its time yet, which delayed records need"
@@ -98,8 +96,8 @@ class Delays(Feature, Step, Listener):
             runner.on_parked(batch.split.delayed_count)
 
     def _reported(self, batch: Inspected) -> Inspected:
-        """Log a refusal now and then: most clients do not show the reason to their users."""
-        if (now := self._leading.clock.now()) >= self._report_at:
+        """Log a refusal now and then: most clients do not show the reason to their users. Later steps log their own."""
+        if batch.refusal is not None and (now := self._leading.clock.now()) >= self._report_at:
             self._report_at = now + REPORT_S
             logger.warning("a batch for a topic with delayed records is refused: %s", batch.refusal)
         return batch

@@ -298,3 +298,15 @@ async def test_a_topic_that_is_created_again_has_none_of_the_waiting_records(clu
     await asyncio.sleep(1.1)
     assert cluster[1].values("t") == [b"new"]
     assert [one.partition for one in cluster[1].node.services.delays.runners] == [cluster[1].partition("t")]
+
+
+def test_each_refusal_is_logged_once(caplog):
+    @on_nodes(1)
+    async def refuse(cluster):
+        await cluster.create("t", [1], settings=DELAYS | {"quorumlog.schema.validation": "id"})
+        for wrong, cause in ((later(), "because of its schemas"), (later(after_ms="soon"), "with delayed records")):
+            caplog.clear()
+            assert await cluster[1].produce("t", [wrong]) == ErrorCode.invalid_record
+            assert [cause in line for line in caplog.messages if "refused" in line] == [True]
+
+    refuse()
