@@ -26,6 +26,7 @@ class Call:
     now_ms: int = 0  # Unix time
     cluster_id: str = ""
     record_bytes_max: int = sys.maxsize  # of `_schemas`
+    topic_context: str = ""  # of the topic after which the subject in the query is named, if it has one
 
     def flag(self, name: str) -> bool:
         return self.text(name).lower() == "true"

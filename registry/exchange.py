@@ -2,6 +2,7 @@
 
 import json
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum
@@ -74,7 +75,13 @@ class Answer:
 
 
 def decide(
-    state: State, request: Request, *, now_ms: int = 0, cluster_id: str = "", record_bytes_max: int = sys.maxsize
+    state: State,
+    request: Request,
+    *,
+    now_ms: int = 0,
+    cluster_id: str = "",
+    record_bytes_max: int = sys.maxsize,
+    context_of_topic: Callable[[str], str] = lambda _topic: "",
 ) -> tuple[Answer, tuple[Record, ...]]:
     """The answer, and the records that must be committed before it is sent."""
     if request.method == QUESTION:
@@ -82,7 +89,8 @@ def decide(
     try:
         route, call = find_route(request.method, request.path, request.call)
         call = replace(resolved(state, route.path, call), now_ms=now_ms, cluster_id=cluster_id, record_bytes_max=record_bytes_max)
-        decision = route.decide(state, call)
+        topic, _, part = call.text("subject").rpartition("-")
+        decision = route.decide(state, replace(call, topic_context=context_of_topic(topic)) if part in ("key", "value") else call)
     except RegistryError as error:
         return Answer.of_error(error), ()
     except RecursionError:  # of a stored schema, or of one that `validateNewSchemas` did not check

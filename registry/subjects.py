@@ -31,6 +31,11 @@ def context_of(subject: str) -> str:
     return split(subject)[0]
 
 
+def context_named(setting: str) -> str:
+    """The context for a value of a topic's setting."""
+    return DEFAULT_CONTEXT if setting == "default" else f".{setting.removeprefix('.')}"
+
+
 def beside(subject: str, other: str) -> str:
     """The other subject, as a schema of the first one names it: without a context, it is in the same one."""
     return normal(other) if other.startswith(":.") else joined(context_of(subject), other)

@@ -43,12 +43,13 @@ MODE = Setting(
     choices=("none", "id", "payload"),
 )
 
+CONTEXT_NAME = "confluent.schema.validation.context.name"
 SETTINGS = (
     MODE,
     *KEYS,
     *VALUES,
     Setting(
-        "confluent.schema.validation.context.name",
+        CONTEXT_NAME,
         SettingType.STRING,
         "default",
         "Context of the schema registry that has the ids and subjects for the validation of this topic.",

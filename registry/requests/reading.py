@@ -264,7 +264,7 @@ def _having_id(state: State, call: Call) -> tuple[Version, list[Version]]:
     """The version of the subject of the query, and all others with this id in its context. Raises RegistryError.
 
     Ids of deleted versions can be read: records with them are still there. If the subject names no context and lacks the id,
-    subjects with this name in other contexts are searched, and then the default context.
+    subjects with this name in other contexts are searched, then the context of its topic, and then the default context.
     """
     try:
         number = int(call.path["id"])
@@ -279,7 +279,7 @@ def _having_id(state: State, call: Call) -> tuple[Version, list[Version]]:
 
     version = anywhere(state, subject, of) if name else of(subject)
     if version is None and context == DEFAULT_CONTEXT:
-        version = next(iter(state.having_id(context, number)), None)
+        version = next(iter(state.having_id(call.topic_context, number) or state.having_id(context, number)), None)
     if version is None:
         raise schema_not_found(number)
     return version, state.having_id(context_of(version.subject), number)

@@ -6,7 +6,7 @@ from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.features.schemas import RECORD_NAME, TOPIC_NAME
 from quorumlog.wire.values import Value
 
-from ..subjects import DEFAULT_CONTEXT, joined
+from ..subjects import context_named, joined
 
 KEY, VALUE = "key", "value"
 
@@ -45,7 +45,7 @@ def _rules(
 ) -> Rules:
     """Keys are often plain texts. They need a schema if a setting says so, or if the topic has schemas for keys."""
     is_on = mode != "none"
-    context = DEFAULT_CONTEXT if context_name == "default" else f".{context_name.removeprefix('.')}"
+    context = context_named(context_name)
 
     def part(name: str, strategy: str, *, is_optional: bool) -> PartRules:
         subject = joined(context, f"{topic}-{name}") if strategy == TOPIC_NAME else ""

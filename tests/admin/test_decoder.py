@@ -80,6 +80,14 @@ def test_the_commands(cluster, messages, words):
     assert list(map(json.loads, lines)) == [[ORDER, ORDER]] * FRAMINGS
 
 
+def test_a_renamed_copy_is_decoded_in_the_context_of_its_setting(cluster, messages, context):
+    topic = cluster.create_topic(configs={"confluent.schema.validation.context.name": context.strip(":") or "default"})
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+    producer.produce(topic, messages[0].value())
+    assert producer.flush(30) == 0
+    assert json.loads(command(cluster, "consume", topic, "--until-end", "--schema", "--raw")) == ORDER
+
+
 def test_a_record_that_is_encoded_again_loses_the_header_of_its_former_schema(cluster, registry):
     topic = cluster.create_topic()
     registry.send("POST", "subjects", f"{topic}-value", "versions", body={"schema": '"long"'})

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from dataclasses import asdict
 
 from quorumlog.host.ports import PeerGone, StorageError, Worker
+from quorumlog.metadata.features.schemas import CONTEXT_NAME
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.metadata.requests import NewTopic
 from quorumlog.partitions.partition import Partition
@@ -21,6 +22,7 @@ from quorumlog.registry.errors import Code, RegistryError
 from quorumlog.registry.exchange import Answer, Cost, Request, decide
 from quorumlog.registry.records import Record
 from quorumlog.registry.state import State
+from quorumlog.registry.subjects import context_named
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import NodeId
 
@@ -121,9 +123,15 @@ class SchemaRegistry(Coordinator[LedSchemas]):
 
     def _decision(self, state: State, request: Request) -> Callable[[], tuple[Answer, tuple[Record, ...]]]:
         """For the worker."""
-        now_ms, cluster_id = self._clock.wall_ms(), self._cluster.image.cluster_id
+        now_ms, image = self._clock.wall_ms(), self._cluster.image
         bytes_max = next((led.record_bytes_max for led in self.served()), FIRST_RECORD_BYTES_MAX)
-        return lambda: decide(state, request, now_ms=now_ms, cluster_id=cluster_id, record_bytes_max=bytes_max)
+
+        def context_of(topic: str) -> str:
+            return context_named(image.topic_configs.get(topic, {}).get(CONTEXT_NAME, "default"))
+
+        return lambda: decide(
+            state, request, now_ms=now_ms, cluster_id=image.cluster_id, record_bytes_max=bytes_max, context_of_topic=context_of
+        )
 
     # --- on the leader
 
