@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import asdict
@@ -14,7 +15,7 @@ from quorumlog.admin import Admin, Servers
 from quorumlog.admin.units import age, duration_ms, size_bytes
 from quorumlog.admin.wording import counted
 from quorumlog.cli.aliases import Group
-from quorumlog.cli.options import admin_of, admin_option, assignment, client_connection_option, parsed
+from quorumlog.cli.options import admin_of, admin_option, assignment, client_connection_option, may, parsed, removal_options
 from quorumlog.cli.output import output_option, print_result, print_rows
 from quorumlog.cli.progress import notify
 from quorumlog.cli.registry import registry_of, url_option
@@ -208,12 +209,15 @@ def status(
     metavar="PARTITION=OFFSET",
     help="The next offset. Repeatable.",
 )
+@removal_options
 @admin_option
 @output_option
 def move(
     open_lake: Callable[..., "contextlib.AbstractContextManager[Lake]"],
     topic: str,
     targets: tuple[tuple[str, str], ...],
+    dry_run: bool,
+    yes: bool,
     admin: Admin,
     output: str,
 ) -> None:
@@ -230,8 +234,12 @@ def move(
     if not all(part.isdecimal() for target in targets for part in target):
         raise click.UsageError("--to takes a partition and an offset, such as 0=1200")
     offsets = {int(number): int(offset) for number, offset in targets}
-    with StopSignals() as stop, open_lake(may_create=False) as opened:
+    with open_lake(may_create=False) as opened:
         decoder = FieldDecoder(lambda: registry_of(None, admin.servers))
-        former = Sink(admin, opened, decoder, Options(), stop).move(topic, offsets)
+        sink = Sink(admin, opened, decoder, Options(), threading.Event())
+        former = sink.move(topic, offsets, validate_only=True)
+        moves = ", ".join(f"{topic}:{one} from offset {former[one]} to {offsets[one]}" for one in sorted(offsets))
+        if may(f"move the capture of {moves}", dry_run=dry_run, yes=yes, output=output):
+            former = sink.move(topic, offsets)
     rows = [{"topic": topic, "partition": one, "from": former[one], "to": offsets[one]} for one in sorted(offsets)]
     print_rows(rows, output, ("topic", "partition", "from", "to"))

@@ -121,13 +121,13 @@ class Sink:
                 self._show(self._progress)
                 self._stop.wait(pause_after(self._failures, first_s=0.5, max_s=15))
 
-    def move(self, name: str, offsets: Mapping[int, int]) -> dict[int, int]:
+    def move(self, name: str, offsets: Mapping[int, int], *, validate_only: bool = False) -> dict[int, int]:
         """Let partitions continue at these offsets of the present topic, and return their former ones. Raises AdminError.
 
         A table has one topic id, so all partitions that do not continue must be moved at once.
         """
         table = self._lake.table(name)
-        if (state := table.read() and table.recover()) is None:
+        if (state := table.read()) is None:
             raise LakeError(f"topic {name!r} is not captured there")
         topic, known = topic_of(self._admin, name, state), state.positions()
         ends = {place.partition: log.end for place, log in self._admin.topics.watermarks(topic.places()).items()}
@@ -137,8 +137,11 @@ class Sink:
             if not 0 <= offset <= (end := ends.get(number, 0)):
                 raise LakeError(f"{name}:{number} has no offset {offset}; it ends at {end}")
             known[number] = StoredPosition(offset)
+        work = _Work(table, state, resumed(self._admin, topic, known), Batch(state.kind, self._decoder))
         try:
-            self._commit(_Work(table, state, resumed(self._admin, topic, known), Batch(state.kind, self._decoder)))
+            if not validate_only:
+                table.recover()
+                self._commit(work)
         except (Conflict, _TopicChanged):
             raise LakeError(f"the topic {name!r} or its table has changed meanwhile: check `quorumlog lake status`") from None
         return {number: state.offsets[number] for number in offsets}

@@ -52,6 +52,7 @@ def test_a_capture_continues_after_a_loss_only_when_it_is_moved(scene):
         scene.cluster = new
         send(new, scene.topic, *rows(3, 4, 5))
         assert [scene.call("move", "--to", wrong).exit_code for wrong in ("0=99", "1=0", "0=OFFSET")] == [1, 1, 2]
+        assert "from offset 3 to 1" in scene.call("move", "--to", "0=1", "--dry-run").stdout
         assert f"lake move DESTINATION --topic {scene.topic} --to 0=1" in scene.refusal("--skip-deleted")
         moved = json.loads(scene.call("move", "--to", "0=1", "--output", "json").stdout)
         assert moved == [{"topic": scene.topic, "partition": 0, "from": 3, "to": 1}]
