@@ -127,7 +127,8 @@ class SchemaRegistry(Coordinator[LedSchemas]):
         bytes_max = next((led.record_bytes_max for led in self.served()), FIRST_RECORD_BYTES_MAX)
 
         def context_of(topic: str) -> str:
-            return context_named(image.topic_configs.get(topic, {}).get(CONTEXT_NAME, "default"))
+            settings = image.topic_configs.get(topic)
+            return context_named(settings[CONTEXT_NAME]) if settings and CONTEXT_NAME in settings else ""
 
         return lambda: decide(
             state, request, now_ms=now_ms, cluster_id=image.cluster_id, record_bytes_max=bytes_max, context_of_topic=context_of
