@@ -10,9 +10,9 @@ from quorumlog.wire.flushes import FlushState
 from .errors import AdminError
 from .observer import Observer
 from .waiting import Stalled
+from .wording import some_of
 
 CHECK_S, NOTICE_S = 0.1, 2.0
-NAMED_MAX = 10
 Step = Callable[[str], Mapping[int, FlushState | None]]  # continues the flush with this id on the nodes that respond
 
 
@@ -30,7 +30,7 @@ def flush(step: Step, observer: Observer, timeout_s: float) -> Flushed:
     _round(step, observer, deadline)
     states = _round(step, observer, deadline)
     if off := sorted(name for state in states for name in state["switched_off"]):
-        raise AdminError(f"the bucket lacks records of partitions with remote.log.copy.disable=true: {_some(off)}")
+        raise AdminError(f"the bucket lacks records of partitions with remote.log.copy.disable=true: {some_of(off)}")
     return Flushed(sum(states[0]["topics"].values()), states[0]["other_topics"])
 
 
@@ -44,7 +44,7 @@ def _round(step: Step, observer: Observer, deadline: float) -> list[FlushState]:
         if not (lacks := _lacks(states)):
             return list(states.values())
         if time.monotonic() >= deadline:
-            raise Stalled(f"the bucket is not complete: {_some(lacks)}")
+            raise Stalled(f"the bucket is not complete: {some_of(lacks, separator='; ')}")
         if time.monotonic() >= notice_at:
             notice_at = time.monotonic() + NOTICE_S
             observer.notify(f"{len(lacks)} left; {lacks[0]}")
@@ -61,7 +61,3 @@ def _lacks(states: Mapping[int, FlushState]) -> list[str]:
     expected = {f"{topic}-{number}" for topic, count in topics for number in range(count)}
     causes |= dict.fromkeys(sorted(expected - named), "no leader uploads it")
     return [f"{name}: {cause}" for name, cause in causes.items()]
-
-
-def _some(texts: list[str]) -> str:
-    return "; ".join(texts[:NAMED_MAX]) + (f"; and {len(texts) - NAMED_MAX} more" if len(texts) > NAMED_MAX else "")

@@ -8,7 +8,6 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Kind, Resource
 from quorumlog.admin.errors import if_offered
 from quorumlog.admin.subscriptions.stored import visible_subscriptions
-from quorumlog.admin.wording import NAMED_MAX, some_of
 from quorumlog.metadata.features.cargo import Cargo, Outcome, Way
 from quorumlog.metadata.features.core import STORAGE_SETTINGS, USERS
 from quorumlog.metadata.features.delays import WAITING_RECORDS
@@ -17,6 +16,7 @@ from quorumlog.metadata.features.mirror import MIRROR_STATE
 from quorumlog.metadata.features.shares import SUBSCRIPTION_SECRETS
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE, TIERING
 from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC
+from quorumlog.wire.wording import NAMED_MAX, some_of
 
 Finder = Callable[[Admin, Collection[str]], Iterable[str]]
 """Returns the names of the things of one kind that a cluster has, as far as they concern these topics."""

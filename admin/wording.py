@@ -3,7 +3,7 @@
 import time
 from collections.abc import Iterable, Sequence
 
-NAMED_MAX = 10  # partitions in one sentence
+from quorumlog.wire.wording import some_of as some_of  # noqa: PLC0414 (exported with the others)
 
 
 def counted(count: int, one: str, many: str = "") -> str:
@@ -14,12 +14,6 @@ def counted(count: int, one: str, many: str = "") -> str:
 def ids_text(nodes: Iterable[int]) -> str:
     """1, 2, 3."""
     return ", ".join(map(str, nodes)) or "none"
-
-
-def some_of(things: Sequence[object], most: int = NAMED_MAX) -> str:
-    """The first ones, and how many more there are."""
-    rest = f" and {len(things) - most} more" if len(things) > most else ""
-    return ", ".join(map(str, things[:most])) + rest
 
 
 def about_partitions(places: Sequence[object], what: str) -> list[str]:

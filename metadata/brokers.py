@@ -4,12 +4,13 @@ from collections.abc import Callable
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
+from quorumlog.wire.wording import some_of
 
 from . import elections, records
 from .configs.maintenance import without_node
 from .configs.topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS
 from .draft import Draft
-from .features.conflicts import some_names, why_level_is_needed
+from .features.conflicts import why_level_is_needed
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
 from .levels import FEATURE, HOSTS, JOURNEYS, SUPPORTED
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
@@ -178,7 +179,7 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
     if (reason := why_level_is_needed(draft.image, wanted, draft.state)) is not None:
         return reason
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < JOURNEYS and (moved := sorted(draft.image.lineages)):
-        loss = f"clients could not continue the positions that they stored before {some_names(moved)} moved here"
+        loss = f"clients could not continue the positions that they stored before {some_of(moved)} moved here"
         return f"level {wanted} has no lineages, so {loss}. Choose an unsafe downgrade"
     for node_id, broker in sorted(draft.image.brokers.items()):
         levels = sessions.levels.get(node_id)

@@ -19,7 +19,7 @@ from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.reports import TransactionPart
 
 from .replacing import dead_letter_topics
-from .status import ENDED, PAUSED, RUNNING, Status, read_status, resource_of, status_of
+from .status import ENDED, PAUSED, RUNNING, Status, read_status, resource_of, selected, status_of
 from .transactions import doubtful_transactions
 from .verifying import record_differences, verify_records
 
@@ -93,19 +93,18 @@ def preview_promotion(
     observer: Observer = SILENT,
 ) -> list[str]:
     """Make the checks of `promote` on what is copied, and return why it would wait. Raises AdminError."""
-    _check_end(admin, name, topics)
-    status = status_of(admin, name).of(topics)
+    status = _check_end(admin, name, topics)
     if verifies and status.state == RUNNING and not status.troubles():
         for note in _check_records(admin, name, topics, stalled_s, observer):
             observer.notify(note)
     return obstacles(status)
 
 
-def _check_end(admin: Admin, name: str, topics: Sequence[str]) -> None:
-    """Raises AdminError if the cluster would refuse to end the mirror of these topics, or of all."""
-    read_status(admin, name, topics)
+def _check_end(admin: Admin, name: str, topics: Sequence[str]) -> Status:
+    """The status of these topics, or of all. Raises AdminError if the cluster would refuse to end their mirror."""
+    status = selected(whole := read_status(admin, name), topics)
     if topics:
-        staying = status_of(admin, name).topics.keys() - set(topics)
+        staying = whole.topics.keys() - set(topics)
         letters = {group: topic for group, topic in dead_letter_topics(admin).items() if topic in staying}
         for group, starts in admin.shares.starts(letters).items():
             if any(place.topic in topics for place in starts):
@@ -113,6 +112,7 @@ def _check_end(admin: Admin, name: str, topics: Sequence[str]) -> None:
                     f"share group {group} could not write its dead letters: promote {letters[group]} with its topic"
                 )
     admin.configs.alter(resource_of(name), _end_of(topics), validate_only=True)
+    return status
 
 
 def _check_records(admin: Admin, name: str, topics: Sequence[str], stalled_s: float | None, observer: Observer) -> list[str]:

@@ -88,9 +88,13 @@ def require(admin: Admin, name: str) -> None:
 def read_status(admin: Admin, name: str, topics: Sequence[str] = ()) -> Status:
     """Of these topics, or of all. Raises AdminError."""
     require(admin, name)
-    status = status_of(admin, name)
+    return selected(status_of(admin, name), topics)
+
+
+def selected(status: Status, topics: Sequence[str]) -> Status:
+    """As `Status.of`, but raises NotFound for a topic that is not mirrored."""
     if strangers := [one for one in topics if one not in status.topics]:
-        raise NotFound(f"mirror {name!r}: {unknown('mirrored topic', strangers[0], status.topics)}")
+        raise NotFound(f"mirror {status.name!r}: {unknown('mirrored topic', strangers[0], status.topics)}")
     return status.of(topics)
 
 

@@ -8,12 +8,11 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.wording import some_of
 
 from ..image import Image
 from . import FEATURES
 from .declaration import Declaration, TopicView, Until
-
-NAMED_MAX = 10  # in a message
 
 Known = Mapping[str, Collection[str] | ClusterError]
 """By topic, the names of the features whose data its partitions hold, or the error of the request for them."""
@@ -109,15 +108,11 @@ def why_level_is_needed(image: Image, level: int, state: HeldState) -> str | Non
             if not users and feature.state is not None:
                 users = state.topics_with(feature, sorted(image.topics))
             if users:
-                return f"level {level} has no {feature.name}: {feature.downgrade.remedy} {some_names(users)}"
+                return f"level {level} has no {feature.name}: {feature.downgrade.remedy} {some_of(users)}"
     for conflict in CONFLICTS:
         if conflict.holds_at(level) and not conflict.holds_at(image.level) and (users := _topics_with(conflict, image, state)):
-            return f"the topics {some_names(users)} have both {conflict}. Switch one off, and delete the records that used it"
+            return f"the topics {some_of(users)} have both {conflict}. Switch one off, and delete the records that used it"
     return None
-
-
-def some_names(names: Sequence[str]) -> str:
-    return ", ".join(names[:NAMED_MAX]) + (f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else "")
 
 
 def _topics_with(conflict: Conflict, image: Image, state: HeldState) -> list[str]:

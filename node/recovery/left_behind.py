@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from quorumlog.metadata.features.cargo import Cargo, Outcome, Way
-from quorumlog.metadata.features.conflicts import some_names
 from quorumlog.metadata.features.journeys import cargoes
 from quorumlog.metadata.features.mirror import MIRROR_STATE
 from quorumlog.metadata.features.shares import SUBSCRIPTION_SECRETS
 from quorumlog.metadata.image import Image
+from quorumlog.wire.wording import some_of
 
 FINDERS: Mapping[Cargo, Callable[[Image], Iterable[str]]] = {
     MIRROR_STATE: lambda image: {one.mirror for one in image.mirrored.values()},
@@ -18,4 +18,4 @@ FINDERS: Mapping[Cargo, Callable[[Image], Iterable[str]]] = {
 def left_behind(image: Image) -> Iterator[str]:
     for cargo in cargoes(Way.BUCKET, Outcome.LEFT):
         if names := sorted(FINDERS[cargo](image)):
-            yield f"{cargo.name} ({some_names(names)}) are left behind: {cargo.bucket.note}"
+            yield f"{cargo.name} ({some_of(names)}) are left behind: {cargo.bucket.note}"

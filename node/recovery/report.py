@@ -7,10 +7,10 @@ from functools import partial
 from itertools import groupby
 from typing import Any
 
-from quorumlog.metadata.features.conflicts import some_names
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.metadata.levels import JOURNEYS
 from quorumlog.partitions.remote.commits import Place
+from quorumlog.wire.wording import some_of
 
 from .cut import Commit, Cut, Reach
 from .image import setting_changes
@@ -93,7 +93,7 @@ def _limits(found: Survey) -> Iterator[str]:
     if has_transactions and found.reach is not None:
         yield from _beyond_the_cut(found, found.reach)
     if level < JOURNEYS and (topics := sorted({one.topic for one in found.sources if one.backup and one.dedup_window_ms})):
-        yield f"at level {level}, the event ids of records that compaction has removed are lost: {some_names(topics)}"
+        yield f"at level {level}, the event ids of records that compaction has removed are lost: {some_of(topics)}"
 
 
 def _beyond_the_cut(found: Survey, reach: Reach) -> Iterator[str]:
@@ -120,7 +120,7 @@ def expected_cut(plan: Plan, found: Survey) -> Iterator[str]:
     confirmed = found.reach.confirmed_ms()
     behind = sorted(filter(found.reach.is_behind, confirmed), key=confirmed.__getitem__)
     if uploads := [f"{_names(found, [one])} ({_time(confirmed[one]) if confirmed[one] else 'never'})" for one in behind]:
-        yield f"these partitions may lack transactions; their uploads were last confirmed: {some_names(uploads)}"
+        yield f"these partitions may lack transactions; their uploads were last confirmed: {some_of(uploads)}"
     since_ms = min(confirmed.values(), default=0)
     which = f"transactions from {_time(since_ms)} on" if since_ms else "transactions"
     fate = "restored in part" if plan.keep_partial_transactions else "left out, with the later records of their partitions"
@@ -150,7 +150,7 @@ def losses_of(cut: Cut, found: Survey) -> Iterator[str]:
 
 
 def _names(found: Survey, places: Iterable[Place]) -> str:
-    return some_names(sorted(f"{found.image.topic_names.get(topic_id, topic_id)}-{number}" for topic_id, number in places))
+    return some_of(sorted(f"{found.image.topic_names.get(topic_id, topic_id)}-{number}" for topic_id, number in places))
 
 
 def _topic(name: str, sources: Sequence[Source]) -> dict[str, Any]:

@@ -6,7 +6,6 @@ from quorumlog.metadata.configs import subscription
 from quorumlog.metadata.configs.group import GROUP_SETTINGS
 from quorumlog.metadata.configs.setting import SettingSource
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
-from quorumlog.metadata.features.conflicts import some_names
 from quorumlog.metadata.features.shares import SUBSCRIPTIONS
 from quorumlog.metadata.features.tenants import TENANTS
 from quorumlog.metadata.records import ResourceKind
@@ -21,6 +20,7 @@ from quorumlog.metadata.requests import (
 from quorumlog.wire.client.conversation import Request
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.wording import some_of
 
 from .owned import follow, portions
 from .round import Round
@@ -50,7 +50,7 @@ async def copy_group_settings(now: Round) -> None:
     names = await _selected(now, GROUP, now.image.group_configs)
     theirs = await _own_settings(now, GROUP, names)
     if hidden := [name for name in names if name not in theirs]:
-        now.differences.append(f"settings of the groups {some_names(hidden)}: the user at the source lacks DESCRIBE_CONFIGS")
+        now.differences.append(f"settings of the groups {some_of(hidden)}: the user at the source lacks DESCRIBE_CONFIGS")
     for name, settings in theirs.items():
         for key, value in sorted(settings.items()):
             if key not in GROUP_SETTINGS or (key == DEAD_LETTER_TOPIC and value and value not in now.image.topics):

@@ -8,11 +8,11 @@ from dataclasses import dataclass, field
 
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.host.sleep import sleep
-from quorumlog.metadata.features.conflicts import some_names
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.metadata.remote_logs import is_in_bucket
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.flushes import FlushState
+from quorumlog.wire.wording import some_of
 
 from ...leading.leading import Leading
 from .backups import Backups
@@ -70,7 +70,7 @@ class Flushes:
             cause = str(error) or "the time is over"
         lacks = [f"{name} ({why})" for name, why in self._state(flush, None)["waiting"].items()]
         if lacks := lacks if flush.has_metadata else ["the metadata", *lacks]:
-            logger.warning("the node stops, and %s. The bucket may be behind in: %s", cause, some_names(lacks))
+            logger.warning("the node stops, and %s. The bucket may be behind in: %s", cause, some_of(lacks))
 
     async def _step(self, flush: Flush) -> None:
         if not self.bucket.is_ours:

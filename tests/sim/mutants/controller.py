@@ -97,7 +97,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.metadata.machine:records_that_make",
-                "7c4030e11dbc",
+                "4ad69791f6c1",
                 ("if image.next_producer_id:", "if image.next_producer_id < 0:"),
             ),
         ),
@@ -152,7 +152,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="forgets-the-old-node",
         breaks="The level of the cluster rises only if every node supports it.",
         needs="An operator who raises the level while a node runs the old version.",
-        edits=(edit(f"{BROKERS}:_why_not", "c3724ef180fb", ("if wanted not in levels:", "if wanted < levels.least:")),),
+        edits=(edit(f"{BROKERS}:_why_not", "e7d4191c5e12", ("if wanted not in levels:", "if wanted < levels.least:")),),
         seeds=10,
         judge="levels",
     ),

@@ -60,7 +60,7 @@ TENANTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.metadata.machine:records_that_make",
-                "7c4030e11dbc",
+                "4ad69791f6c1",
                 ("sorted(image.access.tenants)", "sorted(image.access.tenants)[1:]"),
             ),
         ),
