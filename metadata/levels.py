@@ -33,5 +33,6 @@ FIRST = 1  # of version 0.1, which knows no levels: its nodes do not say what th
 LEVEL_RECORDS = HOSTS = ADDRESSES = 2  # of version 0.2: the metadata log contains the level, hosts of nodes, addresses of voters
 SERVICES = PROBATIONS = 3  # of version 0.3: nodes use the methods of proto/peers.proto, and report slow nodes
 JOURNEYS = 4  # also of version 0.3: topics have lineages, and mirrors and buckets carry the state of all features
+ONLY_CHANGES = 4  # reports of load leave out idle partitions, and an observer that reconnects needs no snapshot
 SUPPORTED = Levels(FIRST, JOURNEYS)
 OF_UNSTATED = Levels(FIRST, FIRST)

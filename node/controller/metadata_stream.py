@@ -2,16 +2,20 @@
 change.
 
 A voter sends only what it has applied, and that is committed. An observer keeps the image in memory. After a restart it begins
-with a snapshot again.
+with a snapshot again. If it only changes to another voter, it gets the changes that it has missed.
 """
 
 import asyncio
 import logging
 from collections import deque
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
 
 from quorumlog.host.ports import PeerGone, Peers, PeerStream
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.image import Image
+from quorumlog.metadata.levels import ONLY_CHANGES
 from quorumlog.metadata.machine import MetadataMachine, dump_image
 from quorumlog.metadata.records import Record
 from quorumlog.proto import peers_pb2 as pb
@@ -25,12 +29,26 @@ from .voter_addresses import VoterAddresses, addresses_message, read_addresses
 
 logger = logging.getLogger(__name__)
 
-SERVICE = "ObserveMetadata"
+SERVICE, RESUME = "ObserveMetadata", "ResumeMetadata"
+RECENT_RECORDS_MAX = 10_000  # the failover of a node with so many replicas
 QUEUED_CHANGES_MAX = 10_000
 CONNECT_TIMEOUT_S = 1.0
 RETRY_PAUSE_S = 0.1
 SILENCE_S = 3.0
 PING_S = 1.0
+NO_IMAGE = -1  # below the index of an empty image
+
+
+@dataclass
+class _Change:
+    after_index: int
+    index: int
+    time_ms: int
+    records: tuple[Record, ...]
+
+    @cached_property
+    def message(self) -> bytes:
+        return pb.MetadataUpdate(index=self.index, records=encode_records(self.records, time_ms=self.time_ms)).SerializeToString()
 
 
 class MetadataPublisher:
@@ -41,16 +59,27 @@ class MetadataPublisher:
         self._peers = peers
         self._addresses = addresses
         self._queues: dict[int, tuple[deque[bytes], asyncio.Event]] = {}
+        self._recent: deque[_Change] = deque()
+        self._recent_records = 0
+        self._snapshot: bytes | None = None  # of the present image, for observers that start together
 
     def start(self) -> None:
         self._cluster.subscribe(self._on_image)
         self._addresses.on_logged = self._on_voters
         self._peers.serve_stream(SERVICE, self._serve)
+        self._peers.serve_stream(RESUME, self._resume)
 
-    def _on_image(self, _old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
-        if not self._queues:
-            return
-        self._send_all(_snapshot(image) if records is None else _records(image, records))
+    def _on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
+        self._snapshot = None
+        if records is None:
+            self._recent, self._recent_records = deque(), 0
+        else:
+            self._recent.append(_Change(old.index, image.index, image.time_ms, records))
+            self._recent_records += len(records)
+        if self._queues:
+            self._send_all(_snapshot(image) if records is None else self._recent[-1].message)
+        while self._recent_records > RECENT_RECORDS_MAX:
+            self._recent_records -= len(self._recent.popleft().records)
 
     def _on_voters(self) -> None:
         self._send_all(_voters(self._addresses))
@@ -60,9 +89,23 @@ class MetadataPublisher:
             queue.append(message)
             wake.set()
 
-    async def _serve(self, stream: PeerStream) -> None:
+    def _updates_after(self, index: int) -> list[bytes]:
+        image = self._cluster.image
+        if index >= image.index:
+            return [pb.MetadataUpdate(index=image.index, snapshot=b"").SerializeToString()]
+        missed = [change for change in self._recent if change.index > index]
+        if 0 < len(missed) < QUEUED_CHANGES_MAX // 2 and missed[0].after_index <= index:
+            return [change.message for change in missed]
+        self._snapshot = self._snapshot or _snapshot(image)
+        return [self._snapshot]
+
+    async def _resume(self, stream: PeerStream) -> None:
+        with suppress(PeerGone):
+            await self._serve(stream, parsed(pb.MetadataIndex, await stream.receive()).index)
+
+    async def _serve(self, stream: PeerStream, held_index: int = NO_IMAGE) -> None:
         """Runs until the observer disconnects or is too far behind. It connects again and begins with a snapshot."""
-        queue: deque[bytes] = deque([_snapshot(self._cluster.image)])
+        queue = deque(self._updates_after(held_index))
         if self._addresses.logged:
             queue.append(_voters(self._addresses))
         wake = asyncio.Event()
@@ -89,7 +132,7 @@ class MetadataObserver:
 
     def __init__(self, machine: MetadataMachine, addresses: VoterAddresses, peers: Peers, tasks: Tasks) -> None:
         self._tasks = tasks
-        self._turn = -1
+        self._turn = self._answered_turn = -1
         self._machine = machine
         self._addresses = addresses
         self._peers = peers
@@ -110,20 +153,27 @@ class MetadataObserver:
     async def _run(self) -> None:
         retry = until_reached(first_pause_s=RETRY_PAUSE_S, longest_pause_s=1.0)
         while True:
-            await self._follow(await retry(self._connect_to_next))
+            await self._follow(*await retry(self._connect_to_next))
 
-    async def _connect_to_next(self) -> PeerStream:
-        """Connect to another voter at each attempt. Raises PeerGone."""
+    async def _connect_to_next(self) -> tuple[PeerStream, bool]:
+        """Connect to another voter at each attempt. Returns the stream, and whether it resumes. Raises PeerGone."""
         self._turn += 1
         voters = self._addresses.voters
-        return await self._peers.connect(voters[self._turn % len(voters)], SERVICE, CONNECT_TIMEOUT_S)
+        # If no voter resumes, the level may have been lowered meanwhile, and the voters may run an older version.
+        resumes = self._machine.image.level >= ONLY_CHANGES and self._turn - self._answered_turn <= len(voters)
+        voter = voters[self._turn % len(voters)]
+        return await self._peers.connect(voter, RESUME if resumes else SERVICE, CONNECT_TIMEOUT_S), resumes
 
-    async def _follow(self, stream: PeerStream) -> None:
+    async def _follow(self, stream: PeerStream, resumes: bool) -> None:
         self._stream = stream
         try:
+            if resumes:
+                await stream.send([pb.MetadataIndex(index=self._machine.image.index).SerializeToString()])
             while True:
                 async with asyncio.timeout(SILENCE_S):
-                    self._apply(await stream.receive())
+                    message = await stream.receive()
+                self._answered_turn = self._turn
+                self._apply(message)
         except (PeerGone, TimeoutError) as error:
             logger.info("metadata stream from voter %d ended: %s", stream.node_id, error)
         finally:
@@ -157,10 +207,6 @@ class MetadataObserver:
 def _voters(addresses: VoterAddresses) -> bytes:
     known = {voter: address for voter in addresses.voters if (address := addresses.of(voter)) is not None}
     return pb.MetadataUpdate(voters=addresses_message(known)).SerializeToString()
-
-
-def _records(image: Image, records: tuple[Record, ...]) -> bytes:
-    return pb.MetadataUpdate(index=image.index, records=encode_records(records, time_ms=image.time_ms)).SerializeToString()
 
 
 def _snapshot(image: Image) -> bytes:

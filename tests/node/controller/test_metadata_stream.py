@@ -7,12 +7,13 @@ import pytest
 
 from quorumlog.host.ports import PeerStream
 from quorumlog.metadata.codec import encode_records
+from quorumlog.metadata.levels import ONLY_CHANGES, SERVICES
 from quorumlog.metadata.machine import MetadataMachine
-from quorumlog.metadata.records import ProducerIds, Record
+from quorumlog.metadata.records import LevelRecord, ProducerIds, Record
 from quorumlog.node.config.address import Address
 from quorumlog.node.controller import metadata_stream
 from quorumlog.node.controller.cluster_view import ClusterView
-from quorumlog.node.controller.metadata_stream import SERVICE, MetadataObserver, MetadataPublisher
+from quorumlog.node.controller.metadata_stream import RESUME, SERVICE, MetadataObserver, MetadataPublisher
 from quorumlog.node.controller.voter_addresses import VoterAddresses
 from quorumlog.node.tasks import Tasks
 from quorumlog.proto.peers_pb2 import MetadataUpdate
@@ -237,5 +238,38 @@ def test_observers_learn_where_the_voters_are() -> None:
             voter.addresses.on_voters((1, 2), {2: "h:22"})
         await turns()
         assert (stage.addresses.voters, stage.addresses.of(2), stage.images) == ([1, 2], Address("h", 22), [1])
+
+    play(script)
+
+
+@pytest.mark.parametrize(
+    ("level", "missed", "is_served", "images"),
+    [
+        (ONLY_CHANGES, 0, True, [1, 2]),
+        (ONLY_CHANGES, 3, True, [1, 2, 3, 4, 5]),
+        (ONLY_CHANGES, 4, True, [1, 5, 6]),
+        (ONLY_CHANGES, 3, False, [1, 4, 5]),
+        (SERVICES, 3, True, [1, 4, 5]),
+    ],
+)
+def test_the_next_voter_sends_only_what_was_missed(
+    monkeypatch: pytest.MonkeyPatch, level: int, missed: int, is_served: bool, images: list[int]
+) -> None:
+    """It sends a snapshot if it has not kept these changes, or if it may run an older version."""
+    monkeypatch.setattr(metadata_stream, "RECENT_RECORDS_MAX", 3)
+
+    async def script(stage: Stage) -> None:
+        if not is_served:
+            del stage.network.find(2)._services[RESUME]  # type: ignore[union-attr]
+        stage.apply(LevelRecord(level))
+        stage.observer.start()
+        await turns()
+        stage.network.kill(1)
+        for number in range(1, missed + 1):
+            stage.voters[2].apply(ProducerIds(1000 * number, 1))
+        await asyncio.sleep(3)
+        stage.voters[2].apply(broker_record(1, 1))
+        await turns()
+        assert (stage.images, stage.is_same, stage.fatal) == (images, True, [])
 
     play(script)
