@@ -22,7 +22,7 @@ from quorumlog.host.sleep import sleep
 
 from ..config import Address, ConfigError
 from ..listening import listening_socket
-from ..tasks import Tasks
+from ..tasks import Tasks, wait_at_most
 from .login import CERTIFICATE
 from .port import HttpPort
 
@@ -59,7 +59,7 @@ class HttpListener:
         self._needs_tls = needs_tls
         self._users_file = users_file
         self._render_metrics = render_metrics
-        self._server: uvicorn.Server | None = None
+        self._server: _Server | None = None
         self._task: asyncio.Task[None] | None = None
         self._port: HttpPort | None = None
         self.port = 0
@@ -90,7 +90,7 @@ class HttpListener:
         if self._port is not None:
             await self._port.close()
         if self._server is not None and self._task is not None:
-            self._server.should_exit = True
+            self._server.is_over.set()
             await asyncio.wait({self._task}, timeout=3)
 
     async def _healthz(self, _request: Request) -> Response:
@@ -155,6 +155,16 @@ class _Connection(H11Protocol):
 
 class _Server(uvicorn.Server):
     """The node handles signals, not its HTTP listener."""
+
+    def __init__(self, config: uvicorn.Config) -> None:
+        super().__init__(config)
+        self.is_over = asyncio.Event()
+
+    async def main_loop(self) -> None:
+        """Renew the header `Date` each second. The loop of uvicorn wakes ten times as often, to check whether it should end."""
+        while not self.is_over.is_set():
+            await self.on_tick(0)
+            await wait_at_most(self.is_over, 1.0)
 
     @contextlib.contextmanager
     def capture_signals(self) -> Iterator[None]:
