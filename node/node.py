@@ -205,6 +205,7 @@ class Node:
             new_uuid=host.new_uuid,
             first_users=first_users(host.store),
             states=self._states,
+            quorum_heartbeat_s=config.raft_heartbeat_ms / 1000,
         )
         self.controller_server = ControllerServer(controller, self.cluster, self.peers, self.failure_detector)
         self.publisher = MetadataPublisher(self.cluster, self.peers, self.addresses)

@@ -62,13 +62,14 @@ class QuorumDriver(ABC):
         """As of the last round. Any thread may call this."""
         return self._status
 
-    def post(self, function: Callable[..., None], *arguments: Any) -> bool:
+    def post(self, function: Callable[..., None], *arguments: Any, wakes: bool = True) -> bool:
         """Run in a round, in order. False, and certainly not run, if the inbox is full or the driver stops."""
         with self._lock:
             if self._stopping or len(self._inbox) >= self._inbox_calls_max:
                 return False
             self._inbox.append(partial(function, *arguments))
-            self._wake()
+            if wakes:
+                self._wake()
         return True
 
     def on_message(self, sender: NodeId, frame: bytes) -> bool:
@@ -86,9 +87,9 @@ class QuorumDriver(ABC):
         if not self.post(partial(self._quorum.propose, command, partial(self._answer, done), term=term)):
             self._deliver(partial(done, ProposeOutcome.BUSY, 0))
 
-    def read_barrier(self, done: ReadDone) -> None:
-        """As Quorum.read_barrier; `done` is delivered."""
-        if not self.post(self._quorum.read_barrier, partial(self._answer, done)):
+    def read_barrier(self, done: ReadDone, *, is_urgent: bool = True) -> None:
+        """As Quorum.read_barrier; `done` is delivered. One that is not urgent causes no round either."""
+        if not self.post(partial(self._quorum.read_barrier, partial(self._answer, done), is_urgent=is_urgent), wakes=is_urgent):
             self._deliver(partial(done, False))
 
     def change_voters(self, change: VoterChange, done: ChangeDone, *, timeout_s: float) -> None:

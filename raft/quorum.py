@@ -108,10 +108,13 @@ class Quorum:
         with self._entered():
             self._engine.propose(command, done, term)
 
-    def read_barrier(self, done: ReadDone) -> None:
-        """Call back with True when all that is committed now is applied here and this voter still led; else with False."""
+    def read_barrier(self, done: ReadDone, *, is_urgent: bool = True) -> None:
+        """Call back with True when all that is committed now is applied here and this voter still led; else with False.
+
+        A barrier that is not urgent causes no messages: it waits for the next heartbeat.
+        """
         with self._entered():
-            self._engine.read_barrier(done)
+            self._engine.read_barrier(done, is_urgent=is_urgent)
 
     def transfer_leadership(self) -> None:
         """Before a clean stop: hand over to the voter with the longest log. Refuses proposals until then, or until a timeout."""

@@ -52,7 +52,7 @@ class LoopQuorum(QuorumDriver):
     def __init__(self, quorum: Quorum, **settings: Any) -> None:
         super().__init__(quorum, **settings)
         self._loop = asyncio.get_running_loop()
-        self._is_over = False
+        self._is_over = self._is_woken = False
 
     def start(self) -> None:
         self._loop.call_soon(self._on_timer)
@@ -63,7 +63,8 @@ class LoopQuorum(QuorumDriver):
         return True
 
     def _wake(self) -> None:
-        if len(self._inbox) == 1:
+        if not self._is_woken:
+            self._is_woken = True
             self._loop.call_soon(self._run_round)
 
     def _on_timer(self) -> None:
@@ -72,4 +73,5 @@ class LoopQuorum(QuorumDriver):
             self._loop.call_later(ROUND_INTERVAL_S, self._on_timer)
 
     def _run_round(self) -> None:
+        self._is_woken = False
         self._is_over = self._is_over or self._round()

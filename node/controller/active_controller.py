@@ -13,14 +13,14 @@ import logging
 from collections.abc import Callable
 from uuid import UUID
 
-from quorumlog.host.ports import Clock
+from quorumlog.host.ports import NEVER, Clock
 from quorumlog.host.shield import shielded
 from quorumlog.metadata.access.requests import AlterCredentials
 from quorumlog.metadata.codec import encode_records
 from quorumlog.metadata.controller import Controller, ControllerConfig, Decision
 from quorumlog.metadata.features.conflicts import StateNeeded
 from quorumlog.metadata.records import BrokerChange
-from quorumlog.metadata.requests import Request
+from quorumlog.metadata.requests import BrokerHeartbeat, Request
 from quorumlog.raft.driver import QuorumDriver
 from quorumlog.raft.ports import ProposeOutcome
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -50,6 +50,7 @@ class ActiveController:
         new_uuid: Callable[[], UUID],
         states: StateRequests,
         first_users: AlterCredentials = NO_USERS,
+        quorum_heartbeat_s: float = NEVER,
     ) -> None:
         """`first_users` are created if this is the first controller of a new cluster."""
         self._cluster = cluster
@@ -59,6 +60,8 @@ class ActiveController:
         self._new_uuid = new_uuid
         self._first_users = first_users
         self._states = states
+        self._punctual_s = config.session_timeout_s / 4 - quorum_heartbeat_s
+        self._heartbeat_at: dict[NodeId, float] = {}
         self._term: Term | None = None
         self._controller: Controller | None = None
         self._in_flight: dict[asyncio.Future[int], None] = {}
@@ -93,7 +96,7 @@ class ActiveController:
             except StateNeeded as needed:
                 known |= await self._states.read(needed.topics)
             else:
-                return await self._commit(decision)
+                return await self._commit(decision, is_urgent=not self._note_heartbeat(request))
 
     async def on_process_gone(self, node_id: NodeId) -> None:
         if self._controller is None:
@@ -120,7 +123,16 @@ class ActiveController:
             raise ClusterError(ErrorCode.throttling_quota_exceeded, f"{IN_FLIGHT_MAX} metadata changes are in flight")
         return self._controller
 
-    async def _commit(self, decision: Decision) -> Answer:
+    def _note_heartbeat(self, request: Request) -> bool:
+        """True for a punctual heartbeat of a broker in service. Its session is far from its end, so the answer is not urgent."""
+        if not isinstance(request, BrokerHeartbeat):
+            return False
+        node_id, now = request.node_id, self._clock.now()
+        is_punctual = now - self._heartbeat_at.get(node_id, -NEVER) < self._punctual_s
+        self._heartbeat_at[node_id] = now
+        return is_punctual and not request.want_shutdown and self._cluster.image.is_live(node_id)
+
+    async def _commit(self, decision: Decision, *, is_urgent: bool = True) -> Answer:
         if decision.records:
             command = self._command(decision)
             self._check_size(command)
@@ -129,7 +141,7 @@ class ActiveController:
         if not decision.records:
             # No commit proves that this node still leads. After a pause it would confirm sessions that another controller has
             # ended.
-            await self._confirm_leadership()
+            await self._confirm_leadership(is_urgent=is_urgent)
         index = await shielded(last) if last is not None else self._cluster.image.index
         return Answer(decision.reply, index)
 
@@ -155,10 +167,10 @@ class ActiveController:
             ErrorCode.policy_violation, f"a change of {len(command)} bytes; at most {COMMAND_BYTES_MAX} are taken at once"
         )
 
-    async def _confirm_leadership(self) -> None:
+    async def _confirm_leadership(self, *, is_urgent: bool) -> None:
         """Return when a majority has confirmed, after this call, that this node leads. Raises NOT_CONTROLLER."""
         confirmed: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
-        self._quorum.read_barrier(lambda leads: None if confirmed.done() else confirmed.set_result(leads))
+        self._quorum.read_barrier(lambda leads: None if confirmed.done() else confirmed.set_result(leads), is_urgent=is_urgent)
         if not await confirmed:
             raise ClusterError(ErrorCode.not_controller, "the quorum did not confirm that this node still leads it")
 
@@ -192,6 +204,7 @@ class ActiveController:
     def _drop(self) -> None:
         """Make no more decisions on the speculative image, and answer no more requests from it."""
         self._controller = None
+        self._heartbeat_at.clear()
         self._last = None
         if self._timer is not None:
             self._timer.cancel()

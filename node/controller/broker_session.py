@@ -164,8 +164,9 @@ class BrokerSession:
         while True:
             if self.broker_epoch < 0 or self._registered_level != self._cluster.image.level:
                 await self._register(send)
+            due_at = self._clock.now() + self._interval_s
             await self._heartbeat(send)
-            await self._pause()
+            await self._pause(due_at)
 
     async def _register(self, send: Send) -> None:
         self._registered_level = self._cluster.image.level  # another one can express more, or less, of the registration
@@ -257,10 +258,10 @@ class BrokerSession:
         finally:
             timer.cancel()
 
-    async def _pause(self) -> None:
+    async def _pause(self, due_at: float) -> None:
         """Wait until the next heartbeat is due. The wait is shorter during a start or a stop, and when the controller changes."""
         waiting = self.fenced or self.want_shutdown
-        await wait_at_most(self._wake, RETRY_PAUSE_S if waiting else self._interval_s)
+        await wait_at_most(self._wake, RETRY_PAUSE_S if waiting else max(0.0, due_at - self._clock.now()))
         self._wake.clear()
 
     def _has_applied_answer(self) -> bool:

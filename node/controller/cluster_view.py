@@ -43,6 +43,8 @@ class ClusterView:
 
     async def wait_until(self, condition: Callable[[Image], bool], timeout_s: float) -> bool:
         """Wait until the image meets the condition; False after the timeout."""
+        if condition(self.image):
+            return True  # without a timer
         try:
             async with asyncio.timeout(timeout_s):
                 while not condition(self.image):

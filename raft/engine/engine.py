@@ -128,12 +128,13 @@ class Engine:
         self.announce_leader()
 
     def rest_s(self) -> float:
-        """For how many seconds no tick is needed, unless something arrives. Slow timeouts may be late by one heartbeat."""
+        """For how many seconds no tick is needed, unless something arrives. Slow timeouts may be late by two heartbeats."""
         core = self.core
         has_work = core.applied_index < self._journal.last.index or self._transmitter.must_send or self._transfer.is_under_way
         if has_work or self._applying.is_dumping or core.leader is None:
             return 0.0
-        return max(0.0, min(self._heartbeat_s, core.timer - self._clock.now()))
+        # With one interval, a follower would wake just before each heartbeat arrives.
+        return max(0.0, min(2 * self._heartbeat_s, core.timer - self._clock.now()))
 
     def _follow_voters(self) -> None:
         """The newest entry that names the voters applies, committed or not. It may also have been truncated."""
@@ -169,8 +170,8 @@ class Engine:
         else:
             self._proposals.propose(command, done, term)
 
-    def read_barrier(self, done: ReadDone) -> None:
-        self._reads.read_barrier(done)
+    def read_barrier(self, done: ReadDone, *, is_urgent: bool) -> None:
+        self._reads.read_barrier(done, is_urgent=is_urgent)
 
     def change_voters(self, change: VoterChange, done: ChangeDone, timeout_s: float) -> None:
         is_active = self._leadership.active_term == self.core.term and self.core.is_leader

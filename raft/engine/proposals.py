@@ -88,7 +88,7 @@ class Reads:
         self._followers, self._leadership = followers, leadership
         self._waiting: list[_Read] = []
 
-    def read_barrier(self, done: ReadDone) -> None:
+    def read_barrier(self, done: ReadDone, *, is_urgent: bool) -> None:
         core = self._core
         # Before the no-op of its own term is applied, a leader may not know yet what was committed before it.
         is_active = core.is_leader and self._leadership.active_term == core.term
@@ -96,7 +96,7 @@ class Reads:
             return done(False)
         self._transmitter.round += 1
         self._waiting.append(_Read(core.term, self._transmitter.round, core.commit_index, done))
-        self._transmitter.must_send = True
+        self._transmitter.must_send |= is_urgent
         return None
 
     def serve(self) -> None:

@@ -328,7 +328,7 @@ def test_a_quiet_quorum_rests_until_its_next_timer() -> None:
     heartbeat_s = leader.config.heartbeat_s
     cluster.clock.advance(heartbeat_s / 4)
     assert leader.rest_s() == pytest.approx(heartbeat_s * 3 / 4)
-    assert follower.rest_s() == heartbeat_s
+    assert follower.rest_s() == 2 * heartbeat_s
     while (rest_s := follower.rest_s()) > 1e-9:
         cluster.tick(2, seconds=rest_s)
     assert cluster.clock.now() == pytest.approx(core_of(follower).timer)
@@ -343,3 +343,15 @@ def test_a_quorum_with_work_does_not_rest() -> None:
     assert cluster.nodes[1].rest_s() == 0
     cluster.settle()
     assert cluster.nodes[1].rest_s() > 0
+
+
+def test_a_read_that_is_not_urgent_is_confirmed_by_the_next_heartbeat() -> None:
+    cluster, answers = led_by_one(), list[bool]()
+    leader = cluster.nodes[1]
+    leader.read_barrier(answers.append, is_urgent=False)
+    assert leader.rest_s() > 0
+    cluster.tick(1, seconds=0.0)
+    assert answers == []
+    cluster.tick(1, seconds=1.1 * leader.config.heartbeat_s)
+    cluster.settle()
+    assert answers == [True]

@@ -10,7 +10,7 @@ import pytest
 from quorumlog.metadata.controller import ControllerConfig, Decision
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.machine import MetadataMachine
-from quorumlog.metadata.requests import AllocateProducerIds, CreateTopics, CreateTopicsReply, NewTopic
+from quorumlog.metadata.requests import AllocateProducerIds, BrokerHeartbeat, CreateTopics, CreateTopicsReply, NewTopic
 from quorumlog.node.controller import active_controller
 from quorumlog.node.controller.active_controller import ActiveController
 from quorumlog.node.controller.answers import Answer
@@ -31,13 +31,15 @@ class FakeQuorum:
     def __init__(self, cluster: ClusterView) -> None:
         self.proposed: list[tuple[bytes, ProposeDone, int | None]] = []
         self.leads = True
+        self.urgent: list[bool] = []
         self._machine = MetadataMachine("test", cluster.publish)
         self._machine.image = cluster.image
 
     def propose(self, command: bytes, done: ProposeDone, *, term: int | None = None) -> None:
         self.proposed.append((command, done, term))
 
-    def read_barrier(self, done: ReadDone) -> None:
+    def read_barrier(self, done: ReadDone, *, is_urgent: bool) -> None:
+        self.urgent.append(is_urgent)
         done(self.leads)
 
     def commit(self) -> int:
@@ -63,7 +65,13 @@ class Scene:
         config = ControllerConfig(session_timeout_s=SESSION_TIMEOUT_S, leader_rebalance_interval_s=0, changes_at_once_max=3)
         quorum: Any = self.quorum
         self.controller = ActiveController(
-            self.cluster, quorum, LoopClock(), config, states=NoLeaders(), new_uuid=lambda: UUID(int=next(ids))
+            self.cluster,
+            quorum,
+            LoopClock(),
+            config,
+            states=NoLeaders(),
+            new_uuid=lambda: UUID(int=next(ids)),
+            quorum_heartbeat_s=0.1,
         )
         self.controller.activate(4)
 
@@ -343,3 +351,19 @@ def test_the_parts_of_a_fail_over_are_proposed_one_at_a_time(loses_a_part: bool)
         await gone
 
     scene(play, wide())
+
+
+def test_only_a_punctual_heartbeat_waits_for_that_of_the_quorum() -> None:
+    """A broker that is late, or new to this controller, may refuse clients until it has the answer."""
+
+    async def play(stage: Scene) -> None:
+        heartbeat = BrokerHeartbeat(node_id=1, broker_epoch=1, caught_up=True, want_shutdown=False)
+        for pause_s in (0.0, 0.3, 0.6, 0.3):
+            await asyncio.sleep(pause_s)
+            await stage.controller.submit(heartbeat)
+        stage.controller.deactivate()
+        stage.controller.activate(5)
+        await stage.controller.submit(heartbeat)
+        assert stage.quorum.urgent == [True, False, True, False, True]
+
+    scene(play)

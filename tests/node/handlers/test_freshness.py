@@ -63,7 +63,7 @@ class FakeQuorum:
     def __init__(self) -> None:
         self.barriers: list[ReadDone] = []
 
-    def read_barrier(self, done: ReadDone) -> None:
+    def read_barrier(self, done: ReadDone, *, is_urgent: bool) -> None:
         self.barriers.append(done)
 
 
