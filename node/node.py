@@ -77,6 +77,7 @@ from .leading.forwarding import Forwarder
 from .leading.leading import Leading
 from .machine import Host
 from .peers.levelled import LevelledPeers
+from .replication.agenda import Changes
 from .replication.cold_reads import ColdReads
 from .replication.disk_space import DiskSpace
 from .replication.follower_side import FollowerSide
@@ -86,6 +87,7 @@ from .replication.leader_side import LeaderSide
 from .replication.load_reports import LoadReports
 from .replication.messages import SERVICE as REPLICATION
 from .replication.replicas import Replicas
+from .replication.retention import Retention
 from .replication.scrubber import Scrubber
 from .replication.slow_nodes import SlowNodes
 from .reports.core import CoreReports
@@ -139,6 +141,8 @@ class Node:
         self.space = DiskSpace(host.volume, least_free=config.disk_free_min_bytes)
         self._workers = {name: host.make_worker(name) for name in WORKERS}
         self.replicas = self._make_replicas()
+        self.changes = self._make_changes()
+        self.retention = Retention(self.replicas, self.changes)
         self.compactor = self._make_compactor()
         self.scrubber = self._make_scrubber()
         self.session = self._make_session(identity)
@@ -256,10 +260,15 @@ class Node:
         self.cluster.subscribe(replicas.on_image)
         return replicas
 
+    def _make_changes(self) -> Changes:
+        settings = partition_settings(self.config)
+        return Changes(self.replicas, self.host.clock, part_size=settings.handled_at_once_max, followers_flush=settings.fsync)
+
     def _make_compactor(self) -> Compactor:
         config, host = self.config, self.host
         return Compactor(
             self.replicas,
+            self.changes,
             host.store,
             host.clock,
             self._tasks,
@@ -298,7 +307,7 @@ class Node:
         )
 
     def _make_isr_updates(self) -> IsrUpdates:
-        parts = self.replicas, self.leader_side, self.cluster, self.controller_client, self.session
+        parts = self.replicas, self.changes, self.leader_side, self.cluster, self.controller_client, self.session
         return IsrUpdates(*parts, self.host.clock, self._tasks, interval_s=ISR_CHECK_S)
 
     def _make_slow_nodes(self) -> SlowNodes:
@@ -312,6 +321,7 @@ class Node:
             host=self.host,
             peers=self.peers,
             leading=self.leading,
+            changes=self.changes,
             forwarder=self.forwarder,
             controller=self.controller_client,
             first_uses=self._first_uses,
@@ -414,9 +424,10 @@ class Node:
             self.addresses.notify_of_voters(self.controller_client.on_voters)
         self.session.start()
         self.isr_updates.start()
-        self._tasks.spawn(self._apply_retention(), "retention")
+        self._tasks.spawn(self.retention.run(self.config.retention_check_interval_ms / 1000), "retention")
         self._tasks.spawn(self._watch_space(), "disk space")
-        self._tasks.spawn(LoadReports(self.replicas, self.controller_client, self.session, self.host.clock).run(), "load reports")
+        loads = LoadReports(self.replicas, self.changes, self.controller_client, self.session, self.host.clock)
+        self._tasks.spawn(loads.run(), "load reports")
         if self._provider_keys is not None:
             self._tasks.spawn(self._provider_keys.keep_fresh(), "provider keys")
         self.compactor.start()
@@ -493,12 +504,6 @@ class Node:
         if self.controller is not None and (lack := self.quorum.status().lack) is not None:
             return lack
         return self.readiness.lack()
-
-    async def _apply_retention(self) -> None:
-        while True:
-            await sleep(self.config.retention_check_interval_ms / 1000)
-            async for part in self.replicas.in_parts():
-                self.replicas.apply_retention(part)
 
     async def _watch_space(self) -> None:
         """Other programs may write to the disk, too, or delete files."""

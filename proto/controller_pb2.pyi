@@ -556,16 +556,18 @@ class TopicLoads(_message.Message):
     def __init__(self, topic_id: _Optional[bytes] = ..., partitions: _Optional[_Iterable[int]] = ..., size_bytes: _Optional[_Iterable[int]] = ..., bytes_per_s: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ReportLoads(_message.Message):
-    __slots__ = ("node_id", "broker_epoch", "topics", "has_more")
+    __slots__ = ("node_id", "broker_epoch", "topics", "has_more", "only_changes")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     HAS_MORE_FIELD_NUMBER: _ClassVar[int]
+    ONLY_CHANGES_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     broker_epoch: int
     topics: _containers.RepeatedCompositeFieldContainer[TopicLoads]
     has_more: bool
-    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., topics: _Optional[_Iterable[_Union[TopicLoads, _Mapping]]] = ..., has_more: _Optional[bool] = ...) -> None: ...
+    only_changes: bool
+    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., topics: _Optional[_Iterable[_Union[TopicLoads, _Mapping]]] = ..., has_more: _Optional[bool] = ..., only_changes: _Optional[bool] = ...) -> None: ...
 
 class DescribeBalance(_message.Message):
     __slots__ = ()

@@ -117,7 +117,7 @@ class Machines:
         with self._loop.hurrying():
             await sleep(min(seconds, RECOVERY_S))
             for machine in self.all.values():
-                machine.notify(lambda node: node.replicas.apply_retention())
+                machine.notify(lambda node: node.retention.apply_now())
                 machine.notify(lambda node: node.services.delays.on_time_jumped())
             await sleep(CHECK_S)
 

@@ -6,13 +6,9 @@ round is in progress, and which moves are its own, is in the settings of all bro
 The loads are only in memory. A new controller waits until every node has reported its partitions.
 """
 
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from uuid import UUID
-
-from quorumlog.wire.ids import NodeId
 
 from ..configs.balance import DATA_ENABLE, RUN, balance_config, progress_records
 from ..configs.maintenance import decommissioned_nodes
@@ -20,13 +16,13 @@ from ..draft import Draft
 from ..elections import change_between
 from ..image import NO_LEADER, Image, PartitionState
 from ..requests import Done
-from .balance import NOTHING, TRAFFIC, PartitionLoad, Planner
+from .balance import TRAFFIC, Planner
+from .loads import Loads
 from .reassignment import cancel, move
-from .requests import UNKNOWN, DescribeBalanceReply, PlannedMove, ReportLoads
+from .requests import DescribeBalanceReply, PlannedMove, ReportLoads
 
 ROUND_KEYS = frozenset((DATA_ENABLE, RUN))
 END_SHARE = 0.25  # of the threshold: a round ends there
-SAMPLES_MAX = 30  # of traffic that count, some five minutes
 EFFORT_MAX = 100_000  # evaluated steps for one description, a quarter of a second
 ROUND_EFFORT_MAX = 20_000  # the same for the steps that are taken at once: nothing else runs on the controller meanwhile
 SHOWN_MAX = 1_000  # moves in one description
@@ -36,35 +32,18 @@ class Balancer:
     """Lives as long as the controller that owns it."""
 
     def __init__(self) -> None:
-        self._reported: set[NodeId] = set()  # nodes
-        self._loads: dict[tuple[UUID, int], PartitionLoad] = {}
-        self._samples: Counter[tuple[UUID, int]] = Counter()  # of the traffic
+        self._loads = Loads()
 
     def report(self, draft: Draft, request: ReportLoads) -> Done:
-        """Raises BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH."""
+        """Raises BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH or INVALID_REQUEST."""
         draft.registered(request.node_id, request.broker_epoch)
-        if not request.has_more:
-            self._reported.add(request.node_id)
-        for topic in request.topics:
-            for partition, size, rate in zip(topic.partitions, topic.size_bytes, topic.bytes_per_s, strict=False):
-                self._note((topic.topic_id, partition), size, rate)
-        if len(self._loads) > 2 * sum(len(topic.partitions) for topic in draft.image.topics.values()):
-            self._loads = {key: load for key, load in self._loads.items() if key[0] in draft.image.topic_names}
-            self._samples = Counter({key: self._samples[key] for key in self._loads})
+        self._loads.note(request, draft.image)
         return Done()
-
-    def _note(self, key: tuple[UUID, int], size: int, rate: int) -> None:
-        """Traffic is averaged here and not by the leader, because the leader changes when the balancer moves a partition."""
-        average = self._loads.get(key, NOTHING).bytes_per_s
-        if rate != UNKNOWN:
-            self._samples[key] += 1
-            average += round((rate - average) / min(self._samples[key], SAMPLES_MAX))
-        self._loads[key] = PartitionLoad(size, average)
 
     def describe(self, draft: Draft) -> DescribeBalanceReply:
         config = balance_config(draft.image, draft.config.broker_defaults)
         waits_for = self._waits_for(draft.image)
-        planner = Planner(draft.image, self._loads, config.weights)
+        planner = Planner(draft.image, self._loads.by_partition(), config.weights)
         before, moves = planner.loads(), []
         step = None if waits_for else planner.next(config.threshold * END_SHARE)
         while step is not None:
@@ -86,7 +65,7 @@ class Balancer:
     def _waits_for(self, image: Image) -> str:
         if reason := unrest(image):
             return reason
-        silent = [node for node in sorted(image.brokers) if node not in self._reported]
+        silent = [node for node in sorted(image.brokers) if node not in self._loads.reports]
         return f"node {silent[0]} has not reported the sizes of its partitions yet" if silent else ""
 
     # --- moving replicas
@@ -101,7 +80,7 @@ class Balancer:
             return bool(moving)
         is_running, step = config.is_running, None
         if len(moving) < config.moves_max:
-            planner = Planner(draft.image, self._loads, config.weights, is_preview=False)
+            planner = Planner(draft.image, self._loads.by_partition(), config.weights, is_preview=False)
             for _ in range(draft.config.leader_moves_max):
                 step = planner.next(config.threshold * (END_SHARE if is_running else 1))
                 if step is None:
@@ -125,7 +104,7 @@ class Balancer:
         weights = list(config.weights)
         if self._waits_for(draft.image):
             weights[TRAFFIC] = 0.0  # not known yet
-        planner = Planner(draft.image, self._loads, weights, moves_replicas=False)
+        planner = Planner(draft.image, self._loads.by_partition(), weights, moves_replicas=False)
         threshold = config.threshold
         for _ in range(draft.config.leader_moves_max):
             step = planner.next(threshold)

@@ -23,12 +23,13 @@ class TopicLoads:
 
 @dataclass(frozen=True, slots=True)
 class ReportLoads:
-    """A broker reports all partitions that it leads. The controller keeps this in memory only."""
+    """A broker reports the partitions that it leads. The controller keeps this in memory only."""
 
     node_id: NodeId
     broker_epoch: BrokerEpoch
     topics: tuple[TopicLoads, ...]
     has_more: bool = False  # thousands are reported in parts, from level 3 on
+    only_changes: bool = False  # from level 4 on: those that were reported without traffic, and are unchanged, are left out
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,6 +19,7 @@ from quorumlog.partitions.compaction.job import CleanedLog
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
 
+from ..replication.agenda import Agenda, Changes
 from ..replication.effects import Listener
 from ..replication.replicas import Replicas
 from ..tasks import Tasks, cancelled, wait_at_most
@@ -38,6 +39,7 @@ class Compactor(Listener):
     def __init__(
         self,
         replicas: Replicas,
+        changes: Changes,
         store: KVStore,
         clock: Clock,
         tasks: Tasks,
@@ -48,6 +50,8 @@ class Compactor(Listener):
         can_rewrite: Callable[[int], bool] = lambda size: True,
     ) -> None:
         self.replicas = replicas
+        self.changes = changes
+        self._agenda = Agenda(changes)
         self.store = store
         self.clock = clock
         self.setting = setting
@@ -107,8 +111,11 @@ class Compactor(Listener):
         now, wall_ms = self.clock.now(), self.clock.wall_ms()
         busy = {runner.partition for runner in self._runners}
         best, most = None, 0.0
-        for partition in self.replicas.by_id.values():
-            if not partition.is_compacted or partition in busy or self._spared.get(partition, now) > now:
+        for partition in self._agenda.due():
+            if not partition.is_compacted:
+                self._agenda.postpone(partition)
+                continue
+            if partition in busy or self._spared.get(partition, now) > now:
                 continue
             rewritten_bytes = min(partition.size, partition.segment_bytes)  # the new segment is there before the old one goes
             if not self._can_rewrite(rewritten_bytes):
@@ -117,6 +124,8 @@ class Compactor(Listener):
             self.replicas.effects.perform(partition)  # its active segment may have been closed
             if urgency > most:
                 best, most = partition, urgency
+            elif not urgency and (check_ms := partition.compaction.next_check_ms(wall_ms)) > wall_ms:
+                self._agenda.postpone(partition, check_ms)
         return best
 
     def pause_s(self) -> float:
@@ -129,7 +138,7 @@ class Compactor(Listener):
         return self.replicas.by_id.get((partition.topic_id, partition.tp.partition)) is partition
 
     def is_waited_for(self) -> bool:
-        return any(partition.compaction.is_waiting for partition in self.replicas.by_id.values() if partition.is_compacted)
+        return any(partition.compaction.is_waiting for partition in self._agenda.due() if partition.is_compacted)
 
     def spare(self, partition: Partition) -> None:
         self.failures += 1
@@ -209,6 +218,7 @@ class _Runner:
             self._bytes_per_s, self._is_hurried = 0.0, False
             self.partition = None
             self._idle.set()
+            self._owner.changes.note(partition)  # it has other segments
 
     def _begun(self, partition: Partition) -> Cleaning | None:
         owner = self._owner

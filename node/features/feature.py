@@ -17,6 +17,7 @@ from ..leading.leading import Leading
 from ..leading.reports import Reporter
 from ..machine import Host
 from ..measures.metrics import Metric, Observe
+from ..replication.agenda import Changes
 from ..replication.cold_reads import ColdReads
 
 
@@ -28,6 +29,7 @@ class Parts:
     host: Host
     peers: Peers
     leading: Leading
+    changes: Changes
     forwarder: Forwarder
     controller: ControllerClient
     first_uses: FirstUses

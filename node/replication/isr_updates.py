@@ -1,7 +1,8 @@
 """Proposes changes of in-sync sets to the controller, for all partitions that this node leads, one request at a time.
 
-A timer checks the partitions; thousands of them are checked in parts, and less often while nothing changes. While a proposal is
-in progress, its partition counts the larger set. If there is no response, the partition decides when to propose again.
+A timer checks the partitions that have changed, or whose followers are behind; thousands of them are checked in parts, and less
+often while no set changes. While a proposal is in progress, its partition counts the larger set. If there is no response, the
+partition decides when to propose again.
 """
 
 import asyncio
@@ -10,8 +11,9 @@ from collections.abc import Iterable, Mapping
 
 from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
-from quorumlog.metadata.image import Broker, Doubt, PartitionState
+from quorumlog.metadata.image import Broker, Doubt, Image, PartitionState
 from quorumlog.metadata.probations import can_spare, excluded_nodes
+from quorumlog.metadata.records import PartitionChange, Record
 from quorumlog.metadata.requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -22,6 +24,7 @@ from ..controller.client import ControllerClient
 from ..controller.cluster_view import ClusterView
 from ..summaries import Summary
 from ..tasks import Tasks, cancelled
+from .agenda import Agenda, Changes
 from .leader_side import LeaderSide
 from .openings import PartitionKey
 from .replicas import Replicas
@@ -43,6 +46,7 @@ class IsrUpdates:
     def __init__(
         self,
         replicas: Replicas,
+        changes: Changes,
         leader_side: LeaderSide,
         cluster: ClusterView,
         controller: ControllerClient,
@@ -56,6 +60,8 @@ class IsrUpdates:
         self._leader_side = leader_side
         self._cluster = cluster
         self._replicas = replicas
+        self._changes = changes
+        self._agenda = Agenda(changes)
         self._controller = controller
         self._session = session
         self._clock = clock
@@ -66,6 +72,7 @@ class IsrUpdates:
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
+        self._cluster.subscribe(self._on_image)
         self._task = self._tasks.spawn(self._run(), "in-sync sets")
 
     async def close(self) -> None:
@@ -75,15 +82,32 @@ class IsrUpdates:
         """Let another replica lead, if enough are in sync without this one: it may have room."""
         if len(self._full) < PROPOSALS_MAX:
             self._full[partition] = None
+            self._changes.note(partition)
 
     @property
     def has_damage_to_report(self) -> bool:
         """Whether the controller has yet to answer a report of damage: it could elect a replica that lacks records."""
         return bool(self._replicas.repairs.unreported)
 
+    def _on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
+        """A node may have returned, or the controller may have removed a member from a set."""
+        if records is None or image.brokers is not old.brokers:
+            self._agenda.review_all()
+            return
+        for record in records:
+            if isinstance(record, PartitionChange) and (here := self._replicas.by_id.get((record.topic_id, record.partition))):
+                self._changes.note(here)
+
+    async def _next_round(self) -> None:
+        """Rounds without work are left out. The others keep their times."""
+        began = self._clock.now()
+        if not (self._full or self.has_damage_to_report or self._rounds_to_skip):
+            await self._agenda.wait()
+        await sleep(self._interval_s - (self._clock.now() - began) % self._interval_s)
+
     async def _run(self) -> None:
         while True:
-            await sleep(self._interval_s)
+            await self._next_round()
             if self._session.broker_epoch < 0:
                 continue
             try:
@@ -99,11 +123,12 @@ class IsrUpdates:
             self._rounds_to_skip -= 1
             return
         self._rounds_to_skip, self._searched_with = 0, brokers
-        is_at_rest = True
-        async for part in self._replicas.in_parts():
+        is_at_rest, count = True, 0
+        async for part in self._agenda.in_parts():
+            count += len(part)
             is_at_rest &= not await self._propose_for(part)
         if is_at_rest:
-            self._rounds_to_skip = min(len(self._replicas.by_id) // PARTITIONS_PER_ROUND, ROUNDS_SKIPPED_MAX)
+            self._rounds_to_skip = min(count // PARTITIONS_PER_ROUND, ROUNDS_SKIPPED_MAX)
 
     async def _propose_for(self, partitions: Iterable[Partition]) -> bool:
         """One request for those that want another set; False if none does."""
@@ -112,7 +137,9 @@ class IsrUpdates:
         held: dict[PartitionKey, tuple[int, ...]] = {}
         awaited: list[tuple[Partition, NodeId]] = []
         for partition in partitions:
-            if partition.role is Role.LEADER:
+            if partition.role is not Role.LEADER or self._is_settled(partition):
+                self._agenda.postpone(partition)
+            else:
                 isr = partition.leader.isr_wanted(now)
                 if isr is not None and (isr := self._admitted(partition, isr, excluded)) != partition.isr:
                     key = partition.topic_id, partition.tp.partition
@@ -136,6 +163,12 @@ class IsrUpdates:
             self._on_result(wanted[key][0], held[key], result, summary)
         summary.log()
         return True
+
+    def _is_settled(self, partition: Partition) -> bool:
+        """Whether the members of the set have the whole log, and the other replicas are fenced."""
+        replica, is_live = partition.replica, self._cluster.image.is_live
+        complete, isr = replica.replicas_with(replica.log_end_offset), replica.isr
+        return all(node in complete if node in isr else not is_live(node) for node in replica.replicas)
 
     def _await_close_followers(
         self, partition: Partition, now: float, excluded: frozenset[NodeId]

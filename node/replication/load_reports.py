@@ -1,22 +1,26 @@
 """This node reports the sizes and the traffic of the partitions that it leads, so that the controller can balance the cluster.
 
 LoadReports.run -> LoadReports._send_parts -> ControllerClient.request -> Balancer.report
+
+A partition that was reported without traffic is left out until it changes. A new controller gets all partitions.
 """
 
 import logging
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass
+from weakref import WeakKeyDictionary
 
 from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
-from quorumlog.metadata.levels import SERVICES
+from quorumlog.metadata.levels import ONLY_CHANGES, SERVICES
 from quorumlog.metadata.replicas.requests import UNKNOWN, ReportLoads, TopicLoads
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.errors import ClusterError
 
 from ..controller.broker_session import BrokerSession
 from ..controller.client import ControllerClient
+from .agenda import Agenda, Changes
 from .replicas import Replicas
 
 logger = logging.getLogger(__name__)
@@ -35,6 +39,7 @@ class LogGrowth:
     end_offset: int
     at: float
     bytes_per_s: int = UNKNOWN
+    is_idle: bool = False
 
     def measure(self, partition: Partition, now: float) -> int:
         """Bytes per second, from the number of new records and the average size of a record in the log."""
@@ -44,62 +49,72 @@ class LogGrowth:
             new_records = max(0, partition.log_end_offset - self.end_offset)
             self.bytes_per_s = round(new_records * partition.size / records / seconds)
             self.end_offset, self.at = partition.log_end_offset, now
+        self.is_idle = self.bytes_per_s == 0 and self.end_offset == partition.log_end_offset
         return self.bytes_per_s
 
 
 class LoadReports:
     """Owned by the node. `run` is a task that ends with it."""
 
-    def __init__(self, replicas: Replicas, controller: ControllerClient, session: BrokerSession, clock: Clock) -> None:
+    def __init__(
+        self, replicas: Replicas, changes: Changes, controller: ControllerClient, session: BrokerSession, clock: Clock
+    ) -> None:
         self._replicas = replicas
+        self._agenda = Agenda(changes)
         self._controller = controller
         self._session = session
         self._clock = clock
-        self._growth: dict[Partition, LogGrowth] = {}
+        self._growth = WeakKeyDictionary[Partition, LogGrowth]()  # a deleted partition is never due again
+        self._measured_at = 0.0
 
     async def run(self) -> None:
-        reported_to, due_at = -1, 0.0
+        reported_to, due_at, is_done = -1, 0.0, False
         while True:
             await sleep(CHECK_S)
             target = self._session.controller
             if not self._session.is_fresh or (target == reported_to and self._clock.now() < due_at):
                 continue
-            is_done = await self._report()
+            is_done = await self._report(only_changes=is_done and target == reported_to and self._has_level(ONLY_CHANGES))
             reported_to, due_at = target, self._clock.now() + (INTERVAL_S if is_done else RETRY_S)
 
-    async def _report(self) -> bool:
+    async def _report(self, *, only_changes: bool) -> bool:
         try:
-            await self._send_parts()
+            await self._send_parts(only_changes=only_changes)
         except ClusterError as error:
             logger.debug("sizes of partitions were not reported: %s", error)
             return False
         return True
 
-    async def _send_parts(self) -> None:
-        growth: dict[Partition, LogGrowth] = {}
+    async def _send_parts(self, *, only_changes: bool) -> None:
+        if not only_changes:
+            self._agenda.review_all()
+        last_at, self._measured_at = self._measured_at, self._clock.now()
         topics: list[TopicLoads] = []
-        async for part in self._replicas.in_parts():
-            if topics and self._may_split():
-                await self._send(topics, has_more=True)
+        async for part in self._agenda.in_parts():
+            if topics and self._has_level(SERVICES):  # an older controller would take the first part for the whole report
+                await self._send(topics, has_more=True, only_changes=only_changes)
                 topics = []
-            now, led = self._clock.now(), (one for one in part if one.role is Role.LEADER)
-            measured = {one: self._growth.get(one) or LogGrowth(one.log_end_offset, now) for one in led}
-            topics += _loads_of(measured, now)
-            growth |= measured
-        self._growth = growth
-        await self._send(topics, has_more=False)
+            topics += self._measure(part, last_at)
+        await self._send(topics, has_more=False, only_changes=only_changes)
 
-    def _may_split(self) -> bool:
-        """An older controller would take the first part for the whole report."""
-        return self._replicas.image is not None and self._replicas.image.level >= SERVICES
+    def _measure(self, partitions: Iterable[Partition], last_at: float) -> list[TopicLoads]:
+        now, topics = self._clock.now(), defaultdict(list)
+        for partition in partitions:
+            growth = self._growth.pop(partition, None)
+            if partition.role is not Role.LEADER:
+                self._agenda.postpone(partition)
+                continue
+            growth = self._growth[partition] = growth or LogGrowth(partition.log_end_offset, now)
+            if growth.is_idle:
+                growth.at = last_at  # it was unchanged until the last report
+            topics[partition.topic_id].append((partition.tp.partition, partition.size, growth.measure(partition, now)))
+            if growth.is_idle:
+                self._agenda.postpone(partition)
+        return [TopicLoads(topic_id, *map(tuple, zip(*rows, strict=True))) for topic_id, rows in topics.items()]
 
-    async def _send(self, topics: Iterable[TopicLoads], *, has_more: bool) -> None:
-        request = ReportLoads(self._replicas.node_id, self._session.broker_epoch, tuple(topics), has_more)
+    def _has_level(self, level: int) -> bool:
+        return self._replicas.image is not None and self._replicas.image.level >= level
+
+    async def _send(self, topics: Iterable[TopicLoads], *, has_more: bool, only_changes: bool) -> None:
+        request = ReportLoads(self._replicas.node_id, self._session.broker_epoch, tuple(topics), has_more, only_changes)
         await self._controller.request(request, timeout_s=TIMEOUT_S)
-
-
-def _loads_of(growth: Mapping[Partition, LogGrowth], now: float) -> list[TopicLoads]:
-    topics = defaultdict(list)
-    for partition, its_growth in growth.items():
-        topics[partition.topic_id].append((partition.tp.partition, partition.size, its_growth.measure(partition, now)))
-    return [TopicLoads(topic_id, *map(tuple, zip(*rows, strict=True))) for topic_id, rows in topics.items()]

@@ -23,6 +23,7 @@ from .replicas import Replicas
 logger = logging.getLogger(__name__)
 
 CHECK_S = 60.0  # between two searches for segments that are due
+SEARCHES_PER_INTERVAL = 300  # the pause is longer if the last search has left nothing: about an hour by default
 REQUESTED_CHECK_S = 1.0  # the same while an operator waits for a check that a repair has interrupted
 AT_ONCE_MAX = 100  # partitions of which none is due; others are served in between
 BATCH_COST_BYTES = 2048  # a small batch costs as much CPU time as so many bytes
@@ -42,6 +43,7 @@ class Scrubber(Listener):
         self._tasks = tasks
         self._interval_ms = int(interval_s * 1000)
         self._check_s = min(CHECK_S, interval_s / 4) if interval_s else CHECK_S
+        self._rest_s = max(self._check_s, interval_s / SEARCHES_PER_INTERVAL)
         self._bytes_per_s = bytes_per_s
         self._over = asyncio.Event()
         self._wake = asyncio.Event()
@@ -86,8 +88,9 @@ class Scrubber(Listener):
             self._task = self._tasks.spawn(self._run(), "scrubber")
 
     async def _run(self) -> None:
+        is_complete = False
         while True:
-            await wait_at_most(self._wake, self._pause_s())
+            await wait_at_most(self._wake, self._pause_s(self._rest_s if is_complete else self._check_s))
             self._wake.clear()
             if self._over.is_set():
                 return
@@ -97,13 +100,15 @@ class Scrubber(Listener):
                 await self._check(partition)
                 if number % AT_ONCE_MAX == 0:
                     await sleep(0)
+            is_open = bool(self._replicas.by_id) and not self._replicas.is_opening
+            is_complete = is_open and not self._irreplaceable and not self.left_bytes()
             if self.bytes_read > bytes_before:
                 read, damaged = self.bytes_read - bytes_before, self.damaged - damaged_before
                 logger.info("read %d MiB of segments; damaged segments: %d", read // MIB, damaged)
 
-    def _pause_s(self) -> float:
+    def _pause_s(self, usual_s: float) -> float:
         is_awaited = any(one.scrubbing.is_requested and one not in self._irreplaceable for one in self._replicas.by_id.values())
-        return min(self._check_s, REQUESTED_CHECK_S) if is_awaited else self._check_s
+        return min(self._check_s, REQUESTED_CHECK_S) if is_awaited else usual_s
 
     async def _check(self, partition: Partition) -> None:
         """All segments of this partition that are due."""

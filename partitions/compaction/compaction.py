@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from quorumlog.host.ports import WriteBatch
+from quorumlog.host.ports import NEVER, WriteBatch
 from quorumlog.wire.ids import Offset
 
 from ..log.log import Log
@@ -77,6 +77,14 @@ class Compaction:
             return REQUESTED if self._limit >= self._request_end else 0.0
         dirt = self.dirt(wall_ms)
         return dirt.ratio + dirt.is_overdue if dirt.is_due(config) else 0.0
+
+    def next_check_ms(self, wall_ms: int) -> float:
+        """Of a log that is not due: the earliest time at which it can be, unless its segments or its settings change."""
+        log = self._log
+        if self._is_requested or not self._is_possible or self.dirt(wall_ms).end_offset < log.active.base_offset:
+            return wall_ms  # closed segments may be too young, or not committed
+        dirty = (one for one in log.segments[:-1] if one.next_offset > self.cleaned_to)
+        return min((one.created_ms + log.config.max_compaction_lag_ms for one in dirty), default=NEVER)
 
     @property
     def is_waiting(self) -> bool:

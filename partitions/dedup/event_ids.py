@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from hashlib import blake2b
 from itertools import takewhile
 
+from quorumlog.host.ports import NEVER
 from quorumlog.wire.ids import Offset
 
 ID_BYTES = 16  # of the hash: two events of one hash would be one event, so it must not happen
@@ -114,6 +115,11 @@ class EventIds:
         while marks and marks[0].last_ms < oldest_ms:
             marks.popleft()
             self._raise_floor(marks[0].first_offset if marks else self._end)
+
+    @property
+    def next_expiry_ms(self) -> float:
+        """`expire` forgets no id before this time."""
+        return self._marks[0].last_ms + self._window_ms if self._marks else NEVER
 
     # --- to be saved, and back
 

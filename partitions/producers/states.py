@@ -18,6 +18,7 @@ import struct
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from quorumlog.host.ports import NEVER
 from quorumlog.wire.batches import NO_SEQUENCE, NO_TIMESTAMP, SEQUENCE_LIMIT, BatchHeader
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, ProducerEpoch
@@ -193,6 +194,12 @@ class ProducerStates:
         for producer_id in expired:
             del self._producers[producer_id]
             self._has_forgotten = True
+
+    @property
+    def next_expiry_ms(self) -> float:
+        """`expire` forgets no producer before this time."""
+        idle = (state for producer_id, state in self._producers.items() if producer_id not in self.transactions)
+        return next((state.last_seen_ms + self._expiration_ms for state in idle), NEVER)
 
     def forget_idle(self) -> None:
         """Forget all producers that have no transaction open."""

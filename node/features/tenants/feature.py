@@ -3,12 +3,12 @@
     each second: measure the replicas here -> exchange the figures with all live nodes -> the room that is left
     each batch:  take its bytes, times its replicas, from that room
 
+A round is left out if nothing has changed.
 Nodes do not wait for each other, so a tenant can exceed its limit by what it sends to the others within about two rounds.
 """
 
 import asyncio
 from collections import Counter
-from contextlib import suppress
 from dataclasses import replace
 
 from quorumlog.host.ports import PeerGone
@@ -26,6 +26,7 @@ from ...leading.reports import Question, Reporter
 from ...leading.write import Step
 from ...measures.metrics import BYTES, Observation, Observe, by_label, counter, gauge
 from ...peers.parsing import parsed
+from ...replication.agenda import Agenda
 from ...tasks import wait_at_most
 from ..feature import Feature, Parts
 
@@ -50,6 +51,8 @@ class TenantStorage(Feature, Step):
         self._on_disks: dict[NodeId, dict[str, int]] = {}
         self._tenants = Tenants(())
         self._changed = asyncio.Event()
+        self._agenda = Agenda(parts.changes)
+        self._is_outdated = True
         self._node_id, self._peers, self._leading = parts.config.node_id, parts.peers, parts.leading
         self._cluster = parts.leading.cluster
         self._cluster.subscribe(self._on_image)
@@ -60,6 +63,7 @@ class TenantStorage(Feature, Step):
         self._leading.tasks.spawn(self._run(), "storage of tenants")
 
     def _on_image(self, old: Image, image: Image, _records: object) -> None:
+        self._is_outdated = True
         if image.access.tenants is not old.access.tenants:
             self._tenants = tenants_of(image)
             self._leading.writes.choose_again()
@@ -120,9 +124,18 @@ class TenantStorage(Feature, Step):
     async def _run(self) -> None:
         while True:
             self._changed.clear()
-            if self._tenants.by_name or self.usage:
+            if (self._tenants.by_name or self.usage) and self._take_changes():
                 await self._round()
             await wait_at_most(self._changed, ROUND_S if self._tenants.by_name else IDLE_S)
+
+    def _take_changes(self) -> bool:
+        """Whether a round can have another result than the last one."""
+        is_outdated, self._is_outdated = self._is_outdated or bool(self._taken), False
+        for partition in self._agenda.due():
+            is_outdated = is_outdated or self._tenants.owner(partition.tp.topic) is not None
+            if not partition.has_delayed_records:  # their table is replayed later
+                self._agenda.postpone(partition)
+        return is_outdated
 
     async def _round(self) -> None:
         tenants, measured = self._tenants, self._taken.copy()
@@ -150,8 +163,10 @@ class TenantStorage(Feature, Step):
         return sizes
 
     async def _exchange(self, node_id: NodeId) -> None:
-        with suppress(PeerGone):  # its last figure stays
+        try:
             self._note(node_id, await self._peers.call(node_id, METHOD, self._own(), CALL_TIMEOUT_S))
+        except PeerGone:  # its last figure stays
+            self._is_outdated = True
 
     async def _on_call(self, source: NodeId, request: bytes) -> bytes:
         self._note(source, request)
@@ -162,7 +177,9 @@ class TenantStorage(Feature, Step):
         return pb.StoredBytes(tenants=[pb.StoredBytes.Tenant(name=name, size=size) for name, size in sizes]).SerializeToString()
 
     def _note(self, node_id: NodeId, message: bytes) -> None:
-        self._on_disks[node_id] = {one.name: one.size for one in parsed(pb.StoredBytes, message).tenants}
+        sizes = {one.name: one.size for one in parsed(pb.StoredBytes, message).tenants}
+        self._is_outdated |= sizes != self._on_disks.get(node_id)  # the next round also corrects a figure that arrived late
+        self._on_disks[node_id] = sizes
 
 
 def usage_of(image: Image, tenants: Tenants, on_disks: list[dict[str, int]]) -> dict[str, Usage]:

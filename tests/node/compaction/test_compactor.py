@@ -10,6 +10,7 @@ from uuid import UUID
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.node.compaction.cleaner import InlineCleaner
 from quorumlog.node.compaction.compactor import SPARED_S, Compactor
+from quorumlog.node.replication.agenda import Changes
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.log.directory import directory_name
 from quorumlog.partitions.partition import Partition, delete_together
@@ -40,8 +41,10 @@ class Stage:
         self.damaged: list[Partition] = []
         self.tasks = Tasks(self.fatal.append)
         self.pause_s = 0.01
+        self.changes = Changes(self, LoopClock(), part_size=10)  # type: ignore[arg-type]
         self.compactor = Compactor(
             self,  # type: ignore[arg-type]
+            self.changes,
             self.host.store,
             LoopClock(),
             self.tasks,
@@ -74,6 +77,7 @@ class Stage:
 
     def flush(self, partition: Partition) -> None:
         self.host.flush(partition)
+        self.changes.note(partition)
 
     async def close(self) -> None:
         await self.compactor.close()

@@ -8,9 +8,11 @@ from uuid import UUID
 
 from quorumlog.host.ports import Volume
 from quorumlog.metadata.requests import ReportDamage, ReportDamageReply
+from quorumlog.node.replication.agenda import Changes
 from quorumlog.node.replication.disk_space import BYTES_MAX, DiskSpace
 from quorumlog.node.replication.isr_updates import IsrUpdates
 from quorumlog.partitions.partition import Role
+from tests.fakes.clock import SimClock
 from tests.node.replication.test_streams import Stage, image_of, play
 from tests.partitions.stage import state_of
 
@@ -108,11 +110,12 @@ def test_a_leader_without_room_hands_over_where_others_are_in_sync() -> None:
         tp = SimpleNamespace(partition=len(isr))
         return Led(isr, tp)
 
-    replicas: Any = SimpleNamespace(node_id=1, by_id={})
+    replicas: Any = SimpleNamespace(node_id=1, by_id={}, effects=SimpleNamespace(subscribe=lambda _listener: None))
     session: Any = SimpleNamespace(broker_epoch=5)
     controller: Any = SimpleNamespace(request=request)
     nothing: Any = None
-    updates = IsrUpdates(replicas, nothing, nothing, controller, session, nothing, nothing, interval_s=1.0)
+    changes = Changes(replicas, SimClock(), part_size=10)
+    updates = IsrUpdates(replicas, changes, nothing, nothing, controller, session, nothing, nothing, interval_s=1.0)
     for one in (partition(1, 2, 3), partition(1, 2)):
         updates.on_full(one)
     asyncio.run(updates._hand_over_full())

@@ -11,9 +11,10 @@ import pytest
 from msgspec import structs
 
 from quorumlog.metadata.image import Evidence, Symptom
+from quorumlog.metadata.records import PartitionChange
 from quorumlog.metadata.requests import AlterIsr, AlterIsrReply, IsrResult, ReportDamage, ReportDamageReply
-from quorumlog.node.chunks import InParts
 from quorumlog.node.controller.cluster_view import ClusterView
+from quorumlog.node.replication.agenda import Changes
 from quorumlog.node.replication.isr_updates import DAMAGE_RETRY_S, IsrUpdates
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.partition import Role
@@ -44,6 +45,9 @@ class FakePartition:
     topic_id: UUID = TOPIC_ID
     damage: Damage | None = None
     min_insync_replicas: int = 2
+    log_end_offset: int = 0
+    complete: tuple[int, ...] = ()
+    checks: int = 0
 
     @property
     def tp(self) -> TopicPartition:
@@ -54,6 +58,10 @@ class FakePartition:
         return self
 
     status = replica = leader
+
+    def replicas_with(self, _offset: int) -> tuple[int, ...]:
+        self.checks += 1
+        return self.complete
 
     def isr_wanted(self, _now: float) -> tuple[int, ...] | None:
         return self.wanted
@@ -108,16 +116,17 @@ class Stage:
         replicas: Any = SimpleNamespace(
             node_id=1, by_id=by_id, repairs=SimpleNamespace(unreported={}, on_refused=self.told_again.append)
         )
-        self.part_size = 1_000
-        replicas.in_parts = lambda: InParts(list(by_id.values()), self.part_size)
         self.performed: list[FakePartition] = []
-        replicas.effects = SimpleNamespace(perform=self.performed.append)
+        replicas.effects = SimpleNamespace(perform=self.performed.append, subscribe=lambda _listener: None)
+        self.changes = Changes(replicas, LoopClock(), part_size=1_000)
         leaders: Any = SimpleNamespace(broker_epoch_of=lambda _partition, node: 100 + node)
         controller: Any = self.controller
         session: Any = self.session
         self.replicas = replicas
         tasks = Tasks(self.fatal.append)
-        self.updates = IsrUpdates(replicas, leaders, self.cluster, controller, session, LoopClock(), tasks, interval_s=INTERVAL_S)
+        self.updates = IsrUpdates(
+            replicas, self.changes, leaders, self.cluster, controller, session, LoopClock(), tasks, interval_s=INTERVAL_S
+        )
         self.updates.start()
 
     @property
@@ -230,7 +239,7 @@ def test_a_request_has_so_many_proposals() -> None:
     """The others come with the next one."""
 
     async def script(stage: Stage) -> None:
-        stage.part_size = 2
+        stage.changes.part_size = 2
         for partition in stage.partitions:
             partition.wanted = (1,)
         await asyncio.sleep(1)
@@ -270,6 +279,7 @@ def test_many_partitions_are_searched_less_often(partitions: int, rounds: int) -
 
     async def script(stage: Stage) -> None:
         stage.replicas.by_id.update({(TOPIC_ID, index): FakePartition(index) for index in range(3, partitions)})
+        stage.changes.note_all()
         await asyncio.sleep(1.5 * INTERVAL_S)
         stage.partitions[0].wanted = (1,)
         await asyncio.sleep((rounds - 1) * INTERVAL_S)
@@ -287,6 +297,7 @@ def test_no_round_is_skipped_after_the_state_of_a_broker_has_changed() -> None:
 
     async def script(stage: Stage) -> None:
         stage.replicas.by_id.update({(TOPIC_ID, index): FakePartition(index) for index in range(3, 5_000)})
+        stage.changes.note_all()
         stage.cluster.publish(image_of([1, 2, broker_record(3, 3, fenced=True)]), None)
         stage.partitions[0].wanted = (1, 2, 3)
         await asyncio.sleep(2.5 * INTERVAL_S)
@@ -310,5 +321,28 @@ def test_a_node_on_probation_joins_only_a_set_that_needs_it() -> None:
         stage.updates.on_full(whole)
         await asyncio.sleep(2 * INTERVAL_S)
         assert stage.proposals[1:] == [[(0, (1, 2, 3))]]
+
+    play(script)
+
+
+@pytest.mark.parametrize("cause", ["a batch", "another set", "a node returns"])
+def test_a_settled_partition_is_checked_only_after_a_change(cause: str) -> None:
+    """Also while one of its replicas is down. The check comes no later than if the rounds had continued."""
+
+    async def script(stage: Stage) -> None:
+        stage.cluster.publish(image_of([1, 2, broker_record(3, 3, fenced=True)], [state((1, 2, 3))]), None)
+        for partition in stage.partitions:
+            partition.complete = (1, 2)
+        await asyncio.sleep(100.8 * INTERVAL_S)
+        first = stage.partitions[0]
+        assert first.checks == 1
+        if cause == "a batch":
+            stage.changes.on_appended(first, ())  # type: ignore[arg-type]
+        elif cause == "another set":
+            stage.cluster.publish(stage.cluster.image, (PartitionChange(TOPIC_ID, 0, partition_epoch=9, isr=(1,)),))
+        else:
+            stage.cluster.publish(image_of(), ())
+        await asyncio.sleep(0.3 * INTERVAL_S)
+        assert first.checks == 2
 
     play(script)

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.levels import HOSTS, SERVICES
+from quorumlog.metadata.levels import HOSTS, ONLY_CHANGES, SERVICES
 from quorumlog.metadata.replicas.requests import UNKNOWN, ReportLoads
-from quorumlog.node.chunks import InParts
+from quorumlog.node.replication.agenda import Changes
 from quorumlog.node.replication.load_reports import INTERVAL_S, RETRY_S, LoadReports
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -24,16 +24,15 @@ class Stage:
         self.partition: Partition = Host().leader()
         send(self.partition, [b"x" * 100] * 10)
         self.node_id = 7
-        self.partitions = [self.partition]
+        self.by_id = {0: self.partition}
         self.image = Image("c", level=SERVICES)
         self.session = SimpleNamespace(is_fresh=False, controller=1, broker_epoch=5)
         self.received: list[tuple[float, ReportLoads]] = []
         self.is_refusing = False
         parts: Any = self
-        self.reports = LoadReports(parts, parts, parts.session, LoopClock())
-
-    def in_parts(self) -> InParts[Partition]:
-        return InParts(self.partitions, 2)
+        self.effects = SimpleNamespace(subscribe=lambda _listener: None)
+        self.changes = Changes(parts, LoopClock(), part_size=2)
+        self.reports = LoadReports(parts, self.changes, parts, parts.session, LoopClock())
 
     async def request(self, request: ReportLoads, *, timeout_s: float) -> None:
         if self.is_refusing:
@@ -89,11 +88,45 @@ def test_traffic_is_measured_over_some_seconds() -> None:
 def test_many_partitions_are_reported_in_parts_if_the_level_allows_it(level: int, parts: list[tuple[int, bool]]) -> None:
     async def main() -> None:
         stage = Stage()
-        stage.partitions, stage.image = [Host().leader() for _ in range(5)], Image("c", level=level)
+        stage.image = Image("c", level=level)
+        for _ in range(4):
+            stage.changes.note(Host().leader())
         stage.session.is_fresh = True
         task = asyncio.create_task(stage.reports.run())
         await asyncio.sleep(1)
         assert [(sum(len(topic.partitions) for topic in one.topics), one.has_more) for _, one in stage.received] == parts
+        task.cancel()
+
+    run(main())
+
+
+@pytest.mark.parametrize("level", [SERVICES, ONLY_CHANGES])
+def test_an_idle_partition_is_left_out_if_the_level_allows_it(level: int) -> None:
+    """It is reported again after a refusal, to a new controller, and when it is written."""
+
+    async def main() -> None:
+        stage = Stage()
+        stage.image, stage.session.is_fresh = Image("c", level=level), True
+        task = asyncio.create_task(stage.reports.run())
+
+        async def rates_after(seconds: float) -> list[int]:
+            await asyncio.sleep(seconds)
+            return [rate for topic in stage.received[-1][1].topics for rate in topic.bytes_per_s]
+
+        assert await rates_after(5 * INTERVAL_S + 1) == ([] if level == ONLY_CHANGES else [0])
+        assert stage.received[-1][1].only_changes == (level == ONLY_CHANGES)
+        size = stage.partition.size
+        send(stage.partition, [b"x" * 100] * 10)
+        stage.changes.note(stage.partition)
+        assert await rates_after(INTERVAL_S) == [round(size / INTERVAL_S)]
+        await asyncio.sleep(2 * INTERVAL_S)
+        stage.session.controller = 2
+        assert await rates_after(1) == [0]
+        await asyncio.sleep(INTERVAL_S)
+        stage.is_refusing = True
+        await asyncio.sleep(INTERVAL_S)
+        stage.is_refusing = False
+        assert await rates_after(RETRY_S + 1) == [0]
         task.cancel()
 
     run(main())

@@ -26,6 +26,7 @@ class Stage:
         self.host.flush(self.partition)
         self.by_id: dict[tuple[UUID, int], Partition] = {(TOPIC_ID, 0): self.partition}
         self.repairs = self.effects = self
+        self.is_opening = False
         self.has_other = is_replaceable
         self.performed: list[Partition] = []
         self.fatal: list[BaseException] = []

@@ -1,0 +1,63 @@
+"""The sizes and the traffic of partitions, as their leaders have reported them to this controller.
+
+Traffic is averaged here and not by the leader, because the leader changes when the balancer moves a partition. A leader does not
+repeat that a partition has no traffic: each of its later reports counts as such a sample.
+"""
+
+from collections import Counter
+from typing import NamedTuple
+from uuid import UUID
+
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import NodeId
+
+from ..image import Image
+from .balance import PartitionLoad
+from .requests import UNKNOWN, ReportLoads
+
+SAMPLES_MAX = 30  # of traffic that count, some five minutes
+
+
+class _Load(NamedTuple):
+    size: int = 0
+    bytes_per_s: float = 0.0
+    samples: int = 0
+    idle_since: tuple[NodeId, int] | None = None  # the leader, and the number of its report
+
+
+class Loads:
+    """Owned by the balancer."""
+
+    def __init__(self) -> None:
+        self.reports = Counter[NodeId]()  # complete ones
+        self._loads: dict[tuple[UUID, int], _Load] = {}
+
+    def note(self, report: ReportLoads, image: Image) -> None:
+        """Raises INVALID_REQUEST if it continues reports that another controller has received."""
+        node_id, number = report.node_id, self.reports[report.node_id] + 1
+        if report.only_changes and number == 1:
+            raise ClusterError(ErrorCode.invalid_request, f"node {node_id} has not reported all its partitions yet")
+        for topic in report.topics:
+            for partition, size, rate in zip(topic.partitions, topic.size_bytes, topic.bytes_per_s, strict=False):
+                key = topic.topic_id, partition
+                average, samples = self._traffic(self._loads.get(key, _Load()))
+                if rate != UNKNOWN:
+                    samples = min(samples + 1, SAMPLES_MAX)
+                    average += (rate - average) / samples
+                self._loads[key] = _Load(size, average, samples, (node_id, number) if rate == 0 else None)
+        if not report.has_more:
+            self.reports[node_id] = number
+        if report.topics and len(self._loads) > 2 * sum(len(topic.partitions) for topic in image.topics.values()):
+            self._loads = {key: load for key, load in self._loads.items() if key[0] in image.topic_names}
+
+    def by_partition(self) -> dict[tuple[UUID, int], PartitionLoad]:
+        return {key: PartitionLoad(load.size, round(self._traffic(load)[0])) for key, load in self._loads.items()}
+
+    def _traffic(self, load: _Load) -> tuple[float, int]:
+        """The average and the number of samples, with those that the leader has left out."""
+        if load.idle_since is None:
+            return load.bytes_per_s, load.samples
+        node_id, number = load.idle_since
+        total = load.samples + max(0, self.reports[node_id] - number)
+        samples = min(total, SAMPLES_MAX)
+        return load.bytes_per_s * load.samples / samples * (1 - 1 / SAMPLES_MAX) ** (total - samples), samples

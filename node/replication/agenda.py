@@ -1,0 +1,106 @@
+"""Lets periodic work visit only the partitions that need it, so that idle partitions cost nothing.
+
+    a partition changes -> Changes.note    ...    Agenda.due -> the work -> Agenda.postpone
+
+A partition stays due until the work postpones it. It is due again when it changes, or at the time that the work has named.
+"""
+
+import asyncio
+from collections.abc import Sequence
+
+from quorumlog.host.ports import NEVER, Clock
+from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.results import Appended
+
+from ..chunks import InParts
+from .effects import Listener
+from .replicas import Replicas
+
+REVIEW_MS = 3_600_000  # all partitions are due at this interval: a change without a notification must not fill the disk
+
+
+class Changes(Listener):
+    """Owned by the node. A notification costs one call, however many agendas there are."""
+
+    def __init__(self, replicas: Replicas, clock: Clock, *, part_size: int, followers_flush: bool = True) -> None:
+        """Without `followers_flush`, nothing says which follower has received records."""
+        self.clock, self.part_size = clock, part_size
+        self.noted = asyncio.Event()
+        self.agendas: list[Agenda] = []
+        self._replicas = replicas
+        self._received_bytes = None if followers_flush else 0
+        self._new: dict[Partition, None] = {}
+        replicas.effects.subscribe(self)
+
+    def note(self, partition: Partition, appended: Sequence[Appended] = ()) -> None:
+        if not self._new:
+            self.noted.set()
+        self._new[partition] = None
+
+    on_appended = on_watermarks = on_follower_flushed = on_role_changed = on_configured = on_damaged = note
+
+    def note_all(self) -> None:
+        self.noted.set()
+        self._new.update(dict.fromkeys(self._replicas.by_id.values()))
+
+    def distribute(self) -> None:
+        """Pass on to all agendas what was noted."""
+        if self._received_bytes is not None and self._received_bytes != self._replicas.received_bytes:
+            self._received_bytes = self._replicas.received_bytes
+            self.note_all()
+        if self._new:
+            changed, self._new = self._new, {}
+            retired = [partition for partition in changed if partition.status.is_retired]
+            for agenda in self.agendas:
+                agenda.update(changed, retired)
+
+
+class Agenda:
+    """Of one kind of work, which owns it. All partitions are due at first."""
+
+    def __init__(self, changes: Changes) -> None:
+        self._changes = changes
+        self._due: dict[Partition, None] = {}
+        self._until_ms: dict[Partition, float] = {}
+        self._next_ms = NEVER
+        self._reviewed_ms = changes.clock.wall_ms()
+        changes.agendas.append(self)
+        changes.note_all()
+
+    def due(self) -> list[Partition]:
+        self._changes.distribute()
+        wall_ms = self._changes.clock.wall_ms()
+        if abs(wall_ms - self._reviewed_ms) >= REVIEW_MS:
+            self.review_all()
+        elif wall_ms >= self._next_ms:
+            self._due |= {one: None for one, until_ms in self._until_ms.items() if until_ms <= wall_ms}
+            self._next_ms = min([until_ms for until_ms in self._until_ms.values() if until_ms > wall_ms], default=NEVER)
+        return list(self._due)
+
+    def in_parts(self) -> InParts[Partition]:
+        """Those that are due now. One that leaves the node before its part comes is retired then."""
+        return InParts(self.due(), self._changes.part_size)
+
+    async def wait(self) -> None:
+        """Return when a partition is due. Only a change ends the wait, not a time."""
+        while not self.due():
+            self._changes.noted.clear()
+            await self._changes.noted.wait()
+
+    def postpone(self, partition: Partition, until_ms: float = NEVER) -> None:
+        """In its present state, the partition needs no work before this time of the wall clock."""
+        if partition in self._due:
+            del self._due[partition]
+            self._until_ms[partition] = until_ms
+            self._next_ms = min(self._next_ms, until_ms)
+
+    def review_all(self) -> None:
+        self._due |= dict.fromkeys(self._until_ms)
+        self._reviewed_ms = self._changes.clock.wall_ms()
+        self._changes.noted.set()
+
+    def update(self, changed: dict[Partition, None], retired: Sequence[Partition]) -> None:
+        self._due |= changed
+        for partition in retired:
+            del self._due[partition]
+            self._until_ms.pop(partition, None)

@@ -1,0 +1,34 @@
+"""Applies retention at intervals, to the partitions that have changed or have something that expires."""
+
+from quorumlog.host.sleep import sleep
+from quorumlog.partitions.expiry import next_expiry_ms
+from quorumlog.partitions.partition import Partition
+
+from .agenda import Agenda, Changes
+from .replicas import Replicas
+
+
+class Retention:
+    """Owned by the node. `run` is a task that ends with it."""
+
+    def __init__(self, replicas: Replicas, changes: Changes) -> None:
+        self._replicas = replicas
+        self._changes = changes
+        self._agenda = Agenda(changes)
+
+    async def run(self, interval_s: float) -> None:
+        while True:
+            await sleep(interval_s)
+            async for part in self._agenda.in_parts():
+                self._apply(part)
+
+    def apply_now(self) -> None:
+        self._apply(self._agenda.due())
+
+    def _apply(self, partitions: list[Partition]) -> None:
+        segments_before = {one: list(one.log.segments) for one in partitions if not one.status.is_retired}
+        self._replicas.apply_retention(segments_before)
+        for partition, segments in segments_before.items():
+            self._agenda.postpone(partition, next_expiry_ms(partition))
+            if partition.log.segments != segments:
+                self._changes.note(partition)  # it is smaller, or has a closed segment to compact

@@ -1,0 +1,26 @@
+"""When time alone gives `Partition.roll_if_old` or `Partition.apply_retention` something to do."""
+
+from .log.rolling import roll_after_ms
+from .partition import Partition
+
+AT_ONCE = float("-inf")
+
+
+def next_expiry_ms(partition: Partition) -> float:
+    """A time of the wall clock. It may be too early, but never too late: it counts all records as committed and uploaded."""
+    log, config = partition.log, partition.config
+    first, active = log.segments[0], log.active
+    is_below_start = first is not active and first.next_offset <= log.start_offset
+    if partition.damage is not None or config.remote_storage_enable or is_below_start:
+        return AT_ONCE
+    times = [log.producers.next_expiry_ms]
+    if partition.dedup is not None:
+        times.append(partition.dedup.ids.next_expiry_ms)
+    if active.size > 0:
+        times.append(active.created_ms + roll_after_ms(active, config, log.directory))
+    if config.is_deleting and partition.mirror is None:
+        if first is not active and 0 <= config.retention_bytes <= log.size - first.size:
+            return AT_ONCE
+        if config.retention_ms >= 0:
+            times += [one.newest_ms + config.retention_ms for one in (first, active) if one.size > 0 or one is not active]
+    return min(times)
