@@ -33,7 +33,7 @@ class SimNetwork:
         self.delays_s: dict[tuple[int, int], float] = {}  # from one node to another, where it differs
         self.delay = draw_delay or self._fixed_delay
         self.ports: dict[int, int] = {}  # of the nodes that listen somewhere else than at first
-        self.trace: Callable[[int, int, bytes], None] = lambda _source, _destination, _message: None
+        self.trace: Callable[[int, int, str, bytes], None] = lambda _source, _destination, _service, _message: None
         self._nodes: dict[int, SimPeers] = {}
         self._without_power: set[int] = set()
         self._cut: set[tuple[int, int]] = set()
@@ -308,7 +308,7 @@ class _End:
         elif message is None:
             self.see_end(self.other.end_reason or "it ended")
         elif self.end_reason is None and self._owner.alive:
-            network.trace(self.node_id, self.here, message)
+            network.trace(self.node_id, self.here, self._pipe.service, message)
             self._arrived.append(message)
             self._changed.set()
 

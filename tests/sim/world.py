@@ -655,7 +655,7 @@ class World:
         self.watch.on_deleted(topic, partition, low_watermark)
         self.note(f"{topic}-{partition}: deleted before {low_watermark}")
 
-    def _trace_message(self, source: int, destination: int, message: bytes) -> None:
+    def _trace_message(self, source: int, destination: int, _service: str, message: bytes) -> None:
         self.messages += 1
         self._digest.update(b"%d %d %r" % (source, destination, self.loop.now))
         self._digest.update(message)

@@ -1,0 +1,28 @@
+"""The work and the traffic of a node grow no faster than they must. All figures are counts on virtual time."""
+
+import pytest
+
+from .events import CONTROLLER_FAILOVER, CREATION, FAILOVER, IDLE, count_events
+from .idling import IDLE_S, count_idling
+
+pytestmark = pytest.mark.slow
+
+
+def test_idle_partitions_groups_and_connections_cost_nothing() -> None:
+    """The runs differ a little, because the quorum processes messages together that arrive together."""
+    few, many = count_idling(10), count_idling(200)
+    assert {name: count for name, count in many.calls.items() if count > 1.1 * few.calls[name] + 100} == {}
+    assert many.wake_ups < 1.05 * few.wake_ups
+    assert many.wake_ups / IDLE_S < 250
+    assert many.calls.total() / IDLE_S < 17_000
+
+
+def test_traffic_of_twice_as_many_nodes_with_twice_as_many_partitions() -> None:
+    small, large = count_events(4, 200), count_events(8, 400)
+    assert large[IDLE].services["raft"].messages.total() < 1.1 * small[IDLE].services["raft"].messages.total()
+    assert large[IDLE].services["call RequestController"].bytes[8] < 50  # a report of load without partitions
+    for event in IDLE, CREATION, FAILOVER, CONTROLLER_FAILOVER:
+        assert max(large[event].traffic.messages.values()) < 2 * max(small[event].traffic.messages.values()), event
+        assert large[event].traffic.bytes.total() / 8 < small[event].traffic.bytes.total() / 4, event
+    resumed = large[CONTROLLER_FAILOVER].services["ResumeMetadata"]
+    assert resumed.bytes[8] < 1.3 * small[CONTROLLER_FAILOVER].services["ResumeMetadata"].bytes[4]  # no snapshot

@@ -1,0 +1,94 @@
+"""A simulated cluster with default settings that counts its messages, wake-ups and Python calls."""
+
+import asyncio
+import cProfile
+import gc
+import random
+from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from types import CodeType
+
+from tests.sim.clients.client import Client
+from tests.sim.clients.connection import CREATE_TOPICS
+from tests.sim.clients.plan import WorkloadPlan
+from tests.sim.plan import Options, Plan
+from tests.sim.world import IN_SYNC_WITHIN_S, START_WITHIN_S, World
+
+TESTS = str(Path(__file__).parents[2])
+DEFAULTS = {"scrub_interval_s": 14 * 86_400}  # that other runs change
+
+
+@dataclass(slots=True)
+class Traffic:
+    """By node: what it has sent and received."""
+
+    messages: Counter[int] = field(default_factory=Counter)
+    bytes: Counter[int] = field(default_factory=Counter)
+
+
+@dataclass(slots=True)
+class Counts:
+    """Of one period."""
+
+    traffic: Traffic = field(default_factory=Traffic)
+    services: defaultdict[str, Traffic] = field(default_factory=lambda: defaultdict(Traffic))
+    wake_ups: int = 0  # instants at which a node ran, of all nodes
+    calls: Counter[str] = field(default_factory=Counter)  # by function, without those of the simulator
+
+
+class CountingWorld(World):
+    """Runs a scenario instead of a workload. It checks no invariants, which would read every partition at each instant."""
+
+    def __init__(self, nodes: int, scenario: Callable[["CountingWorld"], Awaitable[None]]) -> None:
+        super().__init__(Plan(1, Options(nodes=nodes, settings=DEFAULTS), (), 0.0, WorkloadPlan((), (), ())))
+        self._scenario = scenario
+        self._counts = Counts()
+
+    async def count(self, seconds: float, *, calls: bool = False) -> Counts:
+        """What happens in the next seconds. Counting calls makes the run slower."""
+        counts = self._counts = Counts()
+        profile = cProfile.Profile(subcalls=False, builtins=False)
+        if calls:
+            profile.enable()
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            profile.disable()
+        self._counts = Counts()
+        for entry in profile.getstats():
+            if isinstance(code := entry.code, CodeType) and not code.co_filename.startswith(TESTS):
+                counts.calls[f"{Path(code.co_filename).name} {code.co_qualname}"] += entry.callcount
+        gc.collect()  # the world has switched the collector off
+        return counts
+
+    async def create_topic(self, name: str, partitions: int) -> None:
+        topic = {"name": name, "num_partitions": partitions, "replication_factor": 3, "assignments": [], "configs": []}
+        connection = await self.client.reach_any()
+        answer = await connection.ask(CREATE_TOPICS, {"topics": [topic], "timeout_ms": 10_000}, extra_s=10.0)
+        assert not answer.topics[0].error_code, answer
+
+    async def until_whole(self) -> None:
+        """Return when all nodes are in service, and all replicas in sync."""
+        await self._until(self._all_registered, START_WITHIN_S, "not all nodes are in service")
+        await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+
+    async def _run(self) -> None:
+        for machine in self.machines.values():
+            machine.boot()
+        self.client = Client("client", self.wire, sorted(self.machines), random.Random(1))
+        await self.until_whole()
+        await self._scenario(self)
+
+    def _look(self) -> None:
+        for machine in self.machines.values():
+            if machine.process is not None and machine.process.ran:
+                machine.process.ran = False
+                self._counts.wake_ups += 1
+
+    def _trace_message(self, source: int, destination: int, service: str, message: bytes) -> None:
+        for traffic in self._counts.traffic, self._counts.services[service]:
+            for node_id in source, destination:
+                traffic.messages[node_id] += 1
+                traffic.bytes[node_id] += len(message)
