@@ -31,10 +31,12 @@ from tools.bench import (
     tenants,
     tiering,
     validation,
+    versions,
 )
 from tools.bench.commands import commands_command
 from tools.bench.contestants import Contestant, Site, kafka, nats, quorumlog
 from tools.bench.cores import Cores, decide, parse
+from tools.bench.figures import OURS
 from tools.bench.hot_path import hotpath_command
 from tools.bench.nodes import nodes_command
 from tools.bench.partitions import partitions_command
@@ -42,7 +44,6 @@ from tools.bench.published.commands import figures_command, render_command
 from tools.bench.run import ANY_PROTOCOL, OF_FAULTS, WORKLOADS, new_run
 from tools.bench.sick.command import command as sick_command
 from tools.bench.stream import stream_command
-from tools.bench.versions import versions_command
 from tools.bench.workloads import FULL, QUICK, SHORT, Scale
 
 Command = Callable[..., None]
@@ -79,6 +80,22 @@ def main(context: click.Context, /, only: str | None, **given: Any) -> None:
         measure(only.split(",") if only else _usual(given["peer"]), **given)
 
 
+@main.command("versions")
+@click.argument("python", type=click.Path(exists=True))
+@click.option("--turns", default=8)
+@click.option("--only-start", is_flag=True, help="Compare only the start of a cluster.")
+@click.option("--only", help="Run these workloads instead, one cluster at a time. The options below apply to them.")
+@with_options
+def versions_command(python: str, turns: int, only_start: bool, only: str | None, **given: Any) -> None:
+    """Compare with the quorumlog of another PYTHON."""
+    if only:
+        measure(only.split(","), python=python, **given)
+    elif named := [name for name, value in given.items() if value and name != "peer"]:  # PEER may come from the environment
+        raise click.UsageError(f"without --only, these options have no effect: {', '.join(named)}")
+    else:
+        versions.compare(python, turns, only_start)
+
+
 def _usual(peer: str | None) -> list[str]:
     """The workloads for any protocol repeat parts of the others, so only a run with NATS has them."""
     if peer == "nats":
@@ -99,7 +116,7 @@ def measure(names: list[str], *, peer: str | None, quick: bool, write: bool, **g
         raise click.UsageError(f"NATS runs only the workloads {', '.join(ANY_PROTOCOL)}")
     site = _site(**given)
     scale = _scale(QUICK if quick else SHORT if peer == "nats" else FULL, names, **given)
-    run = new_run(site, scale, [quorumlog.contestant(site), *_peers(peer, site)])
+    run = new_run(site, scale, [quorumlog.contestant(site), *_other_version(site, **given), *_peers(peer, site)])
     try:
         run.measure(names)
     finally:  # a run that is interrupted tells what it has found
@@ -107,6 +124,12 @@ def measure(names: list[str], *, peer: str | None, quick: bool, write: bool, **g
         click.echo(report.keep(run))
     if run.failures:
         raise click.ClickException("\n".join(run.failures))
+
+
+def _other_version(site: Site, python: str | None = None, **_: Any) -> list[Contestant]:
+    if python is None:
+        return []
+    return [replace(quorumlog.contestant(site, versions.node_command(python)), name=f"{OURS}-other", version=python)]
 
 
 def _peers(peer: str | None, site: Site) -> list[Contestant]:
@@ -164,7 +187,6 @@ main.add_command(render_command)
 main.add_command(groups.command)
 main.add_command(hotpath_command)
 main.add_command(stream_command)
-main.add_command(versions_command)
 main.add_command(nodes_command)
 main.add_command(commands_command)
 main.add_command(partitions_command)

@@ -8,6 +8,7 @@ from typing import Any
 OURS = "quorumlog"
 # If a system is slower than a schedule, its backlog grows. At 5 % too slow, the median wait of a phase of 4 s is this long.
 BEHIND_MS = 100
+DELIVERED, SUSTAINED = "to the consumer", "highest rate"
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +29,13 @@ CPU_MS_MB = Unit("CPU ms/MB")
 TIMES = Unit("x")
 BYTES = Unit("bytes")
 CORES = Unit("cores")
-UNITS = {unit.name: unit for unit in (RECORDS_S, RECORDS, MB_S, PER_S, MS, S, MIB, CPU_S_M, CPU_MS_MB, TIMES, BYTES, CORES)}
+CPU_US = Unit("CPU µs")
+WRITES = Unit("writes")
+TURNS = Unit("turns")
+UNITS = {
+    unit.name: unit
+    for unit in (RECORDS_S, RECORDS, MB_S, PER_S, MS, S, MIB, CPU_S_M, CPU_MS_MB, TIMES, BYTES, CORES, CPU_US, WRITES, TURNS)
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +46,9 @@ class Figure:
     what: str
     unit: Unit
     value: float
+
+
+GAVE_UP = Figure("the remaining cases", "does not keep up", TURNS, 1)  # the last figure of a turn whose clients stopped waiting
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +96,10 @@ class Figures:
     def is_behind(self, key: Key, contestant: str) -> bool:
         """Whether the contestant did not keep up with the rate that the key's case offers."""
         workload, case, _, _ = key
-        return (self.median((workload, case, "acknowledged, p50", MS), contestant) or 0.0) > BEHIND_MS
+        if not self.values(key, contestant) or case == GAVE_UP.case:
+            return bool(self.values((workload, GAVE_UP.case, GAVE_UP.what, TURNS), contestant))
+        waits = [self.median((workload, case, f"{what}, p50", MS), contestant) or 0.0 for what in ("acknowledged", DELIVERED)]
+        return max(waits) > BEHIND_MS or self.median((workload, case, SUSTAINED, RECORDS_S), contestant) == 0
 
     def ratio(self, key: Key, peer: str) -> float | None:
         """Our median divided by the peer's. None if one is not positive, or if one system did not keep up."""

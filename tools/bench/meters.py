@@ -1,6 +1,7 @@
-"""What the brokers cost: CPU time and memory of all their processes, children included, read from /proc."""
+"""What the brokers cost: CPU time and memory of all their processes, children included, and the writes of their device."""
 
 import contextlib
+import os
 import re
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,7 +11,9 @@ from typing import Self
 import psutil
 
 PROC = Path("/proc")
+DEVICES = Path("/sys/dev/block")
 MIB_KIB = 1024
+SECTOR_BYTES = 512
 
 
 class Meter:
@@ -47,6 +50,18 @@ def cpu_s(pids: Sequence[int]) -> float:
 def resident_mib(pids: Sequence[int]) -> float:
     """Proportional resident memory right now: pages that several processes share are counted once."""
     return sum(_pss_kib(process.pid) for process in _with_children(pids)) / MIB_KIB
+
+
+def device_writes(directory: Path) -> tuple[int, int]:
+    """The writes so far of the device that holds a directory, and their bytes (Linux, Documentation/block/stat.rst)."""
+    device = directory.stat().st_dev
+    try:
+        counters = (DEVICES / f"{os.major(device)}:{os.minor(device)}" / "stat").read_text().split()
+    except FileNotFoundError:
+        raise FileNotFoundError(
+            f"no block device counts the writes to {directory}: set TMPDIR to a directory on ext4 or XFS"
+        ) from None
+    return int(counters[4]), int(counters[6]) * SECTOR_BYTES
 
 
 def reset_peak(pid: int) -> None:

@@ -11,13 +11,15 @@ from dataclasses import dataclass, field
 import click
 
 from tools.bench.contestants import Contestant, Site
-from tools.bench.figures import OURS, Figures
+from tools.bench.crew import BehindError
+from tools.bench.figures import GAVE_UP, OURS, Figures
 from tools.bench.load.records import REAL_EVENTS, real_lines
 from tools.bench.machine import load_average
 from tools.bench.workloads import (
     Bench,
     Scale,
     Workload,
+    batches,
     consuming,
     encryption,
     failover,
@@ -26,6 +28,7 @@ from tools.bench.workloads import (
     kit,
     latency,
     many,
+    ordinary,
     publishing,
     shares,
     start,
@@ -34,6 +37,14 @@ from tools.bench.workloads import (
 )
 
 WORKLOADS: dict[str, Workload] = {
+    "ordinary": ordinary.measure,
+    "ordinary-java": ordinary.measure_java,
+    "sustained": ordinary.measure_sustained,
+    "idling": ordinary.measure_idling,
+    "neighbour": ordinary.measure_neighbour,
+    "batches": batches.measure_small,
+    "lone": batches.measure_lone,
+    "writes": batches.measure_writes,
     "throughput": throughput.measure,
     "encryption": encryption.measure,
     "latency": latency.measure,
@@ -59,7 +70,7 @@ LONG = {"shares", "many", "start", "growth", "restart"}
 
 
 def rounds_of(workload: str, rounds: int) -> int:
-    """Some workloads repeat within a turn, and what takes minutes gets a round less, for a whole run to end within the hour."""
+    """Some workloads repeat within a turn, and what takes minutes gets a round less."""
     if workload in (*OF_FAULTS, "encryption"):
         return 1
     return max(rounds - 1, 1) if workload in LONG else rounds
@@ -82,7 +93,7 @@ class Run:
         for workload in workloads:
             for round_ in range(1, rounds_of(workload, self.scale.rounds) + 1):
                 for contestant in self.contestants:
-                    if contestant.name == OURS or workload not in ONLY_OURS:
+                    if contestant.name.startswith(OURS) or workload not in ONLY_OURS:
                         self.turn(workload, contestant, round_, WORKLOADS[workload], self.scale)
 
     def turn(self, workload: str, contestant: Contestant, round_: int, measure: Workload, scale: Scale) -> None:
@@ -91,6 +102,11 @@ class Run:
         bench = Bench(self.site, scale, self.lines, self.say)
         try:
             self.figures.add(workload, contestant.name, round_, measure(contestant, bench))
+        except BehindError as error:
+            self.figures.add(workload, contestant.name, round_, [GAVE_UP])
+            self.say(f"  {contestant.name} does not keep up: {error}")
+            if contestant.name == OURS:  # the records may also be lost
+                self.failures.append(f"{workload}, round {round_}: {OURS} does not keep up: {error}")
         except Exception as error:
             self.failures.append(f"{workload}, round {round_}: {contestant.name}: {type(error).__name__}: {error}")
             self.say("".join(traceback.format_exception(error)))

@@ -4,8 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from tools.bench.figures import OURS, Figures, Key
+from tools.bench.figures import DELIVERED, OURS, SUSTAINED, Figures, Key
 from tools.bench.table import number
+from tools.bench.workloads import batches, ordinary
 
 KAFKA, NATS, NATS_SYNC = "kafka", "nats", "nats-sync"
 ACKNOWLEDGED, NEW_CLIENT = "to the next acknowledgment", "to a new client's acknowledgment"
@@ -39,6 +40,17 @@ def ratio(workload: str, case: str, what: str, bound: float, *, at_least: bool =
 
 
 TARGETS = (
+    *(
+        ratio(workload, "", what, bound)
+        for workload in ("ordinary", "ordinary-java")
+        for what, bound in {ordinary.CPU: 0.5, f"{DELIVERED}, p50": 0.8, f"{DELIVERED}, p99": 0.5}.items()
+    ),
+    ratio("sustained", "", SUSTAINED, 2.0, at_least=True),
+    ratio("idling", "", ordinary.CPU, 1.0),
+    Target("neighbour", "", ordinary.SLOWDOWN, 1.3),
+    ratio("batches", "", batches.PER_BATCH, 1.0),
+    Target("lone", "", batches.TO_FLOOR, 2.5),
+    Target("writes", "", batches.DEVICE_WRITES, 3.0),
     ratio("throughput", "1 KiB, one producer", "rate", 2.5, at_least=True),
     ratio("throughput", "1 KiB, four producers", "rate", 2.0, at_least=True),
     ratio("throughput", "100 B", "rate", 1.7, at_least=True),

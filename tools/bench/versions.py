@@ -26,13 +26,13 @@ Figures = dict[str, float]
 Side = TypeVar("Side")
 
 
-@click.command("versions")
-@click.argument("python", type=click.Path(exists=True))
-@click.option("--turns", default=8)
-@click.option("--only-start", is_flag=True, help="Compare only the start of a cluster.")
-def versions_command(python: str, turns: int, only_start: bool) -> None:
-    """Compare with the quorumlog of another PYTHON: its median, ours, and the ratios of the turns."""
-    commands = [[one, "-P", "-m", "quorumlog.node"] for one in (python, sys.executable)]
+def node_command(python: str) -> list[str]:
+    return [python, "-P", "-m", "quorumlog.node"]
+
+
+def compare(python: str, turns: int, only_start: bool) -> None:
+    """Print the median of the other version, ours, and the ratios of the turns."""
+    commands = [node_command(one) for one in (python, sys.executable)]
     _compare("start", commands, _start, turns)
     if only_start:
         return

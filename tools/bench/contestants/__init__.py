@@ -57,3 +57,4 @@ class Contestant:
     fresh: Callable[[], AbstractContextManager[Cluster]]
     networked: Callable[[], AbstractContextManager[Networked]] | None
     encrypted: Callable[[], AbstractContextManager[Cluster]] | None = None
+    is_jvm: bool = False  # it compiles while it runs, and needs a long warm-up

@@ -83,7 +83,7 @@ def contestant(site: Site) -> Contestant:
             yield StockKafka(cluster)
 
     version = f"{cache.kafka_version()} ({java_version()})"
-    return Contestant("kafka", version, TOLD, fresh, networked if networks.offered() else None, encrypted)
+    return Contestant("kafka", version, TOLD, fresh, networked if networks.offered() else None, encrypted, is_jvm=True)
 
 
 def _prepare_tls(directory: Path) -> dict[str, str]:

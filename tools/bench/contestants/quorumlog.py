@@ -3,7 +3,7 @@
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from datetime import timedelta
 from functools import partial
@@ -53,10 +53,10 @@ class NetworkedCluster:
         self._target.rejoin(node_id)
 
 
-def contestant(site: Site) -> Contestant:
+def contestant(site: Site, node_command: Sequence[str] = NODE_COMMAND) -> Contestant:
     @contextmanager
     def fresh(*, uses_tls: bool = False) -> Iterator[Cluster]:
-        command = [*site.cores.command_prefix, *NODE_COMMAND]
+        command = [*site.cores.command_prefix, *node_command]
         started_at = time.monotonic()
         with tempfile.TemporaryDirectory(prefix="quorumlog-", dir=site.directory) as directory:
             settings = DEPLOYED | (_prepare_tls(Path(directory)) if uses_tls else {})
@@ -65,7 +65,7 @@ def contestant(site: Site) -> Contestant:
 
     @contextmanager
     def networked() -> Iterator[Networked]:
-        target = LocalTarget({}, node_command=[*site.cores.command_prefix, *NODE_COMMAND])
+        target = LocalTarget({}, node_command=[*site.cores.command_prefix, *node_command])
         with closing(target):
             target.start()
             yield NetworkedCluster(target)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from confluent_kafka import Consumer, Producer
 
 from tests.cluster.raw import RawConnection
-from tools.bench.crew import Gate, WorkersGate
+from tools.bench.crew import BehindError, Gate, WorkersGate
 from tools.bench.load.producing import FLUSH_TIMEOUT_S, Sent
 
 SMALL_BATCH = 10
@@ -43,7 +43,9 @@ def produce_small_batches(gate: Gate, bootstrap: str, load: SmallBatches) -> Sen
             time.sleep(0.0005)
     left = sum(producer.flush(FLUSH_TIMEOUT_S) for producer in producers)
     if left or failed:
-        raise RuntimeError(f"{left} records were not acknowledged, {len(failed)} refused: {failed[:1]}")
+        raise (RuntimeError if failed else BehindError)(
+            f"{left} records were not acknowledged, {len(failed)} refused: {failed[:1]}"
+        )
     return Sent(records, records * load.value_bytes, started, time.monotonic(), time.process_time() - cpu_before)
 
 
@@ -77,7 +79,7 @@ def join_groups(gate: Gate, bootstrap: str, topic: str, names: list[str]) -> lis
     for consumer in consumers:
         consumer.close()
     if waiting:
-        raise RuntimeError(f"{len(waiting)} of {len(names)} groups have read nothing in {SILENCE_MAX_S:g} s")
+        raise BehindError(f"{len(waiting)} of {len(names)} groups have read nothing in {SILENCE_MAX_S:g} s")
     return waits
 
 

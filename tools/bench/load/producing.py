@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from confluent_kafka import Producer
 
-from tools.bench.crew import Gate
+from tools.bench.crew import BehindError, Gate
 from tools.bench.load.records import CHUNK, keyed, plain
 
 CONFIG: dict[str, object] = {
@@ -78,5 +78,7 @@ def produce(gate: Gate, bootstrap: str, load: Load) -> Sent:
         payload_bytes += load.value_bytes * accepted or sum(len(each["key"]) + len(each["value"]) for each in messages)
     left = producer.flush(FLUSH_TIMEOUT_S)
     if left or failed:
-        raise RuntimeError(f"{left} records were not acknowledged, {len(failed)} refused: {failed[:1]}")
+        raise (RuntimeError if failed else BehindError)(
+            f"{left} records were not acknowledged, {len(failed)} refused: {failed[:1]}"
+        )
     return Sent(records, payload_bytes, started, time.monotonic(), time.process_time() - cpu_before)

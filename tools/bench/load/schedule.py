@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from tools.bench.crew import WorkersGate
+from tools.bench.crew import BehindError, WorkersGate
 
 TICK_S = 0.001
 LEAD_S = 0.2
@@ -78,7 +78,9 @@ def produce_on_schedule(gate: WorkersGate, bootstrap: str, schedule: Schedule) -
     stop.set()
     answers.join()
     if left or failed or len(waits) != schedule.followed:
-        raise RuntimeError(f"{left} records unanswered, {len(failed)} refused: {failed[:1]}, {len(waits)} acknowledged")
+        raise (RuntimeError if failed else BehindError)(
+            f"{left} records unanswered, {len(failed)} refused: {failed[:1]}, {len(waits)} acknowledged"
+        )
     return waits
 
 
@@ -88,7 +90,7 @@ def _take_answers(producer: Producer, stop: threading.Event) -> None:
 
 
 def consume_on_schedule(gate: WorkersGate, bootstrap: str, schedule: Schedule) -> list[float]:
-    """Seconds from due to read, of every followed record. Raises RuntimeError if they do not all come."""
+    """Seconds from due to read, of every followed record. Raises BehindError if they do not all come."""
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False})
     consumer.assign([TopicPartition(schedule.topic, partition, 0) for partition in range(schedule.partitions)])
     consumer.poll(0.5)  # connections, and the first fetch of an empty topic
@@ -107,5 +109,5 @@ def consume_on_schedule(gate: WorkersGate, bootstrap: str, schedule: Schedule) -
                 waits.append(now - STAMP.unpack_from(value)[1])
     consumer.close()
     if len(waits) != schedule.followed:
-        raise RuntimeError(f"{len(waits)} of {schedule.followed} followed records were read")
+        raise BehindError(f"{len(waits)} of {schedule.followed} followed records were read")
     return waits

@@ -9,11 +9,15 @@ from tools.bench.figures import Figure
 
 @dataclass(frozen=True, slots=True)
 class Scale:
-    """How much of each. With these a whole run takes some forty minutes on a calm machine, Kafka's turns included."""
+    """How much of each."""
 
     rounds: int = 3
     seconds: float = 6.0  # of a phase
     warm_up_s: float = 8.0  # at least
+    jvm_warm_up_s: float = 60.0  # the same for a JVM, before a low, fixed rate
+    steady_s: float = 20.0  # of a phase at such a rate
+    ordinary_rate: int = 50  # records a second
+    ordinary_topics: int = 30  # of ten partitions
     faults: int = 3  # of each kind
     faults_s: float = 3_600.0  # of a turn with kills: after this time no further fault begins
     stored_mb: int = 600  # read by consumers, and there at a restart
@@ -33,6 +37,9 @@ QUICK = Scale(
     rounds=1,
     seconds=1.0,
     warm_up_s=0.5,
+    jvm_warm_up_s=0.5,
+    steady_s=1.0,
+    ordinary_topics=3,
     faults=1,
     stored_mb=12,
     short_mb=6,

@@ -1,5 +1,6 @@
 """How long a record waits, on a fixed schedule: for its acknowledgment, and until a consumer has it."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from tools.bench.contestants import Cluster, Contestant
@@ -19,15 +20,15 @@ IN_FLIGHT = 5  # requests on a connection, as in Kafka's Java producer: further 
 MODERATE, HEAVY = "1,000 records/s, 5 requests in flight", "20,000 records/s, 5 requests in flight"
 
 
-def measure(contestant: Contestant, bench: Bench) -> list[Figure]:
+def measure(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
     """Kafka serves one request of a connection at a time. Without a limit in flight, these rates only lengthen its queue."""
     with contestant.fresh() as cluster:
-        figures = warm_up(cluster, bench)
+        yield from warm_up(cluster, bench)
         warming = replace(bench, scale=replace(bench.scale, seconds=max(0.5, bench.scale.warm_up_s / 4)))  # now with a consumer
         measure_case(cluster, warming, "warm-up", per_tick=1, linger_ms=0, in_flight=IN_FLIGHT)
-        figures += measure_case(cluster, bench, MODERATE, per_tick=1, linger_ms=0, in_flight=IN_FLIGHT)
-        figures += measure_case(cluster, bench, SPARSE, per_tick=1, linger_ms=0, tick_s=SPARSE_TICK_S)
-        return figures + measure_case(cluster, bench, HEAVY, per_tick=20, linger_ms=5, in_flight=IN_FLIGHT)
+        yield from measure_case(cluster, bench, MODERATE, per_tick=1, linger_ms=0, in_flight=IN_FLIGHT)
+        yield from measure_case(cluster, bench, SPARSE, per_tick=1, linger_ms=0, tick_s=SPARSE_TICK_S)
+        yield from measure_case(cluster, bench, HEAVY, per_tick=20, linger_ms=5, in_flight=IN_FLIGHT)
 
 
 def measure_case(

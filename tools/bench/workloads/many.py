@@ -1,5 +1,7 @@
 """Many of everything: 100 producers with small batches, 1,000 partitions, 1,000 idle connections, 200 groups."""
 
+from collections.abc import Iterator
+
 from tools.bench.contestants import Cluster, Contestant
 from tools.bench.crew import Crew, run_clients
 from tools.bench.figures import MIB, Figure, S, percentile
@@ -9,6 +11,7 @@ from tools.bench.meters import Meter, resident_mib
 from tools.bench.workloads import Bench
 from tools.bench.workloads.costs import compared, cost_figures
 from tools.bench.workloads.filling import first_records
+from tools.bench.workloads.latency import IN_FLIGHT
 from tools.bench.workloads.latency import measure_case as measure_latency
 from tools.bench.workloads.throughput import TIMEOUT_S, figures_of
 from tools.bench.workloads.topics import PARTITIONS, new_topic
@@ -18,13 +21,13 @@ PROCESSES = 4
 ROWS = {"500 in a row": 500, "20 in a row": 20}
 
 
-def measure(contestant: Contestant, bench: Bench) -> list[Figure]:
+def measure(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
     with contestant.fresh() as cluster:
         warm_up(cluster, bench)
-        figures = measure_producers(cluster, bench)
-        figures += measure_partitions(cluster, bench)
-        figures += measure_connections(cluster, bench)
-        return figures + measure_groups(cluster, bench)
+        yield from measure_producers(cluster, bench)
+        yield from measure_partitions(cluster, bench)
+        yield from measure_connections(cluster, bench)
+        yield from measure_groups(cluster, bench)
 
 
 def measure_small_batches(contestant: Contestant, bench: Bench) -> list[Figure]:
@@ -68,7 +71,9 @@ def measure_connections(cluster: Cluster, bench: Bench) -> list[Figure]:
     with Crew(bench.site.cores, [(hold_connections, (cluster.bootstrap_servers, count))]) as crew:
         crew.go()
         held = resident_mib(cluster.pids()) - before
-        figures = measure_latency(cluster, bench, f"1,000 records/s, {count:,} idle connections", per_tick=1, linger_ms=0)
+        figures = measure_latency(
+            cluster, bench, f"1,000 records/s, {count:,} idle connections", per_tick=1, linger_ms=0, in_flight=IN_FLIGHT
+        )
         crew.tell_to_end()
         crew.results(TIMEOUT_S)
     return [*figures, Figure(f"{count:,} idle connections", "brokers' memory more", MIB, held)]

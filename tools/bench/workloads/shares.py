@@ -1,25 +1,22 @@
 """Share groups: Java members with default settings work off a backlog. It has 100-byte values and 10,000 random keys."""
 
-import os
 import random
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import count
-from pathlib import Path
 from threading import Timer
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
-from tests.clients import cache
+from tools.bench import java
 from tools.bench.contestants import Cluster, Contestant
 from tools.bench.figures import CPU_S_M, OURS, RECORDS_S, TIMES, Figure
 from tools.bench.meters import Meter
 from tools.bench.workloads import Bench
 from tools.bench.workloads.topics import KEPT, new_topic
 
-JAVA = Path(__file__).parents[1] / "java"
 KEYS, VALUE_BYTES, BATCH_BYTES = 10_000, 100, 16_384  # batches as Java's producer makes them
 MEMBERS = (1, 20)
 TIMEOUT_S = 120.0
@@ -73,9 +70,7 @@ def _new_group(bootstrap: str, settings: dict[str, str]) -> str:
 
 @contextmanager
 def _workers(cluster: Cluster, bench: Bench) -> Iterator["subprocess.Popen[str]"]:
-    path = os.pathsep.join((str(cache.java_classes(JAVA)), cache.classpath(JAVA)))
-    java = [cache.java(), "-Xmx1G", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", path, "Workers"]
-    command = [*bench.site.cores.command_prefix, *java, cluster.bootstrap_servers]
+    command = [*bench.site.cores.command_prefix, *java.command("Workers"), cluster.bootstrap_servers]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         try:
             yield process
