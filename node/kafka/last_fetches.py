@@ -49,7 +49,7 @@ class LastFetch(WatchedPartitions):
         named: set[WantedPartition] = set()
         for run in filterfalse(runs.__contains__, topics.runs):
             runs[run] = {
-                packed: before.pop(packed, None) or self._put(WantedPartition(*topics.unpack(packed)))
+                packed: before.pop(packed) if packed in before else self._put(WantedPartition(*topics.unpack(packed)))
                 for packed in topics.partitions_in(run)
             }
             named.update(runs[run].values())
