@@ -6,7 +6,7 @@ joins the list in `_list_parts`.
 
 from collections.abc import Sequence
 
-from quorumlog.host.ports import WriteBatch
+from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.ids import Offset
 
@@ -43,6 +43,7 @@ class Derived:
         self.dedup: Dedup | None = None  # None if the topic does not deduplicate
         self._writes = WriteBatch()  # empty between two calls
         self._bytes_since_snapshot = 0
+        self._failure = ""
         self.apply_config(config)
         if self.dedup is None and not is_blank:
             forget_saved(store, keys)
@@ -62,13 +63,26 @@ class Derived:
 
     def on_append(self, stored: StoredBatch) -> None:
         """This batch is about to be appended."""
+        if self._failure:
+            raise StorageError(self._failure)
         writes = self._writes
         for part in self._parts:
             part.learn(stored, writes)
         self._bytes_since_snapshot += stored.size
         if writes.operations:
             self._writes = WriteBatch()
-            self._location.store.write(writes)
+            try:
+                self._location.store.write(writes)
+            except StorageError as error:
+                self.on_append_failed(error)
+                raise
+
+    def on_append_failed(self, error: StorageError) -> None:
+        """It has learned a batch that the log lacks, and refuses appends and snapshots until the node has exited.
+
+        After a restart with such a snapshot, the resent batch would be acknowledged as a duplicate, and never stored.
+        """
+        self._failure = self._failure or f"{self._location.tp}: an append failed before: {error}"
 
     def on_replayed(self, stored: StoredBatch, batch: WriteBatch, *, is_in_snapshot: bool) -> None:
         """Recovery has read this batch."""
@@ -128,6 +142,8 @@ class Derived:
 
     def put_snapshot(self, offset: Offset, bases: Sequence[Offset], batch: WriteBatch) -> None:
         """Save producers and event ids as they are before `offset`, in one write. `bases` are those of the segments."""
+        if self._failure:
+            raise StorageError(self._failure)
         self.history.put_snapshot(offset, bases, batch)
         if self.dedup is not None:
             self.dedup.put(batch, offset)

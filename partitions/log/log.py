@@ -16,7 +16,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import takewhile
 
-from quorumlog.host.ports import Buffer, DiskFile, WriteBatch
+from quorumlog.host.ports import Buffer, DiskFile, StorageError, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.batches import NO_TIMESTAMP, BatchHeader
 from quorumlog.wire.ids import LeaderEpoch, Offset
@@ -449,7 +449,11 @@ class Log:
         self._write([data[start:end]], end - start, run[-1].header.next_offset, newest)
 
     def _write(self, buffers: Sequence[Buffer], size: int, next_offset: Offset, max_timestamp: int) -> None:
-        self.active.append(buffers, size=size, next_offset=next_offset, max_timestamp=max_timestamp)
+        try:
+            self.active.append(buffers, size=size, next_offset=next_offset, max_timestamp=max_timestamp)
+        except StorageError as error:
+            self.derived.on_append_failed(error)
+            raise
         self.active.written_ms = self.wall_ms
         self._files.on_written(self.active)
         self.end_offset = next_offset

@@ -1,6 +1,7 @@
 """A log on one node: append, read, flush, crash, recover, against a list of batches."""
 
 import random
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -340,6 +341,30 @@ def test_nothing_is_appended_behind_an_append_that_failed() -> None:
         with pytest.raises(StorageError, match="append"):
             segment.append([b"x" * 100], size=100, next_offset=1, max_timestamp=0)
     assert segment.size == 0
+
+
+@pytest.mark.parametrize("then", ["append", "roll", "save", "close"])
+def test_a_batch_whose_append_failed_is_no_duplicate_after_the_restart(then: str) -> None:
+    """The process does a little more before it exits. A snapshot from that time would know a batch that the log lacks."""
+    host = Host()
+    partition = host.leader()
+    send(partition, [b"first"], producer_id=5, base_sequence=0)
+    host.flush(partition)
+    host.disk.fail_next("append")
+    with pytest.raises(StorageError):
+        send(partition, [b"second"], producer_id=5, base_sequence=1)
+    steps = {
+        "append": lambda: send(partition, [b"for a new segment" * 55], producer_id=5, base_sequence=2),
+        "roll": lambda: partition.log.roll(1000),
+        "save": partition.log.save_derived,
+        "close": partition.close,
+    }
+    with suppress(StorageError):
+        steps[then]()
+    host.crash(power=False)
+    again = host.leader(leader_epoch=2)
+    assert send(again, [b"second"], producer_id=5, base_sequence=1) == 1
+    assert b"second" in stored(again)[-1][2]
 
 
 def test_files_of_rolled_segments_do_not_stay_open() -> None:
