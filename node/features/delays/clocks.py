@@ -14,6 +14,7 @@ import math
 from typing import NamedTuple
 
 from quorumlog.host.ports import Clock, PeerGone, Peers
+from quorumlog.metadata.image import Image
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.ids import NodeId
 
@@ -54,6 +55,7 @@ class Clocks:
         self._is_outdated = asyncio.Event()
         self.is_known = asyncio.Event()  # another clock was read, or no other node is in service
         peers.serve_call(METHOD, self._on_call)
+        cluster.subscribe(self._on_image)
 
     def earliest_ms(self) -> int:
         own_ms, now = self._clock.wall_ms(), self._clock.now()
@@ -73,12 +75,19 @@ class Clocks:
         self.is_known.clear()
         self._is_outdated.set()
 
+    def _on_image(self, _old: Image, image: Image, _records: object) -> None:
+        """A node trusts its own clock only while it is alone."""
+        if self.is_known.is_set() and not self._readings and self._others_in(image):
+            self.forget()
+
+    def _others_in(self, image: Image) -> list[NodeId]:
+        return [one for one, broker in sorted(image.brokers.items()) if one != self._node_id and not broker.fenced]
+
     async def read_once(self) -> None:
         """Read the clocks, and wait until the next reading is due."""
         self._is_outdated.clear()
-        brokers, since = self._cluster.image.brokers, self._clock.now() - VALID_S
+        others, since = self._others_in(self._cluster.image), self._clock.now() - VALID_S
         self._readings = {one: reading for one, reading in self._readings.items() if reading.received_at > since}
-        others = [one for one, broker in sorted(brokers.items()) if one != self._node_id and not broker.fenced]
         if self._readings or (not others and self._cluster.image.is_live(self._node_id)):
             self.is_known.set()
         else:
