@@ -33,6 +33,7 @@ from .quorum_events import COMMAND_BYTES_MAX
 
 logger = logging.getLogger(__name__)
 
+STALL_S, READING_S = 0.05, 0.01  # a timer that is so late waits so much longer, once
 IN_FLIGHT_MAX = 1_000
 NO_USERS = AlterCredentials(())
 
@@ -223,7 +224,14 @@ class ActiveController:
     def _arm(self) -> None:
         assert self._controller is not None
         delay = max(0.01, min(1.0, self._controller.next_deadline() - self._clock.now()))
-        self._timer = asyncio.get_running_loop().call_later(delay, self._on_timer)
+        self._timer = asyncio.get_running_loop().call_later(delay, self._on_due, self._clock.now() + delay)
+
+    def _on_due(self, due_at: float) -> None:
+        """If this node has stalled, it first reads the heartbeats that arrived meanwhile, and then checks the sessions."""
+        if self._clock.now() - due_at > STALL_S:
+            self._timer = asyncio.get_running_loop().call_later(READING_S, self._on_timer)
+        else:
+            self._on_timer()
 
     def _on_timer(self) -> None:
         if self._controller is None:

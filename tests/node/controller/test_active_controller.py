@@ -367,3 +367,20 @@ def test_only_a_punctual_heartbeat_waits_for_that_of_the_quorum() -> None:
         assert stage.quorum.urgent == [True, False, True, False, True]
 
     scene(play)
+
+
+def test_heartbeats_that_arrived_during_a_short_stall_are_read_before_sessions_end(monkeypatch) -> None:
+    async def play(stage: Scene) -> None:
+        await asyncio.sleep(0.9 * SESSION_TIMEOUT_S)
+        now = LoopClock.now
+        monkeypatch.setattr(LoopClock, "now", lambda clock: now(clock) + 0.3)
+        await asyncio.sleep(0.1 * SESSION_TIMEOUT_S + 0.001)
+        assert stage.quorum.proposed == []
+        for node_id in (1, 2):
+            epoch = stage.cluster.image.brokers[node_id].broker_epoch
+            await stage.controller.submit(BrokerHeartbeat(node_id, epoch, caught_up=True, want_shutdown=False))
+        await asyncio.sleep(0.02)
+        stage.quorum.commit()
+        assert [stage.cluster.image.is_live(one) for one in (1, 2, 3)] == [True, True, False]
+
+    scene(play)
