@@ -185,8 +185,9 @@ class Fetch:
 
     def _begin(self) -> tuple[bool, Sequence[WantedPartition]]:
         """Whether the request has too many partitions to be handled at once; if not, its partitions."""
-        is_large = sum([len(topic.partitions) for topic in self._request.topics]) > STRUCTS_AT_ONCE_MAX
-        return is_large, () if is_large else wanted_in(self._request.topics)
+        topics = tuple(self._request.topics)  # packed ones are decoded with each iteration
+        is_large = sum([len(topic.partitions) for topic in topics]) > STRUCTS_AT_ONCE_MAX
+        return is_large, () if is_large else wanted_in(topics)
 
     def is_enough(self, attempt: Attempt) -> bool:
         return attempt.is_urgent or attempt.size >= self._enough or not self._items
