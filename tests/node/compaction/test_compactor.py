@@ -41,7 +41,7 @@ class Stage:
         self.damaged: list[Partition] = []
         self.tasks = Tasks(self.fatal.append)
         self.pause_s = 0.01
-        self.changes = Changes(self, LoopClock(), part_size=10)  # type: ignore[arg-type]
+        self.changes = Changes(self, LoopClock(), part_size=10)
         self.compactor = Compactor(
             self,  # type: ignore[arg-type]
             self.changes,

@@ -260,7 +260,7 @@ def test_the_next_voter_sends_only_what_was_missed(
 
     async def script(stage: Stage) -> None:
         if not is_served:
-            del stage.network.find(2)._services[RESUME]  # type: ignore[union-attr]
+            del stage.network.find(2)._services[RESUME]
         stage.apply(LevelRecord(level))
         stage.observer.start()
         await turns()
