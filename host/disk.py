@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from quorumlog.host import page_cache
 from quorumlog.host.file_system import FileSystem
 from quorumlog.host.files import sync_data, sync_directory, sync_file, try_lock
-from quorumlog.host.ports import Buffer, DiskFile, StorageError, Volume
+from quorumlog.host.ports import Buffer, DiskFile, InPlaceFile, StorageError, Volume
 from quorumlog.host.reclaimer import Reclaimer
 
 LOCK_NAME = "lock"
@@ -74,6 +74,9 @@ class RealDisk:
             close=self._reclaimer.close_file,
             has_page_cache=self._has_page_cache,
         )
+
+    def open_in_place(self, path: str) -> InPlaceFile:
+        return RealFile(path, self._resolve(path), on_failed_sync=self._note_failed_sync, flags=os.O_RDWR)
 
     def exists(self, path: str) -> bool:
         return os.path.lexists(self._resolve(path))
@@ -187,7 +190,7 @@ class RealDisk:
 
 
 class RealFile:
-    """Implements `DiskFile` over one descriptor in append mode."""
+    """Implements `DiskFile` over one descriptor in append mode, and `InPlaceFile` without that mode."""
 
     def __init__(
         self,
@@ -217,6 +220,15 @@ class RealFile:
             self._size += _write_all(self._fd, buffers)
         except OSError as error:
             raise _failure("append to", self.path, error) from error
+
+    def write_at(self, position: int, data: Buffer) -> None:
+        try:
+            written = os.pwrite(self._fd, data, position)
+            while written < len(data):
+                written += os.pwrite(self._fd, data[written:], position + written)
+        except OSError as error:
+            raise _failure("write", self.path, error) from error
+        self._size = max(self._size, position + written)
 
     def read(self, offset: int, size: int) -> bytes:
         try:

@@ -90,11 +90,23 @@ class DiskFile(Protocol):
     def close(self) -> None: ...
 
 
+class InPlaceFile(DiskFile, Protocol):
+    """A file that is written with `write_at` instead of `append`."""
+
+    def write_at(self, position: int, data: Buffer) -> None:
+        """`position` is at most the size of the file. Durable after the next sync. Raises StorageError."""
+        ...
+
+
 class Disk(Protocol):
     """A node's data directory. Paths are relative to its root, with `/` between names."""
 
     def open(self, path: str) -> DiskFile:
         """Open for append and read, creating the file if it is missing. The directory must exist."""
+        ...
+
+    def open_in_place(self, path: str) -> InPlaceFile:
+        """Open a file that exists."""
         ...
 
     def exists(self, path: str) -> bool: ...

@@ -34,5 +34,6 @@ LEVEL_RECORDS = HOSTS = ADDRESSES = 2  # of version 0.2: the metadata log contai
 SERVICES = PROBATIONS = 3  # of version 0.3: nodes use the methods of proto/peers.proto, and report slow nodes
 JOURNEYS = 4  # also of version 0.3: topics have lineages, and mirrors and buckets carry the state of all features
 ONLY_CHANGES = 4  # reports of load leave out idle partitions, and an observer that reconnects needs no snapshot
+JOURNAL = 4  # small batches are synced in one file of the node
 SUPPORTED = Levels(FIRST, JOURNEYS)
 OF_UNSTATED = Levels(FIRST, FIRST)

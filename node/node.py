@@ -18,6 +18,7 @@ from quorumlog.metadata.controller import ControllerConfig
 from quorumlog.metadata.image import Image, PartitionState
 from quorumlog.metadata.machine import MetadataMachine
 from quorumlog.metadata.records import Record
+from quorumlog.partitions.journal.replay import replay_journal
 from quorumlog.partitions.log.failed_sync import copy_unsynced
 from quorumlog.partitions.partition import Role
 from quorumlog.raft.identity import StorageIdentity, read_identity
@@ -90,6 +91,7 @@ from .replication.replicas import Replicas
 from .replication.retention import Retention
 from .replication.scrubber import Scrubber
 from .replication.slow_nodes import SlowNodes
+from .replication.write_back import WriteBack
 from .reports.core import CoreReports
 from .tasks import Tasks, beside
 
@@ -141,6 +143,7 @@ class Node:
         self.space = DiskSpace(host.volume, least_free=config.disk_free_min_bytes)
         self._workers = {name: host.make_worker(name) for name in WORKERS}
         self.replicas = self._make_replicas()
+        self._write_back = self._make_write_back()
         self.changes = self._make_changes()
         self.retention = Retention(self.replicas, self.changes)
         self.compactor = self._make_compactor()
@@ -232,6 +235,7 @@ class Node:
             store=host.store,
             clock=host.clock,
             flush_worker=host.make_worker("flusher"),
+            store_worker=host.make_worker("store"),
             read_workers=[self._workers[name] for name in READERS_FOR_REPLICAS],
             settings=partition_settings(config),
             broker_defaults=config.broker_defaults,
@@ -259,6 +263,14 @@ class Node:
         self.cluster.subscribe(self.addresses.on_image)
         self.cluster.subscribe(replicas.on_image)
         return replicas
+
+    def _make_write_back(self) -> WriteBack:
+        config, host, replicas = self.config, self.host, self.replicas
+        parts = replicas.journal, host.disk, host.store, self.space, host.make_worker("write-back"), self._tasks
+        journal_bytes = config.journal_bytes if config.flush_policy == "fsync" else 0
+        write_back = WriteBack(*parts, journal_bytes=journal_bytes, round_over=replicas.effects.flusher.round_over)
+        self.cluster.subscribe(write_back.on_image)
+        return write_back
 
     def _make_changes(self) -> Changes:
         settings = partition_settings(self.config)
@@ -404,8 +416,7 @@ class Node:
 
     async def start(self) -> None:
         """Take part in the cluster. The peers' port must be open already or open right after; the Kafka port opens here."""
-        if renewed := copy_unsynced(self.host.disk, self.host.store):
-            logger.warning("a sync failed before this start; copied what it may not have saved: %s", ", ".join(renewed))
+        self._recover_files()
         self.addresses.start()
         self.peers.serve_stream(REPLICATION, self.leader_side.serve)
         self.services.spread.start()
@@ -457,6 +468,7 @@ class Node:
         self.services.groups.close()
         await self.scrubber.close()
         await self.compactor.close()
+        await self._write_back.close()
         await self.replicas.close()
         await self._tasks.close()
         if self._provider_keys is not None:
@@ -468,6 +480,15 @@ class Node:
         """The start failed half way. The storage is closed next, so the quorum's thread must stop using it."""
         if self.controller is not None:
             self.quorum.stop(timeout_s=5.0)
+
+    def _recover_files(self) -> None:
+        replayed = replay_journal(self.host.disk, self.host.store)
+        if replayed.restored_bytes:
+            logger.info("restored %d bytes of records from the journal", replayed.restored_bytes)
+        if replayed.damage is not None:
+            logger.error("the journal is damaged: %s. The end of each log is in doubt", replayed.damage)
+        if renewed := copy_unsynced(self.host.disk, self.host.store):
+            logger.warning("a sync failed before this start; copied what it may not have saved: %s", ", ".join(renewed))
 
     async def _hand_over(self) -> None:
         timeout_s = self.config.shutdown_timeout_ms / 1000

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from quorumlog.host.ports import Disk, DiskFile, KVStore, WriteBatch
 from quorumlog.wire.ids import Offset
 
+from .journal.journal import Journal, Tail
 from .keys import Checkpoint, Keys, put_checkpoint
 from .log.log import Log
 from .page_cache import PageCache, Unneeded
@@ -24,6 +25,7 @@ class Flush:
     disk: Disk
     files: list[DiskFile]
     directories: list[str]  # where names were created or removed
+    tail: Tail | None  # what the journal may take instead of the sync of the file
     store: KVStore | None  # to be synced as well: it has a new log, or a log start that is not durable yet
     keys: Keys
     end_offset: Offset  # of the log when the flush began: all below is durable after `sync_together`
@@ -61,11 +63,12 @@ class Flushes:
             return None
         log, replica = self._log, self._replica
         store = log.store if log.durable.is_new or log.start_offset > log.durable.start_offset else None
-        files, directories = log.begin_flush()
+        files, directories, tail = log.begin_flush()
         return Flush(
             log.disk,
             files,
             directories,
+            tail,
             store,
             log.keys,
             log.end_offset,
@@ -99,9 +102,18 @@ class Flushes:
         log.store.write(batch)
 
 
+def write_to_journal(flushes: Sequence[Flush], journal: Journal) -> None:
+    """Let the flushes with few bytes sync the journal instead of their segments, unless most of the round is large."""
+    tails = [flush.tail for flush in flushes if flush.tail is not None]
+    if 2 * len(tails) > len(flushes) and (file := journal.add(tails)) is not None:
+        for flush in flushes:
+            if flush.tail is not None:
+                flush.files = [file]
+
+
 def sync_together(flushes: Sequence[Flush]) -> None:
     """Make durable what several partitions of one node began with. Blocking. Raises StorageError."""
-    files = [file for flush in flushes for file in flush.files]
+    files = list({file: None for flush in flushes for file in flush.files})
     directories = dict.fromkeys(directory for flush in flushes for directory in flush.directories)
     if flushes:
         flushes[0].disk.sync_all(files, list(directories))

@@ -22,6 +22,8 @@ again shares nothing with its namesake; `delete_range` of a partition's prefix r
     x     -                    SWAP: version, base offset and end of the segments  from when the new segment counts until
                                that one takes the place of                         the names in the directory say so
     a     marker offset int64  an aborted transaction (see aborted.py)             until retention or truncation
+    j     -                    why the end of the log is in doubt, as text         from a damaged journal until the
+                                                                                   next truncation
     v     -                    SCRUB: version, how far the segments are checked    from the first check on
                                in this pass (-1: no pass is under way), when the
                                last pass began (ms), the request that it meets
@@ -101,6 +103,9 @@ class Keys:
 
     def floor(self, offset: Offset) -> bytes:
         return self.prefix + b"f" + _OFFSET.pack(offset)
+
+    def doubt(self) -> bytes:
+        return self.prefix + b"j"
 
     def end_of(self, kind: bytes) -> bytes:
         """Above every key of a kind."""
@@ -200,6 +205,15 @@ def read_log_start(store: KVStore, keys: Keys) -> int:
     stored = store.get(keys.log_start)
     offset: Offset = LOG_START.unpack(stored)[1] if stored is not None else 0
     return offset
+
+
+def put_doubt(batch: WriteBatch, keys: Keys, reason: str) -> None:
+    batch.put(keys.doubt(), reason.encode())
+
+
+def read_doubt(store: KVStore, keys: Keys) -> str | None:
+    stored = store.get(keys.doubt())
+    return None if stored is None else stored.decode()
 
 
 def put_segment(batch: WriteBatch, keys: Keys, base_offset: Offset, value: SegmentRecord) -> None:

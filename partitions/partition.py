@@ -33,6 +33,7 @@ from .appending import Appender
 from .compaction.compaction import Compaction
 from .dedup.dedup import Dedup
 from .flushing import Flushes
+from .journal.journal import Journal
 from .keys import Keys, is_stored_as_blank
 from .log.directory import Location, directory_name
 from .log.log import Log, open_log
@@ -105,17 +106,17 @@ class Partition:
         wall_ms: int,
         is_blank: bool = False,
         unsaved: Unsaved | None = None,
+        journal: Journal | None = None,
     ) -> "Partition":
         """Open and recover the log on disk, or begin a new one. The attributes `recovery` and `damage` have the findings.
 
         `is_blank`: the caller knows that there are no files, and that the store has only what `put_blank` writes. If the caller
-        passes `unsaved`, it must save it before it uses the partition.
+        passes `unsaved`, it must save it before it uses the partition. `journal` is that of the node.
         """
         at = Location(tp, disk, directory_name(tp, topic_id), store, Keys(topic_id, tp.partition))
         is_blank = is_blank or (not disk.exists(at.directory) and is_stored_as_blank(store, at.keys))
-        return cls(
-            topic_id, node_id, *open_log(at, config, settings, wall_ms=wall_ms, is_blank=is_blank, unsaved=unsaved), settings
-        )
+        opened = open_log(at, config, settings, wall_ms=wall_ms, is_blank=is_blank, unsaved=unsaved, journal=journal)
+        return cls(topic_id, node_id, *opened, settings)
 
     # --- its state, for reading
 
@@ -359,6 +360,7 @@ def delete_together(partitions: Sequence[Partition], existing_topics: Container[
 
     A partition of an existing topic may be moved back to this node. Its deletion needs further syncs, to leave no part behind.
     """
+    partitions[0].log.journal.revoke(one.log.directory for one in partitions if one.topic_id in existing_topics)
     batch = WriteBatch()
     for partition in partitions:
         log = partition.log

@@ -4,6 +4,9 @@ A voter that lost its disk must not vote under its old id: it could elect a lead
 Therefore storage is formatted once, explicitly, and a quorum refuses storage without the record.
 
     b"raft/identity" -> JSON {"cluster_id", "node_id", "storage_id", "voters", "only_new_cluster", "generation"}
+
+While segments depend on the journal of small batches (`partitions/journal/`), a sentence stands before the JSON. Versions without
+that journal cannot read the record then: they refuse the storage, and print the sentence.
 """
 
 import json
@@ -17,6 +20,7 @@ from quorumlog.raft.journal import begin_journal
 
 IDENTITY_KEY = b"raft/identity"
 RESTORE_KEY = b"restore/id"  # `quorumlog recover` has begun here; it writes the identity last
+_NEEDS_JOURNAL = b"the journal has records: start and stop the newer version of quorumlog once, then this one. "
 
 # The generation says which version formatted a directory, and never changes: 1 is version 0.1, 2 is version 0.2. A version that
 # refuses settings which the last one accepted begins a new generation (node/config/risks.py).
@@ -73,7 +77,7 @@ def read_identity(store: KVStore) -> StorageIdentity | None:
     if value is None:
         return None
     try:
-        fields = json.loads(value)
+        fields = json.loads(value.removeprefix(_NEEDS_JOURNAL))
         return StorageIdentity(
             fields["cluster_id"],
             fields["node_id"],
@@ -108,12 +112,27 @@ def renew_storage_id(store: KVStore, storage_id: str) -> None:
     _rewrite(store, replace(held, storage_id=storage_id))
 
 
+def needs_journal(store: KVStore) -> bool:
+    return (store.get(IDENTITY_KEY) or b"").startswith(_NEEDS_JOURNAL)
+
+
+def set_needs_journal(store: KVStore, *, is_needed: bool) -> None:
+    """Durable on return."""
+    value = store.get(IDENTITY_KEY)
+    if value is not None and needs_journal(store) != is_needed:
+        _put(store, _NEEDS_JOURNAL + value if is_needed else value.removeprefix(_NEEDS_JOURNAL))
+
+
 def _rewrite(store: KVStore, identity: StorageIdentity) -> StorageIdentity:
+    _put(store, (_NEEDS_JOURNAL if needs_journal(store) else b"") + _encode(identity))
+    return identity
+
+
+def _put(store: KVStore, value: bytes) -> None:
     batch = WriteBatch()
-    batch.put(IDENTITY_KEY, _encode(identity))
+    batch.put(IDENTITY_KEY, value)
     store.write(batch)
     store.sync()
-    return identity
 
 
 def require_identity(store: KVStore, *, node_id: int) -> StorageIdentity:

@@ -79,7 +79,7 @@ class Cluster(Controls):
         super().__init__()
         self._plan = Plan(
             nodes,
-            with_test_settings({"scrub_interval_s": 0, "replica_delay_max_ms": 0, **(settings or {})}),
+            with_test_settings({"scrub_interval_s": 0, "replica_delay_max_ms": 0, "journal_bytes": 0, **(settings or {})}),
             base_port,
             listen_host=listen_host,
             advertised_host=advertised_host or (HOST if listen_host == ALL_INTERFACES else listen_host),

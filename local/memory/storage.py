@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from quorumlog.host.ports import Buffer, DiskFile, StorageError, Volume, WriteBatch
+from quorumlog.host.ports import Buffer, DiskFile, InPlaceFile, StorageError, Volume, WriteBatch
 
 Directory: TypeAlias = "dict[str, Directory | bytearray]"
 VOLUME_BYTES = 100 << 30  # what the node reports. Only the memory of the process limits the data.
@@ -54,6 +54,12 @@ class MemoryDisk(_Access):
         content = directory.setdefault(name, bytearray())
         if isinstance(content, dict):
             raise StorageError(f"cannot open {path}: it is a directory")
+        return MemoryFile(self, path, content)
+
+    def open_in_place(self, path: str) -> InPlaceFile:
+        content = self._find(_names(path))
+        if not isinstance(content, bytearray):
+            raise StorageError(f"cannot open {path}: there is no such file")
         return MemoryFile(self, path, content)
 
     def exists(self, path: str) -> bool:
@@ -131,7 +137,7 @@ class MemoryDisk(_Access):
 
 
 class MemoryFile:
-    """Implements `DiskFile`."""
+    """Implements `InPlaceFile`."""
 
     def __init__(self, disk: MemoryDisk, path: str, content: bytearray) -> None:
         self.path = path
@@ -143,6 +149,9 @@ class MemoryFile:
 
     def append(self, buffers: Sequence[Buffer]) -> None:
         self._writable().extend(b"".join(buffers))
+
+    def write_at(self, position: int, data: Buffer) -> None:
+        self._writable()[position : position + len(data)] = data
 
     def read(self, offset: int, size: int) -> bytes:
         return bytes(memoryview(self._content)[offset : offset + size])

@@ -98,6 +98,12 @@ class NodeConfig(ShareSettings):
         "fsync",
         choices=("fsync", "os"),
     )
+    journal_bytes: int = setting(
+        "The size of the file whose sync makes the small batches of all partitions durable (from level 4 on). "
+        "0: each segment is synced by itself. Other sizes below 64 KiB count as 64 KiB.",
+        16 << 20,
+        least=0,
+    )
     follower_page_cache: str = setting(
         "`release`: synced records of followers leave the page cache, unless consumers read there or the topic is compacted. "
         "`keep`: appends cost more, but a consumer that is far behind need not wait for the disk after a failover.",

@@ -16,6 +16,7 @@ interrupts a change, the next call sends it. The streams report two events thems
 from collections.abc import Sequence
 
 from quorumlog.host.ports import Clock, KVStore, Worker
+from quorumlog.partitions.journal.journal import Journal
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.partitions.results import Appended, Progress
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -64,12 +65,14 @@ class Listener:
 class Effects:
     """Owned by the node's replicas."""
 
-    def __init__(self, store: KVStore, clock: Clock, flush_worker: Worker, tasks: Tasks) -> None:
+    def __init__(
+        self, store: KVStore, journal: Journal, clock: Clock, flush_worker: Worker, store_worker: Worker, tasks: Tasks
+    ) -> None:
         self.committed = OffsetWaits()
         self.flushed = OffsetWaits()
         self.reads = ReadWaits()
         self.low_watermarks = ReadWaits()  # deletions that wait for the in-sync sets
-        self.flusher = Flusher(store, clock, flush_worker, tasks, on_flushed=self._on_flushed)
+        self.flusher = Flusher(store, journal, clock, flush_worker, store_worker, tasks, on_flushed=self._on_flushed)
         self._snapshots = DerivedSaver(tasks)
         self._listeners: dict[str, list[Listener]] = {name: [] for name in vars(Listener) if not name.startswith("_")}
         self._of_appends = self._listeners["on_appended"]

@@ -1,8 +1,9 @@
 """Syncs appended records in rounds. Partitions that are written during a round are synced by the next one.
 
-A round syncs the files of all dirty partitions together in one thread, because parallel syncs would only wait for the same file
-system journal. It then notifies each partition on the event loop. Checkpoints only shorten the next recovery, so they are written
-at intervals. If a sync fails, the node stops, because the contents of the disk are unknown.
+A round writes the small batches to the journal. One thread syncs it together with the files of the other dirty partitions,
+because parallel syncs would only wait for each other. The round then notifies each partition on the event loop. Checkpoints only
+shorten the next recovery, so they are written at intervals, and synced by another thread. If a sync fails, the node stops,
+because the contents of the disk are unknown.
 """
 
 import asyncio
@@ -10,7 +11,8 @@ from collections.abc import Callable
 from functools import partial
 
 from quorumlog.host.ports import Clock, KVStore, Worker, WriteBatch
-from quorumlog.partitions.flushing import Flush, sync_together
+from quorumlog.partitions.flushing import Flush, sync_together, write_to_journal
+from quorumlog.partitions.journal.journal import Journal
 from quorumlog.partitions.partition import Partition
 
 from ..measures.durations import Durations
@@ -22,13 +24,23 @@ STORE_SYNC_INTERVAL_S = 1.0
 
 
 class Flusher:
-    """Owned by the node, as is the worker. `on_flushed` is called after each round, for each of its partitions."""
+    """Owned by the node, as are the workers. `on_flushed` is called after each round, for each of its partitions."""
 
     def __init__(
-        self, store: KVStore, clock: Clock, worker: Worker, tasks: Tasks, *, on_flushed: Callable[[Partition], None]
+        self,
+        store: KVStore,
+        journal: Journal,
+        clock: Clock,
+        worker: Worker,
+        store_worker: Worker,
+        tasks: Tasks,
+        *,
+        on_flushed: Callable[[Partition], None],
     ) -> None:
         self._store = store
-        self._worker = worker
+        self._journal = journal
+        self._worker, self._store_worker = worker, store_worker
+        self._store_sync: asyncio.Task[None] | None = None
         self._on_flushed = on_flushed
         self._tasks = tasks
         self._clock = clock
@@ -67,8 +79,11 @@ class Flusher:
         self._wakeup.set()
         while self._task is not None:
             await asyncio.wait({self._task})
+        if self._store_sync is not None:
+            await asyncio.wait({self._store_sync})
         self._wakeup.close()
         self._worker.close()
+        self._store_worker.close()
 
     async def _run(self) -> None:
         """Run rounds until each write has a sync and a checkpoint. Without one, recovery would take damage for a torn write."""
@@ -88,9 +103,11 @@ class Flusher:
         self._unwritten.update(begun)
         checkpoints = self._due_checkpoints()
         if begun or checkpoints:
+            flushes = list(begun.values())
+            write_to_journal(flushes, self._journal)
             self._is_syncing = True
             try:
-                await self._worker.run(partial(self._sync, list(begun.values()), checkpoints))
+                await self._worker.run(partial(self._sync, flushes, checkpoints))
             finally:
                 self._is_syncing = False
             self._round_over.set()  # wakes those that wait now
@@ -99,6 +116,13 @@ class Flusher:
         for partition, flush in begun.items():
             partition.flushes.end(flush)
             self._on_flushed(partition)
+        if checkpoints and self._store_sync is None and self._clock.now() - self._store_synced_at >= STORE_SYNC_INTERVAL_S:
+            self._store_sync = self._tasks.spawn(self._sync_store(), "sync the store")
+
+    async def _sync_store(self) -> None:
+        """Otherwise a power failure loses the checkpoints, and recovery reads much more."""
+        await self._store_worker.run(self._store.sync)
+        self._store_sync, self._store_synced_at = None, self._clock.now()
 
     def _is_checkpoint_due(self) -> bool:
         return bool(self._unwritten) and self._clock.now() - self._checkpointed_at >= CHECKPOINT_INTERVAL_S
@@ -120,9 +144,5 @@ class Flusher:
             flush.checkpoint(batch)
         if batch:
             self._store.write(batch)
-        ended = self._clock.now()
         if flushes:
-            self.durations.add(ended - began)
-        if ended - self._store_synced_at >= STORE_SYNC_INTERVAL_S:
-            self._store.sync()  # otherwise a power failure loses the checkpoints, and recovery reads much more
-            self._store_synced_at = self._clock.now()
+            self.durations.add(self._clock.now() - began)

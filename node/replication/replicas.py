@@ -18,6 +18,7 @@ from quorumlog.metadata.records import (
     RemoteRecord,
     RemoveTopic,
 )
+from quorumlog.partitions.journal.journal import Journal
 from quorumlog.partitions.keys import Keys, stored_partitions
 from quorumlog.partitions.log.directory import DELETING_DIRECTORY, LOGS_DIRECTORY, parse_directory_name
 from quorumlog.partitions.log.unsaved import Unsaved
@@ -54,6 +55,7 @@ class Replicas:
         broker_defaults: Mapping[str, str],
         incarnation_id: UUID,
         tasks: Tasks,
+        store_worker: Worker | None = None,
         read_workers: Sequence[Worker] = (),
     ) -> None:
         self._incarnation_id = incarnation_id
@@ -67,7 +69,8 @@ class Replicas:
         self.broker_defaults = broker_defaults
         self.partitions: dict[TopicPartition, Partition] = {}
         self.by_id: dict[PartitionKey, Partition] = {}
-        self.effects = Effects(store, clock, flush_worker, tasks)
+        self.journal = Journal(disk)
+        self.effects = Effects(store, self.journal, clock, flush_worker, store_worker or flush_worker, tasks)
         self.committed, self.flushed = self.effects.committed, self.effects.flushed
         self.reads, self.low_watermarks = self.effects.reads, self.effects.low_watermarks
         self.cold_reads = ColdReads(read_workers)  # for followers and coordinators, which must not wait behind consumers
@@ -231,6 +234,7 @@ class Replicas:
             wall_ms=self._clock.wall_ms(),
             is_blank=is_blank,
             unsaved=unsaved,
+            journal=self.journal,
         )
         report = partition.recovery
         if report.truncated_bytes or report.damage is not None:

@@ -2,7 +2,7 @@
 
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -10,6 +10,9 @@ import click
 
 from quorumlog.host.disk import RealDisk
 from quorumlog.host.ports import KVStore, StorageError
+from quorumlog.partitions.journal.blocks import Write
+from quorumlog.partitions.journal.file import JOURNAL
+from quorumlog.partitions.journal.replay import read_journal
 from quorumlog.partitions.keys import Keys, read_checkpoint, read_log_start, stored_partitions
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY, parse_directory_name
 from quorumlog.partitions.log.examination import Kind, examine
@@ -37,6 +40,7 @@ ADVICE = {
         "Start the node, and the other nodes with replicas of this partition. They determine which replica has all records.",
     ),
     Kind.UNFINISHED: (NOTE, "Nothing. The node completes or removes this when it starts."),
+    Kind.JOURNALED: (NOTE, "Keep the file `journal`. The node writes these records to the segments when it starts."),
     Kind.STORE: (ERROR, "Run `quorumlog rebuild --data-dir {data_dir}`."),
 }
 
@@ -69,7 +73,11 @@ class Examination:
                 "a sync failed in the last process",
                 "Check the disk. The node copies the files when it starts.",
             )
-        yield from self._partitions(quick=quick)
+        journaled = read_journal(self._disk, self._store)
+        if journaled.damage is not None:
+            severity, advice = self._advice(Kind.IN_DOUBT)
+            yield Finding(severity, JOURNAL, f"the end of each log is in doubt, because {journaled.damage}", advice)
+        yield from self._partitions(journaled.writes, quick=quick)
         yield from self._lost_directories()
         if strays := without_reasons(self._disk.list(STRAYS_DIRECTORY)):
             problem = f"{len(strays)} logs belong to no partition of this node"
@@ -102,7 +110,7 @@ class Examination:
             problem = f"{space.free // MIB} MiB are free, of {space.total // MIB} MiB"
             yield Finding(ERROR, self.data_dir, problem, "Free some space: with so little, the node refuses records.")
 
-    def _partitions(self, *, quick: bool) -> Iterator[Finding]:
+    def _partitions(self, journaled: Mapping[str, list[Write]], *, quick: bool) -> Iterator[Finding]:
         counts = dict.fromkeys(("partitions", "segments", "batches", "bytes"), 0)
         self.summary |= counts
         for name in self._disk.list(LOGS_DIRECTORY):
@@ -111,7 +119,8 @@ class Examination:
                 yield Finding(NOTE, directory, "this is not the directory of a partition", "Move it to another place.")
                 continue
             try:
-                found = examine(self._disk, self._store, directory, Keys(owner[1], owner[0].partition), read_batches=not quick)
+                keys, writes = Keys(owner[1], owner[0].partition), journaled.get(directory, ())
+                found = examine(self._disk, self._store, directory, keys, read_batches=not quick, journaled=writes)
             except StorageError as error:
                 yield Finding(ERROR, directory, str(error), self._advice(Kind.DAMAGED)[1])
                 continue

@@ -6,7 +6,9 @@ from enum import Enum
 
 from quorumlog.host.ports import Disk, KVStore
 
-from ..keys import Keys, read_checkpoint, read_compaction, read_log_start, read_segments, read_swap
+from ..journal.blocks import Write
+from ..journal.replay import lacks_any
+from ..keys import Keys, read_checkpoint, read_compaction, read_doubt, read_log_start, read_segments, read_swap
 from .epochs import LeaderEpochs
 from .files import read_files, segment_file
 from .half_written import is_half_written
@@ -21,6 +23,7 @@ class Kind(Enum):
     DAMAGED = "damaged"  # synced records are not valid, or gone
     IN_DOUBT = "in doubt"  # the end of the log is not valid: perhaps it was never synced
     UNFINISHED = "unfinished"  # the last write never ended: nobody was promised it
+    JOURNALED = "journaled"  # after a power failure: the next start completes the files
     STORE = "store"  # the records are valid, but the store says something else about them
 
 
@@ -40,9 +43,11 @@ class Examined:
     problems: list[Problem] = field(default_factory=list)
 
 
-def examine(disk: Disk, store: KVStore, directory: str, keys: Keys, *, read_batches: bool = True) -> Examined:
+def examine(
+    disk: Disk, store: KVStore, directory: str, keys: Keys, *, read_batches: bool = True, journaled: Sequence[Write] = ()
+) -> Examined:
     """Without `read_batches` only the names and sizes of the files are compared. Raises StorageError."""
-    return _Examination(disk, store, directory, keys).run(read_batches=read_batches)
+    return _Examination(disk, store, directory, keys).run(read_batches=read_batches, awaits_replay=lacks_any(disk, journaled))
 
 
 class _Examination:
@@ -60,11 +65,16 @@ class _Examination:
         self._segments = [segment_file(disk, f"{directory}/{name}", has_gaps=has_gaps) for name in bases]
         self._found = Examined(sum(segment.size for segment in self._segments), len(self._segments))
 
-    def run(self, *, read_batches: bool) -> Examined:
+    def run(self, *, read_batches: bool, awaits_replay: bool) -> Examined:
         found = self._found
         if read_swap(self._store, self._keys) is not None:
             found.problems.append(Problem(Kind.UNFINISHED, "a compaction was interrupted"))
             return found  # until it is finished, files and store differ
+        if awaits_replay:
+            self._note(Kind.JOURNALED, "its newest records are only in the journal, so its files were not examined")
+            return found
+        if (doubt := read_doubt(self._store, self._keys)) is not None:
+            self._note(Kind.IN_DOUBT, doubt)
         self._check_first()
         if read_batches:
             self._check_batches()

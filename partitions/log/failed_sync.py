@@ -6,6 +6,8 @@ place is not sufficient: on ext4 (Linux 6.18) their extents stay marked as unwri
 The old file stays until the new one is durable.
 """
 
+from contextlib import closing
+
 from quorumlog.host.ports import Disk, KVStore, StorageError
 from quorumlog.wire.batches import BatchError, read_header
 from quorumlog.wire.ids import Offset
@@ -49,13 +51,11 @@ def _renew_log(disk: Disk, store: KVStore, directory: str, keys: Keys) -> list[s
         try:
             segment.size = segment.file.size()
             is_promised = _promised_bytes(segment, OffsetIndex(store, keys), recovery_point) == segment.size
-            if not is_promised:
-                _copy(disk, segment)
-                renewed.append(segment.path)
         finally:
             segment.file.close()
         if not is_promised:
-            disk.rename(segment.path + _COPY, segment.path)
+            renew_file(disk, segment.path)
+            renewed.append(segment.path)
     return renewed
 
 
@@ -84,17 +84,14 @@ def _entry(segment: Segment, index: OffsetIndex, recovery_point: Offset) -> Inde
     return IndexEntry(segment.base_offset, 0, entry.max_timestamp)
 
 
-def _copy(disk: Disk, segment: Segment) -> None:
-    """The segment's bytes as they are, durably, under a name of their own."""
-    path = segment.path + _COPY
-    disk.delete(path)
-    copy = disk.open(path)
-    try:
-        while copy.size() < segment.size:
-            data = segment.read(copy.size(), CHUNK_BYTES)
+def renew_file(disk: Disk, path: str) -> None:
+    """Replace a file with a durable copy of its bytes as they are."""
+    disk.delete(path + _COPY)
+    with closing(disk.open(path)) as file, closing(disk.open(path + _COPY)) as copy:
+        while copy.size() < file.size():
+            data = file.read(copy.size(), CHUNK_BYTES)
             if not data:
-                raise StorageError(f"{segment.path} has {copy.size()} bytes and should have {segment.size}")
+                raise StorageError(f"{path} has {copy.size()} bytes and should have {file.size()}")
             copy.append([data])
         copy.sync()
-    finally:
-        copy.close()
+    disk.rename(path + _COPY, path)

@@ -7,6 +7,7 @@ The disk and the store can fail separately, so changes have a fixed order:
   - Data is synced before a checkpoint describes it (`flushing.py`).
   - A truncation is durable in the store before the files are truncated, and in the files before anything is appended. Removed
     bytes therefore cannot reappear among new ones.
+  - The journal's writes to a file are revoked before it is truncated or replaced (`journal/journal.py`).
   - A new log start offset is durable in the store before the files below it are deleted.
 """
 
@@ -24,6 +25,7 @@ from quorumlog.wire.ids import LeaderEpoch, Offset
 from ..compaction.job import CleanedGroup
 from ..dedup.event_ids import Pair
 from ..dedup.fetched import FetchedIds
+from ..journal.journal import Journal, Tail
 from ..keys import (
     Checkpoint,
     CompactionRecord,
@@ -59,8 +61,9 @@ def open_log(
     wall_ms: int,
     is_blank: bool = False,
     unsaved: Unsaved | None = None,
+    journal: Journal | None = None,
 ) -> tuple["Log", RecoveryReport, Damage | None]:
-    """Recover the log, or begin a new one. `Partition.open` explains the last two arguments."""
+    """Recover the log, or begin a new one. `Partition.open` explains the last three arguments."""
     derived = Derived(at, config, settings, is_blank=is_blank)
     if is_blank:
         found = blank(at, derived, wall_ms)
@@ -69,7 +72,7 @@ def open_log(
         found = recover(at, derived, own, segment_bytes=segment_bytes_max(config), wall_ms=wall_ms)
         if unsaved is None or found.must_reset:
             own.save()
-    log = Log(at, config, found, wall_ms)
+    log = Log(at, config, found, journal or Journal(at.disk), wall_ms)
     if found.must_reset:
         log.reset(log.start_offset)
     return log, found.report, found.damage
@@ -78,7 +81,7 @@ def open_log(
 class Log:
     """Owned by its partition."""
 
-    def __init__(self, at: Location, config: TopicConfig, found: Recovered, wall_ms: int) -> None:
+    def __init__(self, at: Location, config: TopicConfig, found: Recovered, journal: Journal, wall_ms: int) -> None:
         self.location = at
         self.disk, self.directory, self.store, self.keys = at.disk, at.directory, at.store, at.keys
         self.derived = derived = found.derived
@@ -93,7 +96,8 @@ class Log:
         self.compaction = found.compaction
         self.swaps = 0  # since it was opened
         self.wall_ms = wall_ms  # the newest wall time that a caller has given
-        self._files = OpenFiles(self.durable)
+        self.journal = journal
+        self._files = OpenFiles(self.durable, journal, at.directory)
         self._swap: PendingSwap | None = None
         self._set_segments(found.segments)
         for segment in self.segments:
@@ -225,6 +229,7 @@ class Log:
         if offset < self.start_offset:  # the log starts inside the batch that goes
             self.reset(self.start_offset)
             return
+        self._files.before_rewrite()
         batch = self._forget_from(offset)
         self.store.write(batch)
         self.store.sync()
@@ -243,6 +248,7 @@ class Log:
         """Drop everything and begin again at `offset`."""
         self._create_files()
         self.settle_swap()
+        self._files.before_rewrite()
         batch = self._forget_from(0)
         put_checkpoint(batch, self.keys, Checkpoint(0, 0, self.truncations))
         put_log_start(batch, self.keys, offset)
@@ -317,6 +323,8 @@ class Log:
         Readers see it at once. The caller must finish the returned swap, which blocks.
         """
         self.settle_swap()
+        if self.journal.has_writes_to(self.directory, [one.path for one in old]):
+            self._files.before_rewrite()
         at = self.segments.index(old[0])
         segment = Segment(self.disk, self.directory, cleaned.base_offset, created_ms=cleaned.created_ms, has_gaps=True)
         segment.next_offset, segment.size, segment.max_timestamp = cleaned.next_offset, cleaned.size, cleaned.max_timestamp
@@ -347,13 +355,14 @@ class Log:
 
     # --- making durable
 
-    def begin_flush(self) -> tuple[list[DiskFile], list[str]]:
-        """The files and directories that the caller must sync before it calls `end_flush`."""
+    def begin_flush(self) -> tuple[list[DiskFile], list[str], Tail | None]:
+        """The files and directories that the caller must sync before `end_flush`, and what it may journal instead."""
         durable = self.durable
         has_names = self.has_files and (durable.has_new_names or durable.is_new)
         directories = self.location.directories(is_new=durable.is_new) if has_names else []
         durable.begin_flush(self.end_offset)
-        return self._files.take_unsynced(), directories
+        files, tail = self._files.take_unsynced()
+        return files, directories, None if has_names else tail
 
     def end_flush(self, start_offset: Offset) -> None:
         """The flush is complete, and the disk has this log start. Saves the derived data that is due."""
@@ -372,7 +381,7 @@ class Log:
 
     def sync(self) -> None:
         """A whole flush in this thread. It leaves the sync of the store to the caller."""
-        files, directories = self.begin_flush()
+        files, directories, _ = self.begin_flush()
         for file in files:
             file.sync()
         for directory in directories or [self.directory]:
@@ -418,6 +427,7 @@ class Log:
         """Let an empty log accept a first batch that begins before the log start offset, which is inside that batch."""
         assert self.active.size == 0, self.active.path
         assert base_offset < self.start_offset == self.end_offset, (base_offset, self.start_offset, self.end_offset)
+        self._files.before_rewrite()
         self._delete(self.segments)
         self.end_offset = base_offset
         self._set_segments([self._new_segment(base_offset, self.wall_ms)])
@@ -455,12 +465,13 @@ class Log:
             self.derived.on_append_failed(error)
             raise
         self.active.written_ms = self.wall_ms
-        self._files.on_written(self.active)
+        self._files.on_written(self.active, buffers, size)
         self.end_offset = next_offset
 
     def _forget_from(self, offset: Offset) -> WriteBatch:
         """The changes of the store for a truncation."""
         batch = WriteBatch()
+        batch.delete(self.keys.doubt())
         is_flushing = self.durable.flushing_to is not None
         self.truncations = put_truncation(batch, self.store, self.keys, offset, flush_is_running=is_flushing)
         if self.compaction.cleaned_to > offset:

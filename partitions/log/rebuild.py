@@ -7,7 +7,8 @@ from uuid import UUID
 from quorumlog.host.ports import Disk, KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 
-from ..keys import Keys, read_log_start
+from ..journal.replay import replay_journal
+from ..keys import Keys, put_doubt, read_doubt, read_log_start
 from ..settings import PartitionSettings
 from .directory import LOGS_DIRECTORY, Location, parse_directory_name
 from .failed_sync import copy_unsynced
@@ -39,6 +40,7 @@ def rebuild(
     metadata, which is not read here.
     """
     config = config or TopicConfig()
+    replay_journal(disk, store)
     copy_unsynced(disk, store)
     done = []
     for name in disk.list(LOGS_DIRECTORY):
@@ -57,6 +59,8 @@ def _rebuild_one(at: Location, config: TopicConfig, wall_ms: int) -> RecoveryRep
     start_offset = read_log_start(at.store, at.keys)  # it is not in the segments
     batch = WriteBatch()
     batch.delete_range(*at.keys.everything())
+    if (doubt := read_doubt(at.store, at.keys)) is not None:
+        put_doubt(batch, at.keys, doubt)
     at.store.write(batch)
     log, report, damage = open_log(at, config, PartitionSettings(), wall_ms=wall_ms)
     if damage is None:

@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 
 from quorumlog.host.ports import Buffer, DiskFile, StorageError
 
-SECTOR_BYTES = 512
+SECTOR_BYTES, PAGE_BYTES = 512, 4096
 _OPERATIONS = ("append", "read", "sync")
 
 
@@ -20,6 +20,9 @@ class _Content:
     A cut is certain to leave `live[:synced_size]`; `lost_to_truncation` is what the medium still holds behind it because
     a truncation was not synced yet. A sync of `live[lost_from:lost_to]` failed: memory has these bytes, the medium never gets
     them, whatever is synced later (fsyncgate). A truncation is not forgotten so: it is in the file system's journal.
+
+    `overwritten` has the sectors that the medium holds where synced bytes were written again, and `never_written` those of a
+    failed sync.
     """
 
     live: bytearray = field(default_factory=bytearray)
@@ -27,6 +30,10 @@ class _Content:
     lost_to_truncation: bytes = b""
     lost_from: int = 0
     lost_to: int = 0
+    overwritten: dict[int, bytes] = field(default_factory=dict)  # by position
+    never_written: dict[int, bytes] = field(default_factory=dict)
+    unsynced_writes: list[bytes] = field(default_factory=list)  # in place
+    synced_writes: list[bytes] = field(default_factory=list)  # until the invariants take them
 
 
 class SimDisk:
@@ -59,6 +66,11 @@ class SimDisk:
             reason = "is a directory" if path in self._directories else "has no parent directory"
             raise StorageError(f"cannot open {path}: it {reason}")
         return SimFile(self, path, self._files.setdefault(path, _Content()))
+
+    def open_in_place(self, path: str) -> "SimFile":
+        if _normal(path) not in self._files:
+            raise StorageError(f"cannot open {path}: there is no such file")
+        return SimFile(self, _normal(path), self._files[_normal(path)])
 
     def exists(self, path: str) -> bool:
         path = _normal(path)
@@ -215,6 +227,19 @@ class SimDisk:
         content.live += data
         self.appended_bytes += len(data)
 
+    def write_at(self, path: str, content: _Content, position: int, data: Buffer) -> None:
+        assert 0 <= position <= len(content.live), (path, position, len(content.live))
+        try:
+            self._fail_if_told("append", path)
+        except StorageError:
+            data = data[: self._rng.randint(0, len(data))]
+            raise
+        finally:
+            for at in range(position - position % SECTOR_BYTES, min(position + len(data), content.synced_size), SECTOR_BYTES):
+                content.overwritten.setdefault(at, bytes(content.live[at : min(at + SECTOR_BYTES, content.synced_size)]))
+            content.live[position : position + len(data)] = data
+        content.unsynced_writes.append(bytes(data))
+
     def read(self, path: str, content: _Content, offset: int, size: int) -> bytes:
         self._fail_if_told("read", path)
         self.cold_read_count += not self.is_cached(path, offset)
@@ -227,9 +252,13 @@ class SimDisk:
             self._fail_if_told("sync", path)
         except StorageError:
             content.lost_from, content.lost_to = content.synced_size, len(content.live)
+            content.never_written, content.overwritten = content.overwritten | content.never_written, {}
+            content.unsynced_writes.clear()
             self._has_failed_sync = True
             raise
         self.sync_count += 1
+        content.synced_writes += content.unsynced_writes
+        content.overwritten, content.unsynced_writes = {}, []
         # After a failed fsync the kernel takes the dirty pages for clean: the next fsync succeeds and has saved nothing.
         if content.lost_from >= content.lost_to:
             content.synced_size, content.lost_to_truncation = len(content.live), b""
@@ -269,6 +298,7 @@ class SimDisk:
         return survivors
 
     def _cut_power(self, content: _Content) -> None:
+        self._lose_overwrites(content)
         kept = bytes(content.live[: content.synced_size])
         if content.lost_to_truncation and self._rng.random() < 0.5:
             content.live = bytearray(kept + content.lost_to_truncation)
@@ -276,6 +306,18 @@ class SimDisk:
             content.live = bytearray(kept + self._torn(bytes(content.live[content.synced_size :])))
         content.synced_size, content.lost_to_truncation = len(content.live), b""
         content.lost_from = content.lost_to = 0
+
+    def _lose_overwrites(self, content: _Content) -> None:
+        """Each page is old or new. On some disks that holds only for each sector."""
+        lost = content.never_written
+        if content.overwritten:
+            unit = self._rng.choice((PAGE_BYTES, PAGE_BYTES, SECTOR_BYTES))
+            old = {one for one in sorted({at // unit for at in content.overwritten}) if self._rng.random() < 0.5}
+            lost = {at: sector for at, sector in content.overwritten.items() if at // unit in old} | lost
+        for at, sector in lost.items():
+            size = max(0, min(len(sector), len(content.live) - at))
+            content.live[at : at + size] = sector[:size]
+        content.overwritten, content.never_written, content.unsynced_writes = {}, {}, []
 
     def _torn(self, tail: bytes) -> bytes:
         """What a power cut leaves of unsynced bytes: nothing, all, a prefix, or a prefix with sectors of zeros and rubbish."""
@@ -305,7 +347,7 @@ class SimDisk:
 
 
 class SimFile:
-    """Implements `DiskFile` for the process life in which it was opened."""
+    """Implements `InPlaceFile` for the process life in which it was opened."""
 
     def __init__(self, disk: SimDisk, path: str, content: _Content) -> None:
         self.path = path
@@ -321,6 +363,10 @@ class SimFile:
     def append(self, buffers: Sequence[Buffer]) -> None:
         self._check_usable()
         self._disk.append(self.path, self._content, buffers)
+
+    def write_at(self, position: int, data: Buffer) -> None:
+        self._check_usable()
+        self._disk.write_at(self.path, self._content, position, data)
 
     def read(self, offset: int, size: int) -> bytes:
         self._check_usable()

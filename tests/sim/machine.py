@@ -130,6 +130,7 @@ class Machine:
             "allow_anonymous_network_access": "true",
             "peer_listen": f"node-{self.node_id}:{self.port}",
             "scrub_interval_s": 0,  # other runs find out what a cluster does with damage that only readers meet
+            "journal_bytes": 1 << 18,
             **self._world.plan.options.settings,
         }
         for setting, values in (("rack", self._world.plan.options.racks), ("host", self._world.plan.options.hosts)):

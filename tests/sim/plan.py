@@ -191,7 +191,7 @@ def draw_settings(rng: random.Random) -> dict[str, int]:
     """Small sizes, so that short runs cross every boundary; times as deployed, or shorter."""
     session_ms = rng.choice((2_000, 600, 600))
     segment_bytes = rng.choice((1024, 2048, 8192, 65536))
-    return {
+    settings = {
         "segment_bytes": segment_bytes,
         "partitions_opened_at_once_max": 1 if segment_bytes in (1024, 65536) else 100,
         "partitions_handled_at_once_max": {1024: 1, 2048: 2, 8192: 4}.get(segment_bytes, 1_000),
@@ -205,6 +205,7 @@ def draw_settings(rng: random.Random) -> dict[str, int]:
         "leader_rebalance_interval_s": rng.choice((0, 1, 1, 300)),
         "retention_check_interval_ms": rng.choice((500, 5_000)),
     }
+    return settings | {"journal_bytes": random.Random(str(settings)).choice((0, 1 << 16, 1 << 16, 1 << 18, 1 << 21))}
 
 
 def draw_faults(rng: random.Random, options: Options, heal_at_s: float) -> tuple[Fault, ...]:

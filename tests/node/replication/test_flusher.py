@@ -9,6 +9,7 @@ from quorumlog.host.ports import StorageError, WriteBatch
 from quorumlog.host.worker import ThreadWorker
 from quorumlog.node.replication.flusher import CHECKPOINT_INTERVAL_S, STORE_SYNC_INTERVAL_S, Flusher
 from quorumlog.node.tasks import Tasks
+from quorumlog.partitions.journal.journal import Journal
 from tests.fakes.clock import SimClock
 
 
@@ -44,7 +45,7 @@ class FakeFlush:
     def __init__(self, stage: "Stage", name: str) -> None:
         self._stage, self._name = stage, name
         self.disk, self.files, self.directories, self.store = FakeDisk(stage), [name], list[str](), None
-        self.unneeded = None
+        self.unneeded = self.tail = None
 
     def checkpoint(self, batch: WriteBatch) -> None:
         self._stage.events.append(f"checkpoint {self._name}")
@@ -76,7 +77,10 @@ class Stage:
         self.clock = SimClock()
         self.flushed: Callable[[Any], None] = lambda _partition: None
         store: Any = FakeStore(self.events)
-        self.flusher = Flusher(store, self.clock, ThreadWorker("flusher"), Tasks(self.fatal.append), on_flushed=self._on_flushed)
+        workers = ThreadWorker("flusher"), ThreadWorker("store")
+        self.flusher = Flusher(
+            store, Journal(FakeDisk(self)), self.clock, *workers, Tasks(self.fatal.append), on_flushed=self._on_flushed
+        )
 
     def _on_flushed(self, partition: Any) -> None:
         self.events.append(f"tell {partition.name}")

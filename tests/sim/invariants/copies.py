@@ -14,6 +14,7 @@ from quorumlog.wire.records.record import Record, iterate_records
 from tests.fakes.disk import SimDisk
 from tests.fakes.store import SimStore
 
+from .journals import journaled_size
 from .ledger import Ledger
 
 DECOMPRESSED_BYTES_MAX = 64 << 20
@@ -301,7 +302,9 @@ class Copy:
 
     def _is_durable(self, path: str, end: int) -> bool:
         content = self._disk._files.get(path)
-        return content is not None and content.synced_size >= end and self._disk._durable_files.get(path) is content
+        if content is None or self._disk._durable_files.get(path) is not content:
+            return False
+        return content.synced_size >= end or journaled_size(self._disk, path) >= end
 
     def held_at_mismatch(self) -> str:
         """What is there instead of what was committed."""

@@ -1,0 +1,94 @@
+"""The slow work for the journal, in a thread of its own, so that no flush round waits for it.
+
+It creates the file when the first small batch comes, syncs the segments to free its blocks, and removes it at a clean stop or
+when the cluster's level is lowered.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import closing
+from functools import partial
+
+from quorumlog.host.ports import Disk, KVStore, Worker
+from quorumlog.metadata.image import Image
+from quorumlog.metadata.levels import JOURNAL
+from quorumlog.partitions.journal.blocks import BLOCK_BYTES
+from quorumlog.partitions.journal.file import create_journal, remove_journal
+from quorumlog.partitions.journal.journal import RING_SIZE_MIN, Journal
+
+from ..tasks import Tasks
+from .disk_space import DiskSpace
+from .wakeup import Wakeup
+
+SHARE_OF_SPACE = 8  # it takes at most an eighth of the space that records could use
+
+
+class WriteBack:
+    """Owned by the node, and owns the worker. `round_over` waits for the running flush round."""
+
+    def __init__(
+        self,
+        journal: Journal,
+        disk: Disk,
+        store: KVStore,
+        space: DiskSpace,
+        worker: Worker,
+        tasks: Tasks,
+        *,
+        journal_bytes: int,
+        round_over: Callable[[], Awaitable[None]],
+    ) -> None:
+        self._journal, self._disk, self._store, self._space, self._worker = journal, disk, store, space, worker
+        self._tasks = tasks
+        self._ring_size = max(RING_SIZE_MIN, journal_bytes // BLOCK_BYTES) if journal_bytes else 0
+        self._round_over = round_over
+        self._wakeup = Wakeup()
+        self._task: asyncio.Task[None] | None = None
+        self._is_closing = False
+        journal.on_due = self._on_due
+
+    def on_image(self, _old: Image, image: Image, _records: object) -> None:
+        self._want(is_wanted=self._ring_size > 0 and image.level >= JOURNAL and not self._is_closing)
+
+    async def close(self) -> None:
+        """Later rounds sync the segments themselves."""
+        self._is_closing = True
+        self._want(is_wanted=False)
+        if self._task is not None:
+            await asyncio.wait({self._task})
+        self._wakeup.close()
+        self._worker.close()
+
+    def _want(self, *, is_wanted: bool) -> None:
+        self._journal.is_wanted = is_wanted
+        if not is_wanted and self._task is not None:
+            self._wakeup.set()
+
+    def _on_due(self, within_s: float) -> None:
+        if self._task is not None:
+            self._wakeup.set_within(within_s)
+        elif not 0 <= self._space.usable < SHARE_OF_SPACE * self._ring_size * BLOCK_BYTES:
+            self._task = self._tasks.spawn(self._run(), "write-back")
+
+    async def _run(self) -> None:
+        """The life of one file. If it fails, the node stops, and the next start replays the file."""
+        journal = self._journal
+        await self._worker.run(partial(create_journal, self._disk, self._store, self._ring_size))
+        journal.open()
+        while journal.is_wanted:
+            await self._wakeup.wait()
+            await self._write_back()
+        with closing(journal.take_file()):
+            await self._write_back()
+            await self._round_over()
+        await self._worker.run(partial(remove_journal, self._disk, self._store))
+        self._task = None
+
+    async def _write_back(self) -> None:
+        self._wakeup.clear_deadline()
+        files, start = self._journal.begin_write_back()
+        await self._worker.run(partial(self._disk.sync_all, files, []))
+        with closing(self._journal.open_for_notes()) as file:
+            self._journal.note_start(file, start)
+            await self._worker.run(file.sync)
+        self._journal.end_write_back()

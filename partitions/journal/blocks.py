@@ -1,0 +1,141 @@
+"""The format of the journal: a ring of blocks, each of which can be checked by itself. No I/O.
+
+    byte 0  CRC-32C      uint32   of the rest of the block
+         4  number       int64    counts all blocks ever written; the block is at `number % ring size`
+        12  start        int64    the number of the first block that is still needed
+        20  synced       int64    the blocks below this number were durable when this one was written
+        28  ring size    uint32   in blocks
+        32  index        uint16   of this block in its entry
+        34  count        uint16   of the blocks of its entry
+        36  payload               up to byte 4096
+
+The payload of an entry is a sequence of writes, followed by zeros:
+
+    byte 0  path length  uint16
+         2  position     int64    in the file
+        10  size         uint32   0 revokes all earlier writes to the files in the directory with this path
+        14  path, data
+
+A new ring is full of valid, empty entries. A write that a power failure has interrupted therefore leaves valid blocks of the
+previous lap, and can be told from damage.
+"""
+
+import struct
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from crc32c import crc32c
+
+from quorumlog.host.ports import Buffer
+from quorumlog.wire.values import Value
+
+BLOCK_BYTES = 4096
+_CRC = struct.Struct(">I")
+_HEADER = struct.Struct(">qqqIHH")
+_WRITE = struct.Struct(">HqI")
+PAYLOAD_BYTES = BLOCK_BYTES - _CRC.size - _HEADER.size
+
+
+class Write(Value, frozen=True):
+    """Bytes that were appended to a segment."""
+
+    path: str
+    position: int
+    data: bytes
+
+
+@dataclass(slots=True)
+class Contents:
+    """The writes that segments may lack, by directory, in the order in which they were made."""
+
+    writes: dict[str, list[Write]] = field(default_factory=dict)
+    damage: str | None = None  # why synced writes may be missing
+
+
+class _Block(Value, frozen=True):
+    number: int
+    start: int
+    synced: int
+    ring_size: int
+    index: int
+    count: int
+    payload: memoryview
+
+
+def revocation(directory: str) -> Write:
+    return Write(directory, 0, b"")
+
+
+def encode_entry(writes: Iterable[Write], *, number: int, start: int, synced: int, ring_size: int) -> bytes:
+    """Whole blocks, of which the first has this number."""
+    parts: list[Buffer] = []
+    for write in writes:
+        path = write.path.encode()
+        parts += _WRITE.pack(len(path), write.position, len(write.data)), path, write.data
+    size = sum(map(len, parts))
+    count = -(-size // PAYLOAD_BYTES) or 1
+    payload, parts = memoryview(b"".join([*parts, bytes(count * PAYLOAD_BYTES - size)])), []
+    for index in range(count):
+        header = _HEADER.pack(number + index, start, synced, ring_size, index, count)
+        piece = payload[index * PAYLOAD_BYTES : (index + 1) * PAYLOAD_BYTES]
+        parts += _CRC.pack(crc32c(piece, crc32c(header))), header, piece
+    return b"".join(parts)
+
+
+def decode_ring(data: Buffer) -> Contents:
+    """All whole entries from the start on, also those behind damage."""
+    view = memoryview(data)
+    slots = [_decode_block(view[at : at + BLOCK_BYTES], at // BLOCK_BYTES) for at in range(0, len(view), BLOCK_BYTES)]
+    blocks = {block.number: block for block in slots if block is not None}
+    if not blocks:
+        return Contents(damage="it has no valid block")
+    newest = blocks[max(blocks)]
+    contents = Contents(damage=_damage(slots, newest))
+    for number in range(newest.start, newest.number + 1):
+        for write in _decode_writes(_payload_at(number, blocks)):
+            if write.data:
+                contents.writes.setdefault(write.path.rpartition("/")[0], []).append(write)
+            else:
+                contents.writes.pop(write.path, None)
+    return contents
+
+
+def _decode_block(data: memoryview, slot: int) -> _Block | None:
+    if len(data) < BLOCK_BYTES or _CRC.unpack_from(data)[0] != crc32c(data[_CRC.size :]):
+        return None
+    number, start, synced, ring_size, index, count = _HEADER.unpack_from(data, _CRC.size)
+    is_in_place = ring_size > 0 and number % ring_size == slot
+    return _Block(number, start, synced, ring_size, index, count, data[-PAYLOAD_BYTES:]) if is_in_place else None
+
+
+def _damage(slots: Sequence[_Block | None], newest: _Block) -> str | None:
+    """An invalid block behind the newest one counts, too: it may have been the newest."""
+    if len(slots) != newest.ring_size:
+        return f"it has {len(slots)} blocks, and had {newest.ring_size}"
+    for number in range(newest.start, newest.number + 2):
+        slot = number % len(slots)
+        if (block := slots[slot]) is None:
+            return f"the block at byte {slot * BLOCK_BYTES} is not valid"
+        if block.number != number and number < newest.synced:
+            return f"the disk has lost the write of the block at byte {slot * BLOCK_BYTES}"
+    return None
+
+
+def _payload_at(number: int, blocks: dict[int, _Block]) -> bytes:
+    """Of the entry that begins with this block; empty unless it is whole."""
+    first = blocks.get(number)
+    if first is None or first.index:
+        return b""
+    payloads = [blocks[one].payload for one in range(number, number + first.count) if one in blocks]
+    return b"".join(payloads) if len(payloads) == first.count else b""
+
+
+def _decode_writes(payload: bytes) -> Iterator[Write]:
+    at = 0
+    while at + _WRITE.size <= len(payload):
+        length, position, size = _WRITE.unpack_from(payload, at)
+        if not length:
+            return
+        data_at = at + _WRITE.size + length
+        at = data_at + size
+        yield Write(payload[data_at - length : data_at].decode(), position, payload[data_at:at])

@@ -1,0 +1,38 @@
+"""Creates and removes the journal's file. Both block.
+
+While the file may have records, the storage's identity says so. An older version then refuses the directory, and this version
+notices if the file is gone.
+"""
+
+from contextlib import closing
+
+from quorumlog.host.ports import Disk, KVStore
+from quorumlog.raft.identity import set_needs_journal
+
+from .blocks import encode_entry
+
+JOURNAL = "journal"
+UNUSED = "journal.unused"  # while it is created or removed
+DAMAGED = "journal.damaged"  # the last one that was not valid, for the operator
+_BLOCKS_AT_ONCE = 64
+
+
+def create_journal(disk: Disk, store: KVStore, ring_size: int) -> None:
+    """Write every block, so that a later sync has no space to allocate and no size to change."""
+    disk.delete(UNUSED)
+    with closing(disk.open(UNUSED)) as file:
+        for first in range(0, ring_size, _BLOCKS_AT_ONCE):
+            numbers = range(first, min(ring_size, first + _BLOCKS_AT_ONCE))
+            file.append([encode_entry((), number=one, start=ring_size, synced=0, ring_size=ring_size) for one in numbers])
+        file.sync()
+        file.forget_cached(file.size())
+    disk.rename(UNUSED, JOURNAL)
+    set_needs_journal(store, is_needed=True)
+
+
+def remove_journal(disk: Disk, store: KVStore, *, is_damaged: bool = False) -> None:
+    """The segments must have all its writes durably."""
+    if disk.exists(JOURNAL):
+        disk.rename(JOURNAL, DAMAGED if is_damaged else UNUSED)
+    set_needs_journal(store, is_needed=False)
+    disk.delete(UNUSED)

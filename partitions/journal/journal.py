@@ -1,0 +1,168 @@
+"""Writes to the journal, and knows which segment files depend on it.
+
+    a round       add -> the flusher syncs the journal instead of the segments, whose new bytes stay in the page cache
+    a write-back  begin_write_back -> the segments are synced -> note_start -> the journal is synced -> end_write_back
+    a truncation  revoke -> the log changes its files
+
+A replay writes the same bytes to the same places again. That is only right while files grow, so a log revokes its writes before
+it truncates or replaces a file. Revocations and new starts are written twice, so that one damaged block cannot undo them.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing
+
+from quorumlog.host.ports import Disk, DiskFile, InPlaceFile, StorageError
+from quorumlog.wire.values import Value
+
+from .blocks import BLOCK_BYTES, Write, encode_entry, revocation
+from .file import JOURNAL
+
+RING_SIZE_MIN = 16
+ENTRY_BYTES_MAX = 1 << 20  # to write more twice takes longer than to sync the segments
+WRITTEN_BACK_WITHIN_S = 30.0  # Linux writes dirty pages of this age anyway
+_RESERVED = 6  # blocks, for new starts
+
+Files = dict[str, dict[DiskFile, None]]  # by directory
+
+
+class Tail(Value, frozen=True):
+    """All that one log has appended since its last flush."""
+
+    directory: str
+    file: DiskFile
+    write: Write
+
+
+class Journal:
+    """Shared by the logs of a node, and used only on its event loop. Until it is opened, it takes nothing."""
+
+    def __init__(self, disk: Disk) -> None:
+        self.is_wanted = False
+        self.on_due: Callable[[float], None] = lambda within_s: None
+        """It needs its file, or a write-back."""
+        self._file: InPlaceFile | None = None
+        self._disk = disk
+        self._ring_size = 0
+        self._next = self._start = self._durable_start = self._synced = self._round_end = 0  # numbers of blocks
+        self._unsynced: Files = {}
+        self._syncing: Files = {}  # by the running write-back
+        self._held: set[DiskFile] = set()  # the same files, also if they were revoked since
+        self._retired: list[tuple[str, DiskFile]] = []
+
+    def open(self) -> None:
+        """The file must be new."""
+        self._file = self._disk.open_in_place(JOURNAL)
+        self._ring_size = self._file.size() // BLOCK_BYTES
+        self._next = self._start = self._durable_start = self._synced = self._round_end = self._ring_size
+
+    def take_file(self) -> DiskFile:
+        """Take no more writes. The caller closes the file when no round is syncing it."""
+        file, self._file = self._file, None
+        assert file is not None
+        return file
+
+    # --- for flush rounds
+
+    def add(self, tails: Sequence[Tail]) -> DiskFile | None:
+        """The file whose sync makes these bytes durable; None if it does not take them. The last round must have ended."""
+        if not self.is_wanted or sum([len(tail.write.data) for tail in tails]) > ENTRY_BYTES_MAX:
+            return None
+        self._synced = self._round_end
+        if self._file is None or not self._write(self._file, self._encode([tail.write for tail in tails], self._next), _RESERVED):
+            self.on_due(0.0)
+            return None
+        self._round_end = self._next
+        if 2 * (self._next - self._durable_start) >= self._ring_size and not self._held:
+            self.on_due(0.0)
+        elif not self._unsynced:
+            self.on_due(WRITTEN_BACK_WITHIN_S)
+        for tail in tails:
+            self._unsynced.setdefault(tail.directory, {})[tail.file] = None
+        return self._file
+
+    # --- for logs
+
+    def has_writes_to(self, directory: str, paths: Iterable[str]) -> bool:
+        return not {file.path for file in self._files_in([directory])}.isdisjoint(paths)
+
+    def revoke(self, directories: Iterable[str]) -> None:
+        """Sync the files of these logs, and exclude their writes from a replay; durable on return. Raises StorageError."""
+        revoked = [one for one in directories if one in self._unsynced or one in self._syncing]
+        if not revoked:
+            return
+        self._disk.sync_all(self._files_in(revoked), [])
+        with closing(self.open_for_notes()) as file:
+            if not self._note(file, [revocation(one) for one in revoked], _RESERVED):  # the ring is full: empty it
+                revoked = [*self._unsynced, *self._syncing]
+                self._disk.sync_all(self._files_in(revoked), [])
+                self.note_start(file, self._next)
+            file.sync()
+        self._durable_start = self._start
+        for directory in revoked:
+            self._unsynced.pop(directory, None)
+            self._syncing.pop(directory, None)
+
+    def needs(self, directory: str, file: DiskFile) -> bool:
+        """Whether a write-back is going to sync the file."""
+        return file in self._held or file in self._unsynced.get(directory, ())
+
+    def close_file(self, directory: str, file: DiskFile) -> None:
+        """Now, or after its write-back. That is done soon, because a deleted file keeps its space while it is open."""
+        if self.needs(directory, file):
+            self._retired.append((directory, file))
+            self.on_due(0.0)
+        else:
+            file.close()
+
+    # --- write-back
+
+    def begin_write_back(self) -> tuple[list[DiskFile], int]:
+        """The files to sync, and the start of the journal when they are synced."""
+        assert not self._held, "a write-back is running"
+        files = self._files_in(self._unsynced)
+        self._syncing, self._unsynced, self._held = self._unsynced, {}, set(files)
+        return files, self._next
+
+    def open_for_notes(self) -> InPlaceFile:
+        """A descriptor reports a failed write only once, so syncs that may overlap with a round's have their own."""
+        return self._disk.open_in_place(JOURNAL)
+
+    def note_start(self, file: InPlaceFile, start: int) -> None:
+        """The blocks below `start` are no longer needed. The caller syncs the file."""
+        if start > self._start:
+            self._start = start
+            has_room = self._note(file, [], 0)
+            assert has_room, (self._durable_start, self._next, self._ring_size)
+
+    def end_write_back(self) -> None:
+        self._durable_start, self._syncing, self._held = self._start, {}, set()
+        retired, self._retired = self._retired, []
+        for directory, file in retired:
+            self.close_file(directory, file)
+
+    # --- inside
+
+    def _files_in(self, directories: Iterable[str]) -> list[DiskFile]:
+        both = self._syncing, self._unsynced
+        return list({file: None for directory in directories for files in both for file in files.get(directory, ())})
+
+    def _note(self, file: InPlaceFile, revocations: Sequence[Write], reserved: int) -> bool:
+        if self._disk.has_failed_sync():  # another thread got the error, and the sync before this note may have saved nothing
+            raise StorageError(f"{JOURNAL}: its records are still needed, because a sync has failed")
+        first = self._encode(revocations, self._next)
+        return self._write(file, first + self._encode(revocations, self._next + len(first) // BLOCK_BYTES), reserved)
+
+    def _encode(self, writes: Sequence[Write], number: int) -> bytes:
+        return encode_entry(writes, number=number, start=self._start, synced=self._synced, ring_size=self._ring_size)
+
+    def _write(self, file: InPlaceFile, blocks: bytes, reserved: int) -> bool:
+        """False if fewer than `reserved` blocks would stay free."""
+        end = self._next + len(blocks) // BLOCK_BYTES
+        if end + reserved > self._durable_start + self._ring_size:
+            return False
+        position, self._next = self._next % self._ring_size * BLOCK_BYTES, end
+        room = self._ring_size * BLOCK_BYTES - position
+        file.write_at(position, blocks[:room])
+        if len(blocks) > room:
+            file.write_at(0, blocks[room:])
+        return True
