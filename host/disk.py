@@ -11,6 +11,7 @@ Blocking calls release the interpreter's lock, so a sync in an executor thread l
 import errno
 import os
 import shutil
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
@@ -43,6 +44,7 @@ class RealDisk:
         with suppress(OSError):  # a volume may belong to another user; new files in it are private anyway
             os.chmod(self.root, os.stat(self.root).st_mode & ~0o077)  # also protects files that an earlier version wrote
         self._file_system = FileSystem(self.root)
+        self._syncs = _Syncs(self.root, self._note_failed_sync)
         self._reclaimer = Reclaimer()
         self._has_page_cache = page_cache.is_used_for(os.path.join(self.root, LOCK_NAME))
 
@@ -126,7 +128,7 @@ class RealDisk:
 
     def sync_all(self, files: Sequence[DiskFile], directories: Sequence[str]) -> None:
         if len(files) + len(directories) >= SYNCED_TOGETHER_MIN and self.can_sync_together:
-            self._sync_file_system()
+            self._syncs.run(self._file_system.sync)
             files = [file for file in files if not (isinstance(file, RealFile) and file.device == self._file_system.device)]
             directories = [path for path in directories if self._device_of(path) != self._file_system.device]
         for file in files:
@@ -163,13 +165,6 @@ class RealDisk:
         with _storage_errors("write", LOCK_NAME):
             _write_holder(self._lock, sync_failed=False)
 
-    def _sync_file_system(self) -> None:
-        try:
-            self._file_system.sync()
-        except OSError as error:
-            self._note_failed_sync()
-            raise _failure("sync", self.root, error) from error
-
     def _device_of(self, path: str) -> int:
         with _storage_errors("check", path):
             return os.stat(self._resolve(path)).st_dev
@@ -205,7 +200,7 @@ class RealFile:
         self.path = path
         self._close = close
         self._has_page_cache = has_page_cache
-        self._on_failed_sync = on_failed_sync
+        self._syncs = _Syncs(path, on_failed_sync)
         with _storage_errors("open", path):
             self._fd = os.open(full_path, flags | os.O_CLOEXEC, 0o600)
             status = os.fstat(self._fd)
@@ -240,11 +235,7 @@ class RealFile:
         return data
 
     def sync(self) -> None:
-        try:
-            sync_data(self._fd)
-        except OSError as error:
-            self._on_failed_sync()
-            raise _failure("sync", self.path, error) from error
+        self._syncs.run(sync_data, self._fd)
 
     def is_cached(self, offset: int, size: int) -> bool:
         return not self._has_page_cache or page_cache.is_cached(self._fd, offset, size)
@@ -265,6 +256,27 @@ class RealFile:
         if self._fd >= 0:
             fd, self._fd = self._fd, -1
             self._close(fd)
+
+
+class _Syncs:
+    """Of one descriptor. Linux reports a failed write to it only once, but every thread that syncs it must get the error."""
+
+    __slots__ = ("_error", "_lock", "_on_failed", "_path")
+
+    def __init__(self, path: str, on_failed: Callable[[], None]) -> None:
+        self._path, self._on_failed = path, on_failed
+        self._lock = threading.Lock()
+        self._error: OSError | None = None
+
+    def run(self, sync: Callable[..., None], *arguments: int) -> None:
+        with self._lock:
+            try:
+                sync(*arguments)
+            except OSError as error:
+                self._error = error
+                self._on_failed()
+        if self._error is not None:
+            raise _failure("sync", self._path, self._error) from self._error
 
 
 def _write_all(fd: int, buffers: Sequence[Buffer]) -> int:

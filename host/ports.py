@@ -71,7 +71,7 @@ class DiskFile(Protocol):
     def sync(self) -> None:
         """Make everything appended so far durable. Blocking; may be called from another thread, concurrently with append.
 
-        Once it has failed on a disk, no later one can be believed until `Disk.has_failed_sync` was attended to.
+        Once it has failed, it fails again. A sync of the reopened file cannot be believed: see `Disk.has_failed_sync`.
         """
         ...
 

@@ -5,6 +5,7 @@ when the cluster's level is lowered.
 """
 
 import asyncio
+import logging
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 from functools import partial
@@ -13,13 +14,16 @@ from quorumlog.host.ports import Disk, KVStore, Worker
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.levels import JOURNAL
 from quorumlog.partitions.journal.blocks import BLOCK_BYTES
-from quorumlog.partitions.journal.file import create_journal, remove_journal
+from quorumlog.partitions.journal.file import NotCreated, create_journal, remove_journal
 from quorumlog.partitions.journal.journal import RING_SIZE_MIN, Journal
 
 from ..tasks import Tasks
 from .disk_space import DiskSpace
 from .wakeup import Wakeup
 
+logger = logging.getLogger(__name__)
+
+CREATED_AGAIN_AFTER_S = 60.0
 SHARE_OF_SPACE = 8  # it takes at most an eighth of the space that records could use
 
 
@@ -45,6 +49,7 @@ class WriteBack:
         self._wakeup = Wakeup()
         self._task: asyncio.Task[None] | None = None
         self._is_closing = False
+        self._paused_until = float("-inf")  # by the loop's time
         journal.on_due = self._on_due
 
     def on_image(self, _old: Image, image: Image, _records: object) -> None:
@@ -67,13 +72,26 @@ class WriteBack:
     def _on_due(self, within_s: float) -> None:
         if self._task is not None:
             self._wakeup.set_within(within_s)
-        elif not 0 <= self._space.usable < SHARE_OF_SPACE * self._ring_size * BLOCK_BYTES:
+            return
+        lacks_space = 0 <= self._space.usable < SHARE_OF_SPACE * self._ring_size * BLOCK_BYTES
+        if not lacks_space and asyncio.get_running_loop().time() >= self._paused_until:
             self._task = self._tasks.spawn(self._run(), "write-back")
 
     async def _run(self) -> None:
         """The life of one file. If it fails, the node stops, and the next start replays the file."""
+        try:
+            await self._worker.run(partial(create_journal, self._disk, self._store, self._ring_size))
+        except NotCreated as error:
+            logger.warning("each segment is synced by itself, because there is no journal: %s", error)
+            self._paused_until = asyncio.get_running_loop().time() + CREATED_AGAIN_AFTER_S
+        else:
+            await self._keep_room()
+            await self._worker.run(partial(remove_journal, self._disk, self._store))
+        self._task = None
+
+    async def _keep_room(self) -> None:
+        """Until the journal is no longer wanted, and empty."""
         journal = self._journal
-        await self._worker.run(partial(create_journal, self._disk, self._store, self._ring_size))
         journal.open()
         while journal.is_wanted:
             await self._wakeup.wait()
@@ -81,8 +99,6 @@ class WriteBack:
         with closing(journal.take_file()):
             await self._write_back()
             await self._round_over()
-        await self._worker.run(partial(remove_journal, self._disk, self._store))
-        self._task = None
 
     async def _write_back(self) -> None:
         self._wakeup.clear_deadline()

@@ -1,13 +1,14 @@
 """The format of the journal: a ring of blocks, each of which can be checked by itself. No I/O.
 
-    byte 0  CRC-32C      uint32   of the rest of the block
-         4  number       int64    counts all blocks ever written; the block is at `number % ring size`
-        12  start        int64    the number of the first block that is still needed
-        20  synced       int64    the blocks below this number were durable when this one was written
-        28  ring size    uint32   in blocks
-        32  index        uint16   of this block in its entry
-        34  count        uint16   of the blocks of its entry
-        36  payload               up to byte 4096
+    byte 0  displaced    64 bytes what belongs into the last 8 bytes of each sector, where the block's number stands instead
+        64  CRC-32C      uint32   of the rest of the block, with the displaced bytes in their places
+        68  number       int64    counts all blocks ever written; the block is at `number % ring size`
+        76  start        int64    the number of the first block that is still needed
+        84  synced       int64    the blocks below this number were durable when this one was written
+        92  ring size    uint32   in blocks
+        96  index        uint16   of this block in its entry
+        98  count        uint16   of the blocks of its entry
+       100  payload               up to byte 4096
 
 The payload of an entry is a sequence of writes, followed by zeros:
 
@@ -16,8 +17,8 @@ The payload of an entry is a sequence of writes, followed by zeros:
         10  size         uint32   0 revokes all earlier writes to the files in the directory with this path
         14  path, data
 
-A new ring is full of valid, empty entries. A write that a power failure has interrupted therefore leaves valid blocks of the
-previous lap, and can be told from damage.
+A new ring is full of valid, empty entries. A write that a power failure has interrupted therefore leaves blocks or sectors with
+the numbers of the previous lap, and can be told from damage. XFS stamps the sectors of its log in the same way.
 """
 
 import struct
@@ -30,7 +31,9 @@ from quorumlog.host.ports import Buffer
 from quorumlog.wire.values import Value
 
 BLOCK_BYTES = 4096
-_CRC = struct.Struct(">I")
+_CRC = struct.Struct(">64xI")
+_STAMP = struct.Struct(">q")
+_DISPLACED, _STAMPS = slice(8), slice(63, None, 64)  # of the 8-byte words of a block
 _HEADER = struct.Struct(">qqqIHH")
 _WRITE = struct.Struct(">HqI")
 PAYLOAD_BYTES = BLOCK_BYTES - _CRC.size - _HEADER.size
@@ -78,7 +81,11 @@ def encode_entry(writes: Iterable[Write], *, number: int, start: int, synced: in
     for index in range(count):
         header = _HEADER.pack(number + index, start, synced, ring_size, index, count)
         piece = payload[index * PAYLOAD_BYTES : (index + 1) * PAYLOAD_BYTES]
-        parts += _CRC.pack(crc32c(piece, crc32c(header))), header, piece
+        block = bytearray().join((_CRC.pack(crc32c(piece, crc32c(header))), header, piece))
+        words = memoryview(block).cast("Q")
+        words[_DISPLACED] = words[_STAMPS]
+        words[_STAMPS] = memoryview(_STAMP.pack(number + index) * 8).cast("Q")
+        parts.append(block)
     return b"".join(parts)
 
 
@@ -90,7 +97,7 @@ def decode_ring(data: Buffer) -> Contents:
     if not blocks:
         return Contents(damage="it has no valid block")
     newest = blocks[max(blocks)]
-    contents = Contents(damage=_damage(slots, newest))
+    contents = Contents(damage=_damage(view, slots, newest))
     for number in range(newest.start, newest.number + 1):
         for write in _decode_writes(_payload_at(number, blocks)):
             if write.data:
@@ -101,24 +108,33 @@ def decode_ring(data: Buffer) -> Contents:
 
 
 def _decode_block(data: memoryview, slot: int) -> _Block | None:
-    if len(data) < BLOCK_BYTES or _CRC.unpack_from(data)[0] != crc32c(data[_CRC.size :]):
+    if len(data) < BLOCK_BYTES:
+        return None
+    data = memoryview(bytearray(data))
+    words = data.cast("Q")
+    words[_STAMPS] = words[_DISPLACED]
+    if _CRC.unpack_from(data)[0] != crc32c(data[_CRC.size :]):
         return None
     number, start, synced, ring_size, index, count = _HEADER.unpack_from(data, _CRC.size)
     is_in_place = ring_size > 0 and number % ring_size == slot
     return _Block(number, start, synced, ring_size, index, count, data[-PAYLOAD_BYTES:]) if is_in_place else None
 
 
-def _damage(slots: Sequence[_Block | None], newest: _Block) -> str | None:
+def _damage(ring: memoryview, slots: Sequence[_Block | None], newest: _Block) -> str | None:
     """An invalid block behind the newest one counts, too: it may have been the newest."""
-    if len(slots) != newest.ring_size:
-        return f"it has {len(slots)} blocks, and had {newest.ring_size}"
+    if len(ring) != newest.ring_size * BLOCK_BYTES:
+        return f"it has {len(ring)} bytes, and had {newest.ring_size * BLOCK_BYTES}"
     for number in range(newest.start, newest.number + 2):
-        slot = number % len(slots)
-        if (block := slots[slot]) is None:
-            return f"the block at byte {slot * BLOCK_BYTES} is not valid"
-        if block.number != number and number < newest.synced:
-            return f"the disk has lost the write of the block at byte {slot * BLOCK_BYTES}"
+        block, at = slots[number % len(slots)], number % len(slots) * BLOCK_BYTES
+        if block is None and _stamps(ring[at : at + BLOCK_BYTES]) != {number - len(slots), number}:
+            return f"the block at byte {at} is not valid"
+        if number < newest.synced and (block is None or block.number != number):
+            return f"the disk has lost a write of the block at byte {at}"
     return None
+
+
+def _stamps(block: memoryview) -> set[int]:
+    return {number for (number,) in _STAMP.iter_unpack(block.cast("Q")[_STAMPS].tobytes())}
 
 
 def _payload_at(number: int, blocks: dict[int, _Block]) -> bytes:

@@ -11,7 +11,7 @@ it truncates or replaces a file. Revocations and new starts are written twice, s
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 
-from quorumlog.host.ports import Disk, DiskFile, InPlaceFile, StorageError
+from quorumlog.host.ports import Disk, DiskFile, InPlaceFile
 from quorumlog.wire.values import Value
 
 from .blocks import BLOCK_BYTES, Write, encode_entry, revocation
@@ -124,7 +124,7 @@ class Journal:
         return files, self._next
 
     def open_for_notes(self) -> InPlaceFile:
-        """A descriptor reports a failed write only once, so syncs that may overlap with a round's have their own."""
+        """With a descriptor of its own, the sync of a note does not wait for that of a round."""
         return self._disk.open_in_place(JOURNAL)
 
     def note_start(self, file: InPlaceFile, start: int) -> None:
@@ -147,8 +147,6 @@ class Journal:
         return list({file: None for directory in directories for files in both for file in files.get(directory, ())})
 
     def _note(self, file: InPlaceFile, revocations: Sequence[Write], reserved: int) -> bool:
-        if self._disk.has_failed_sync():  # another thread got the error, and the sync before this note may have saved nothing
-            raise StorageError(f"{JOURNAL}: its records are still needed, because a sync has failed")
         first = self._encode(revocations, self._next)
         return self._write(file, first + self._encode(revocations, self._next + len(first) // BLOCK_BYTES), reserved)
 

@@ -3,12 +3,12 @@
 A damaged block does not say which logs it was for, so the end of every log is then in doubt (`log/recovery.py`).
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import chain
 
-from quorumlog.host.ports import Disk, DiskFile, KVStore, StorageError, WriteBatch
+from quorumlog.host.ports import Disk, DiskFile, InPlaceFile, KVStore, StorageError, WriteBatch
 from quorumlog.raft.identity import needs_journal
 
 from ..keys import Keys, put_doubt
@@ -20,26 +20,34 @@ from .file import JOURNAL, UNUSED, remove_journal
 OPEN_AT_ONCE_MAX = 200
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Replayed:
-    restored_bytes: int  # that the segments lacked
-    damage: str | None
+    damage: str | None  # of the journal
+    restored_bytes: int = 0  # that the segments lacked
+    doubts: dict[str, str] = field(default_factory=dict)  # the reason, by directory
 
 
 def replay_journal(disk: Disk, store: KVStore) -> Replayed:
     """Before anything else uses the segments. Raises StorageError, and can then be repeated."""
     contents = read_journal(disk, store)
-    by_path, restored_bytes = _by_path(disk, chain.from_iterable(contents.writes.values())), 0
+    by_path, replayed = _by_path(disk, chain.from_iterable(contents.writes.values())), Replayed(contents.damage)
     paths = list(by_path)
     for first in range(0, len(paths), OPEN_AT_ONCE_MAX):
-        restored_bytes += _restore(disk, {path: by_path[path] for path in paths[first : first + OPEN_AT_ONCE_MAX]})
+        with ExitStack() as opened:
+            files = [opened.enter_context(closing(disk.open_in_place(path))) for path in paths[first : first + OPEN_AT_ONCE_MAX]]
+            for file in files:
+                _restore(file, by_path[file.path], replayed)
+            disk.sync_all(files, [])  # also those that lacked nothing: their bytes may be only in the page cache
     if disk.has_failed_sync():
         for path in paths:
             renew_file(disk, path)
     if contents.damage is not None:
-        _doubt_all(disk, store, f"the journal may have had later records, but {contents.damage}")
-    remove_journal(disk, store, is_damaged=contents.damage is not None)
-    return Replayed(restored_bytes, contents.damage)
+        reason = f"the journal may have had later records, but {contents.damage}"
+        replayed.doubts = {f"{LOGS_DIRECTORY}/{name}": reason for name in disk.list(LOGS_DIRECTORY)}
+    if replayed.doubts:
+        _save_doubts(store, replayed.doubts)
+    remove_journal(disk, store, is_damaged=bool(replayed.doubts))
+    return replayed
 
 
 def read_journal(disk: Disk, store: KVStore) -> Contents:
@@ -55,7 +63,7 @@ def lacks_any(disk: Disk, writes: Iterable[Write]) -> bool:
     """Whether a replay of these writes would change a file."""
     for path, of_file in _by_path(disk, writes).items():
         with closing(disk.open(path)) as file:
-            if any(_lacking(file, of_file)):
+            if any(_bytes_at(file, write) != write.data for write in of_file):
                 return True
     return False
 
@@ -68,29 +76,34 @@ def _by_path(disk: Disk, writes: Iterable[Write]) -> dict[str, list[Write]]:
     return {path: of_file for path, of_file in by_path.items() if disk.exists(path)}
 
 
-def _lacking(file: DiskFile, writes: Iterable[Write]) -> Iterator[Write]:
-    """Those that the file does not have, unless it also lacks bytes before them."""
-    return (write for write in writes if write.position <= file.size() and not _has(file, write))
+def _restore(file: InPlaceFile, writes: Iterable[Write], replayed: Replayed) -> None:
+    """A damaged journal may have lost a revocation, so it only extends a file, or fills its holes."""
+    for write in writes:
+        present = _bytes_at(file, write)
+        if present == write.data:
+            continue
+        if write.position > file.size() or (replayed.damage is not None and _contradicts(present or b"", write.data)):
+            replayed.doubts[file.path.rpartition("/")[0]] = f"{file.path} does not match the journal at byte {write.position}"
+            return
+        try:
+            file.write_at(write.position, write.data)
+        except StorageError as error:
+            if present is not None:
+                raise
+            replayed.doubts[file.path.rpartition("/")[0]] = str(error)  # a bad sector concerns only this log
+            return
+        replayed.restored_bytes += len(write.data)
 
 
-def _has(file: DiskFile, write: Write) -> bool:
+def _bytes_at(file: DiskFile, write: Write) -> bytes | None:
     try:
-        return file.read(write.position, len(write.data)) == write.data
+        return file.read(write.position, len(write.data))
     except StorageError:
-        return False
+        return None
 
 
-def _restore(disk: Disk, by_path: dict[str, list[Write]]) -> int:
-    """Sync also the files that lack nothing: after the death of a process, their bytes are only in the page cache."""
-    restored_bytes = 0
-    with ExitStack() as opened:
-        files = [opened.enter_context(closing(disk.open_in_place(path))) for path in by_path]
-        for file in files:
-            for write in _lacking(file, by_path[file.path]):
-                file.write_at(write.position, write.data)
-                restored_bytes += len(write.data)
-        disk.sync_all(files, [])
-    return restored_bytes
+def _contradicts(present: bytes, wanted: bytes) -> bool:
+    return any(one not in (0, other) for one, other in zip(present, wanted, strict=False))
 
 
 def _readable_block(file: DiskFile, position: int) -> bytes:
@@ -100,9 +113,10 @@ def _readable_block(file: DiskFile, position: int) -> bytes:
         return bytes(BLOCK_BYTES)
 
 
-def _doubt_all(disk: Disk, store: KVStore, reason: str) -> None:
+def _save_doubts(store: KVStore, doubts: dict[str, str]) -> None:
     batch = WriteBatch()
-    for tp, topic_id in filter(None, map(parse_directory_name, disk.list(LOGS_DIRECTORY))):
-        put_doubt(batch, Keys(topic_id, tp.partition), reason)
+    for directory, reason in doubts.items():
+        if (owner := parse_directory_name(directory.rpartition("/")[2])) is not None:
+            put_doubt(batch, Keys(owner[1], owner[0].partition), reason)
     store.write(batch)
     store.sync()

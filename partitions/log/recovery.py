@@ -124,7 +124,7 @@ class _Recovery:
             self._open_segments()
         else:
             self._begin_empty()
-        if self.doubt is not None and self.damage is None and not self.must_reset:
+        if self.doubt is not None and self.damage is None:
             self._note_damage(self.end_offset, self.doubt, is_certain=False)
         return Recovered(
             self.derived,

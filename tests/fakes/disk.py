@@ -355,6 +355,7 @@ class SimFile:
         self._content = content
         self._life = disk.life
         self._closed = False
+        self._failure: StorageError | None = None
 
     def size(self) -> int:
         self._check_usable()
@@ -376,7 +377,12 @@ class SimFile:
 
     def sync(self) -> None:
         self._check_usable()
-        self._disk.sync(self.path, self._content)
+        try:
+            self._disk.sync(self.path, self._content)
+        except StorageError as error:
+            self._failure = error
+        if self._failure is not None:
+            raise self._failure
 
     def is_cached(self, offset: int, size: int) -> bool:
         return self._disk.is_cached(self.path, offset)

@@ -5,7 +5,7 @@ from weakref import WeakKeyDictionary
 
 from tests.fakes.disk import SimDisk
 
-BLOCK = struct.Struct(">4xqq12xHH4060s")  # number, start, index, count, payload
+BLOCK = struct.Struct(">68xqq12xHH3996s")  # number, start, index, count, payload
 WRITE = struct.Struct(">HqI")  # path length, position, size
 
 
@@ -19,7 +19,12 @@ class _Promises:
         self._payload = b""
 
     def catch_up(self):
-        for number, start, index, count, payload in BLOCK.iter_unpack(b"".join(self.content.synced_writes)):
+        blocks = bytearray().join(self.content.synced_writes)
+        for end in range(512, len(blocks) + 1, 512):
+            block, sector = divmod(end // 512 - 1, 8)
+            at = block * BLOCK.size + 8 * sector
+            blocks[end - 8 : end] = blocks[at : at + 8]
+        for number, start, index, count, payload in BLOCK.iter_unpack(blocks):
             self.start = start
             self._payload = self._payload + payload if index else payload
             if index == count - 1:
