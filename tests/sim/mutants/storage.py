@@ -412,6 +412,19 @@ STORAGE: tuple[Mutant, ...] = (
         seeds=140,
     ),
     Mutant(
+        name="remembers-a-failed-append",
+        breaks="No snapshot of the producers knows a batch that the log lacks: its retry would count as a duplicate.",
+        needs="A write error, a pipelined batch that rolls the segment before the process exits, and a retry after the restart.",
+        edits=(
+            edit(
+                "quorumlog.partitions.log.derived:Derived.on_append_failed",
+                "41e124d14bd2",
+                ("self._failure or ", "self._failure and "),
+            ),
+        ),
+        judge="unit",
+    ),
+    Mutant(
         name="reuses-a-directory",
         breaks="A topic that is made again shares nothing with the deleted one of that name.",
         needs="A topic with records that is deleted and made again at once, or while a node is down.",

@@ -38,6 +38,9 @@ UNIT_TESTS = {
         "partitions/producers/test_earlier_producers.py::"
         "test_a_new_replica_recognises_retries[0-before the fetch-between batches]"
     ),
+    "remembers-a-failed-append": (
+        "partitions/log/test_log.py::test_a_batch_whose_append_failed_is_no_duplicate_after_the_restart[append]"
+    ),
     "takes-records-that-do-not-end": (
         "partitions/test_odd_batches.py::test_odd_batches_are_answered_as_by_kafka[none: length too small]"
     ),
