@@ -338,10 +338,9 @@ class Replicas:
             self._disk.delete(f"{STRAYS_DIRECTORY}/{name}")
             self._disk.rename(f"{LOGS_DIRECTORY}/{name}", f"{STRAYS_DIRECTORY}/{name}")
 
-    def apply_retention(self, partitions: Iterable[Partition] | None = None) -> None:
-        """To these, or to all."""
+    def apply_retention(self, partitions: Iterable[Partition]) -> None:
         wall_ms = self._clock.wall_ms()
-        for partition in list(self.by_id.values()) if partitions is None else partitions:
+        for partition in partitions:
             if partition.status.is_retired:
                 continue
             partition.roll_if_old(wall_ms)

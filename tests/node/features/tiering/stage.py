@@ -133,7 +133,7 @@ class Stage:
     async def settle(self, seconds: int = 8) -> None:
         for _ in range(seconds):
             await asyncio.sleep(1.0)
-            self.replicas.apply_retention()
+            self.replicas.apply_retention(list(self.replicas.by_id.values()))
 
     async def read(self, partition, offset: int, max_bytes: int = 700, **how):
         prefetched = Prefetched()
