@@ -1,5 +1,6 @@
 """When time alone gives `Partition.roll_if_old` or `Partition.apply_retention` something to do."""
 
+from .log.retention import kept_until_ms, retained_from
 from .log.rolling import roll_after_ms
 from .partition import Partition
 
@@ -18,9 +19,8 @@ def next_expiry_ms(partition: Partition) -> float:
         times.append(partition.dedup.ids.next_expiry_ms)
     if active.size > 0:
         times.append(active.created_ms + roll_after_ms(active, config, log.directory))
-    if config.is_deleting and partition.mirror is None:
-        if first is not active and 0 <= config.retention_bytes <= log.size - first.size:
-            return AT_ONCE
-        if config.retention_ms >= 0:
-            times += [one.newest_ms + config.retention_ms for one in (first, active) if one.size > 0 or one is not active]
+    if partition.has_retention:
+        if retained_from(log.segments, config, high_watermark=log.end_offset, wall_ms=0) > first.base_offset:
+            return AT_ONCE  # too large
+        times += [kept_until_ms(one, config) for one in (first, active) if one.size > 0 or one is not active]
     return min(times)

@@ -293,6 +293,11 @@ class Partition:
 
     # --- retention
 
+    @property
+    def has_retention(self) -> bool:
+        """Whether the limits of age and size apply. A mirror's copy begins where its source does."""
+        return self.config.is_deleting and self.mirror is None
+
     def apply_retention(self, wall_ms: int) -> int:
         """Delete the committed segments that exceed the limits of age or size. Returns their number."""
         if self.status.is_closed or self.damage is not None:
@@ -302,7 +307,7 @@ class Partition:
             self.dedup.ids.expire(wall_ms)
         if self.config.remote_storage_enable:
             return self._apply_local_retention(wall_ms)
-        if not self.config.is_deleting or self.mirror is not None:  # a copy begins where its source does
+        if not self.has_retention:
             return self.log.raise_start(self.log.start_offset)  # segments below the log start are deleted with every policy
         self._roll_if_expired(wall_ms)
         return self.log.raise_start(retained_from(self.log.segments, self.config, high_watermark=self.kept_from, wall_ms=wall_ms))

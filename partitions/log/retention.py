@@ -9,8 +9,12 @@ from .segment import Segment
 
 
 def is_expired(segment: Segment, config: TopicConfig, wall_ms: int) -> bool:
-    """Too old by the newest timestamp in it, or by when it was last written if its records have none."""
-    return config.retention_ms >= 0 and wall_ms - segment.newest_ms > config.retention_ms
+    return wall_ms > kept_until_ms(segment, config)
+
+
+def kept_until_ms(segment: Segment, config: TopicConfig) -> float:
+    """Its age counts from the newest timestamp in it, or from when it was last written if its records have none."""
+    return segment.newest_ms + config.retention_ms if config.retention_ms >= 0 else float("inf")
 
 
 def retained_from(segments: Sequence[Segment], config: TopicConfig, *, high_watermark: Offset, wall_ms: int) -> int:
