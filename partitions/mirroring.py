@@ -54,6 +54,7 @@ class Copy:
         self.is_beginning = False  # it has never had all records, so it may skip those that the source deletes
         self.is_suspect = False  # it may have missed a tombstone or a marker. Only a comparison of the logs can tell
         self.commits: list[BatchHeader] = []  # the commit markers of the last `take`
+        self.removed_to: Offset = 0  # the end of the offsets in the last `take` at which the source may have removed a marker
 
     @property
     def fetch_offset(self) -> Offset:
@@ -111,6 +112,7 @@ class Copy:
         self._last, self._is_compared = last, True
         self._held = held if held is not None and held[0].base_offset >= partition.log_end_offset else None
         self.commits = [header for header, batch in run if outcome_of(header, batch)]
+        self.removed_to = max((header.next_offset for header, _ in run if _may_replace_marker(header)), default=0)
         is_last_held = self._held is not None and self._held[0].next_offset == end  # its batch may never come
         self._note_end(end - is_last_held, wall_ms)
         self.follow_start(start)
@@ -270,6 +272,11 @@ def _fillers(start: Offset, end: Offset) -> Iterator[Placed]:
 
 def _is_filler(header: BatchHeader) -> bool:
     return header.producer_id < 0 and header.record_count == 0
+
+
+def _may_replace_marker(header: BatchHeader) -> bool:
+    """Kafka's compaction can keep the header of a marker without its record."""
+    return header.record_count == 0 and (header.producer_id < 0 or header.is_control)
 
 
 def _is_comparable(header: BatchHeader) -> bool:

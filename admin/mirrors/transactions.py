@@ -3,7 +3,8 @@
 A commit marker proves that the source had all records of its transaction. If each partition has caught up since the marker was
 copied, these records are here, and a partition that lacks its own marker shows the transaction as open. So only the open
 transactions, and those whose markers came after the slowest partition last caught up, can be incomplete. A delayed record
-can arrive without its marker, if the source has deleted that. The leader then reports a commit of an unknown producer.
+or the deletion of a key can arrive without its marker, if the source has removed that. Nothing shows whether a removed offset
+had a marker, so the leader reports a commit of an unknown producer. So does a new leader, for what was copied before.
 """
 
 from collections.abc import Iterator, Sequence
@@ -37,7 +38,7 @@ def described(parts: Sequence[TransactionPart]) -> Iterator[str]:
         for one in group:
             places.setdefault(one.is_open, []).append(f"{one.topic}-{one.partition}:{one.offset}")
         if producer_id < 0:
-            yield f"the last transactions before {some_of(places[False])}, which the leaders do not remember"
+            yield f"the last transactions before {some_of(places[False])}, if any: their markers are removed or not remembered"
         else:
             clauses = (
                 f"{'aborted from' if is_open else 'committed at'} {some_of(places[is_open])}" for is_open in sorted(places)

@@ -6,7 +6,9 @@ import pytest
 
 from quorumlog.admin import TopicPartition
 from quorumlog.admin.mirrors import plan
+from quorumlog.admin.mirrors.ending import preview_failover
 from quorumlog.partitions.mirroring import Copy
+from quorumlog.partitions.partition import Partition
 from tests.clients.stage import eventually
 from tests.mirror.operating import TIMEOUT_S, create, data, producer_of, run, values, wait_for, write
 
@@ -125,6 +127,47 @@ def test_a_failover_names_a_timer_whose_marker_the_source_had_deleted(old, new):
         create(new, "standby", old, "--topics", ".*")
         wait_for(new, "standby", state="copying")
         assert "the last transactions before later-0" in run(new, "mirror", "failover", "standby").output
+
+
+def erase_in_a_transaction(old):
+    """It also writes to `orders`. Compaction then removes the value, its deletion and the marker."""
+
+    def is_forgotten():
+        put(old, "users", busy="1")
+        run(old, "topics", "compact", "users", "--wait")
+        return b"erased" not in [one.key for one in old.records("users")]
+
+    put(old, "users", erased="1")
+    producer = in_transaction(old, "orders")
+    producer.produce("users", None, "erased")
+    producer.commit_transaction(TIMEOUT_S)
+    in_transaction(old, "users").abort_transaction(TIMEOUT_S)  # compaction keeps the last marker of a producer
+    for _ in range(4):
+        eventually(is_forgotten, "the compaction", TIMEOUT_S)
+
+
+@pytest.mark.slow
+def test_a_failover_doubts_what_compaction_had_removed_until_all_partitions_catch_up(old, new):
+    for topic in ("users", "whole"):
+        put(old, old.create_topic(topic, configs={"cleanup.policy": "compact", "delete.retention.ms": "1"}), kept="1")
+    erase_in_a_transaction(old)
+
+    def take(copy, records, original=Copy.take, **marks):
+        return original(copy, b"" if copy._partition.tp == ORDERS else records, **marks)
+
+    def doubts():
+        return {(one.producer_id, one.topic) for one in preview_failover(new.client, "standby").doubtful_transactions}
+
+    with patch.object(Copy, "take", take):
+        create(new, "standby", old, "--topics", ".*")
+        wait_for(new, "standby", state="copying")
+        eventually(lambda: values(new, "users") == values(old, "users"), "the copy", TIMEOUT_S)
+        assert doubts() == {(-1, "users")}
+        with patch.object(Partition, "known_producers", lambda _: []):  # as if the last marker had expired too
+            new.restart(1)
+            wait_for(new, "standby", state="copying")
+            assert (-1, "users") in doubts()
+    eventually(lambda: not doubts(), "the end of the doubt", TIMEOUT_S)
 
 
 def test_the_way_back_is_refused_while_a_transaction_is_open(old, new):

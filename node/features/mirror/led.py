@@ -73,7 +73,8 @@ class LedCopy(Duty):
         self._checked_epoch = -1  # the source's log in this leader epoch continues the copy
         self.complete_at = -math.inf  # all that the source had at this time is committed here
         self._goal: tuple[Offset, float] | None = None  # a later end of the source, with its time
-        may_have_commits = partition.known_producers() or partition.has_delayed_records
+        may_have_deletions = partition.is_compacted and partition.log_end_offset > 0
+        may_have_commits = partition.known_producers() or partition.has_delayed_records or may_have_deletions
         unknown = [Commit(clock.now(), -1, partition.log_end_offset)] if may_have_commits else []
         self._unseen: list[Commit] = []  # stands for markers that the source had removed before they could be copied
         self._commits = deque(unknown, COMMITS_MAX)
@@ -180,14 +181,22 @@ class LedCopy(Duty):
             logger.info("mirror %s: %s is copied again", self.mirror, self.partition.tp)
         self._failure, self._lacking_since, self._checked_at = None, None, requested_at
         self._commits += (Commit(self._clock.now(), one.producer_id, one.base_offset) for one in self.copy.commits)
-        partition, may_skip = self.partition, self.complete_at == -math.inf or self.copy.is_suspect
-        if may_skip and partition.has_delayed_records and (self.copy.source_start or partition.is_compacted):
-            self._unseen = [Commit(self._clock.now(), -1, partition.log_end_offset)]  # a delayed record outlasts its marker
+        self._note_unseen()
         if self.copy.is_suspect:
             self.suspect_below, self.copy.is_suspect = self.partition.log_end_offset, False
         if self._goal is None or self._goal[0] == self.copy.source_end:
             self._goal = self.copy.source_end, requested_at
         self._note_commit()
+
+    def _note_unseen(self) -> None:
+        """A delayed record or the deletion of a key outlasts its marker. Nothing shows what a removed offset has had."""
+        partition, copy, now = self.partition, self.copy, self._clock.now()
+        may_skip = self.complete_at == -math.inf or copy.is_suspect
+        may_have_expired = may_skip or 1000 * (now - self.complete_at) > partition.config.delete_retention_ms
+        if may_skip and partition.has_delayed_records and (copy.source_start or partition.is_compacted):
+            self._unseen = [Commit(now, -1, partition.log_end_offset)]
+        elif may_have_expired and copy.removed_to > (0 if partition.is_compacted else copy.source_start):
+            self._unseen = [Commit(now, -1, copy.removed_to)]
 
     def _note_commit(self) -> None:
         if self._goal is not None and self.partition.high_watermark >= self._goal[0]:
