@@ -66,7 +66,7 @@ def restore_command(
     to which the objects are copied. After an interruption, the same command continues.
 
     The exit status is 0 if everything is restored. It is 3 if the node can start, but the report names something as not
-    restored. With 1, the node cannot start.
+    restored, or possibly not restored. With 1, the node cannot start.
 
     \b
     quorumlog recover --from s3://logs/prod --config node.toml --dry-run

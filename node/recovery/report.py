@@ -12,7 +12,9 @@ from quorumlog.metadata.levels import JOURNEYS
 from quorumlog.partitions.remote.commits import Place
 from quorumlog.wire.wording import some_of
 
-from .cut import Commit, Cut, Reach
+from .copied import Copied
+from .cut import Commit, Cut
+from .doubts import Doubt, expired_markers, unchecked_commits
 from .image import setting_changes
 from .left_behind import left_behind
 from .plan import Plan
@@ -83,38 +85,44 @@ def report_of(plan: Plan, found: Survey) -> Report:
 
 def _limits(found: Survey) -> Iterator[str]:
     has_transactions, level = TRANSACTIONS_TOPIC in found.image.topics, found.image.level
-    if has_transactions and level < JOURNEYS:
-        yield (
-            f"the old cluster was at level {level}: its last transactions can be restored in part, and a group can be ahead of "
-            "their outputs. Reset such groups to an earlier time"
-        )
     if has_transactions and any(not one.is_uploaded and one.topic != TRANSACTIONS_TOPIC for one in found.sources):
         yield "a transaction is restored without its records in topics that were not uploaded"
-    if has_transactions and found.reach is not None:
-        yield from _beyond_the_cut(found, found.reach)
     if level < JOURNEYS and (topics := sorted({one.topic for one in found.sources if one.backup and one.dedup_window_ms})):
         yield f"at level {level}, the event ids of records that compaction has removed are lost: {some_of(topics)}"
 
 
-def _beyond_the_cut(found: Survey, reach: Reach) -> Iterator[str]:
-    """Transactions that cannot be named, because the bucket has no note of them."""
-    confirmed, forgotten_ms = reach.confirmed_ms(), max(found.forgotten_ms.values(), default=0)
-    if late := [place for place, time_ms in confirmed.items() if time_ms < found.unchecked_ms]:
-        yield (
-            f"transactions up to {_time(found.unchecked_ms)} are from before the upgrade to level {JOURNEYS} or from another "
-            f"cluster. They can be restored in part, because the uploads of {_names(found, late)} are not confirmed that far"
+def possible_losses(found: Survey, partitions: Sequence[Copied]) -> Iterator[str]:
+    """What is known about the transactions that the cut cannot check."""
+    if doubt := unchecked_commits(found, partitions):
+        traces = {one.source.place: one.progress.trace for one in partitions}
+        last = sorted(
+            f"{_names(found, [place])} (producer {traces[place].unchecked_producer_id} at {_time(traces[place].unchecked_ms)})"
+            for place in doubt.keeping
         )
-    if late := [place for place, time_ms in confirmed.items() if time_ms < forgotten_ms and reach.is_behind(place)]:
-        since_ms = min(confirmed[place] for place in late)
-        keeping = _names(found, (place for place, time_ms in found.forgotten_ms.items() if time_ms > since_ms))
         yield (
-            f"{keeping} can have delayed records or deletions of transactions whose markers have expired, and whose records in "
-            f"{_names(found, late)} were not uploaded"
+            f"possibly parts of transactions from before level {JOURNEYS} or from another cluster, whose last commits are in "
+            f"{some_of(last)}: {_unconfirmed(found, doubt)}. If a group is ahead of their outputs, reset it to an earlier time"
         )
+    if doubt := expired_markers(found, partitions):
+        yield (
+            f"possibly parts of transactions whose markers have expired: {_names(found, doubt.keeping)} can have delayed "
+            f"records or deletions of them, and {_unconfirmed(found, doubt)}"
+        )
+
+
+def _unconfirmed(found: Survey, doubt: Doubt) -> str:
+    uploads = f"the uploads of {_names(found, doubt.late)} are not confirmed"
+    if found.image.level < JOURNEYS:
+        return f"{uploads}, because the old cluster was at level {found.image.level}"
+    since_ms = 0 if found.reach is None else min(map(found.reach.confirmed_ms().__getitem__, doubt.late))
+    return f"{uploads} after {_time(since_ms)}" if since_ms else uploads
 
 
 def expected_cut(plan: Plan, found: Survey) -> Iterator[str]:
     """What the horizons show. The cut itself depends on all records, and so would cost a download of the whole bucket."""
+    yield from possible_losses(found, ())
+    if found.image.level < JOURNEYS and TRANSACTIONS_TOPIC in found.image.topics:
+        yield f"the old cluster was at level {found.image.level}: its last transactions can be restored in part"
     if found.reach is None or TRANSACTIONS_TOPIC not in found.image.topics:
         return
     confirmed = found.reach.confirmed_ms()

@@ -24,7 +24,7 @@ from .cutting import Cutting
 from .disk import DataDirectory, LocalLog, check_first_directory, restore_id_of
 from .image import restored_image
 from .plan import PLAN, RESULT, Plan, Refused, encode_document, read_document
-from .report import Report, expected_cut, losses_of, report_of
+from .report import Report, expected_cut, losses_of, possible_losses, report_of
 from .survey import Survey, read_heads, read_metadata, survey
 
 Progress = Callable[[str, int | None], Callable[[int], None]]  # begins a step of so many bytes, and returns what advances it
@@ -150,7 +150,7 @@ class Restoration:
             )
             found.reach = None
         self._check_damage()
-        found.unchecked_ms = max((one.progress.trace.unchecked_ms for one in partitions), default=0)
+        found.left_out += possible_losses(found, partitions)
         cutting = Cutting(self._new, found, partitions)
         cut = await cutting.find(keeps_all=plan.keep_partial_transactions)
         found.left_out += losses_of(cut, found)

@@ -113,7 +113,6 @@ class Survey:
     damage: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
     reach: Reach | None = None  # None if transactions cannot be checked
-    unchecked_ms: int = 0  # the latest commit that the cut cannot check; known after the copy
     forgotten_ms: dict[Place, int] = field(default_factory=dict)  # transactions up to then may have effects there, and no marker
 
     @property

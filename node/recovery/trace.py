@@ -41,6 +41,8 @@ class Trace:
     open_ones: Open = field(default_factory=dict)
     newest_ms: int = -maxsize  # the latest decision in a note
     unchecked_ms: int = 0  # the latest commit without a usable note
+    unchecked_producer_id: int = -1  # of that commit
+    record_count: int = 0
     floor: Offset = 0  # of delayed records
     entries: list[Offset] = field(default_factory=list)  # the last entry of each object, from the floor on
     floor_needed_to: Offset = 0  # the end of the last FLOOR entry that may have let waiting records be deleted
@@ -55,6 +57,7 @@ class Trace:
         view, found, last_entry = memoryview(batches), [], -1
         for at, header in iterate_headers(view):
             self.leader_epoch = header.leader_epoch
+            self.record_count += header.record_count
             if is_entry(header):
                 if (floor := floor_in(view[at : at + header.size])) is None:
                     last_entry = header.base_offset
@@ -80,7 +83,8 @@ class Trace:
         if (marker := read_marker(batch, header)) is None or not marker.is_commit:
             return None
         if (note := decode_note(marker.note, bucket_id)) is None or note.image_index < self.notes_from:
-            self.unchecked_ms = max(self.unchecked_ms, header.newest_timestamp)
+            if header.newest_timestamp >= self.unchecked_ms:
+                self.unchecked_ms, self.unchecked_producer_id = header.newest_timestamp, header.producer_id
             return None
         self.newest_ms = max(self.newest_ms, note.decided_ms)
         part = Part(first, end if end > self.start_offset else 0, header.base_offset)

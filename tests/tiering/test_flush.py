@@ -6,6 +6,9 @@ from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
 from quorumlog.testing import Cluster, MemoryObjects
 from tests.cli.conftest import run
+from tests.fakes import virtual_time
+from tests.mirror import operating
+from tests.node.recovery.disaster import restored
 from tests.tiering.shop import TIERED, TIMEOUT_S, read, write
 from tests.tiering.test_restore import transaction
 
@@ -59,3 +62,28 @@ def test_it_fails_and_names_what_the_bucket_lacks(run):
         assert "remote.log.copy.disable=true: orders-0" in failure("60s")
         cluster.stop(cluster.leader("orders"))
         assert "orders-0: no leader uploads it" in failure()
+
+
+@pytest.mark.parametrize("by", ["command", "stop"])
+def test_the_transactions_of_a_mirror_are_in_doubt_until_it_has_ended_and_is_flushed(by):
+    async def restore():
+        async with restored(store.objects) as machine:
+            reports.append(machine.report)
+
+    store, reports = MemoryObjects(), []
+    with Cluster(1) as old, Cluster(1, settings=RARELY, object_store=store) as new:
+        topics = [old.create_topic(name, configs={"cleanup.policy": "compact"}) for name in "ab"]
+        transaction(old, "job", *topics).commit_transaction(TIMEOUT_S)
+        operating.create(new, "move", old, "--topics", ".*")
+        operating.run(new, "mirror", "verify", "move")
+        operating.run(new, "cluster", "flush")
+        virtual_time.run(restore())
+        (doubt,) = reports[0].left_out
+        assert "another cluster" in doubt and "the uploads of a-0, b-0 are" in doubt
+        operating.run(new, "mirror", "promote", "move")
+        if by == "command":
+            operating.run(new, "cluster", "flush")
+        else:
+            new.stop(1)
+        virtual_time.run(restore())
+        assert reports[1].is_complete, reports[1].left_out

@@ -79,7 +79,7 @@ class Flushes:
             await self.bucket.catch_up()
             flush.has_begun = True
         if not self._pursue(flush) and not flush.has_metadata:
-            await self.horizons.save()
+            await self.horizons.save(is_flush=True)
             await self.backups.flush_image()
             flush.has_metadata = True
 

@@ -26,7 +26,7 @@ INTERVAL_MIN_S = 1.0
 
 
 class HorizonWriter:
-    """Owned by the node's tiering, which runs it. It writes only after transactions."""
+    """Owned by the node's tiering, which runs it. It writes only after transactions, flushes and journeys."""
 
     def __init__(self, bucket: Bucket, parts: Parts, health: Health, uploads: Callable[[], Sequence[Upload]]) -> None:
         self._bucket, self._health, self._uploads = bucket, health, uploads
@@ -36,6 +36,8 @@ class HorizonWriter:
         self._known = Horizons()
         self._stored: dict[str, Horizons] = {}  # by key
         self._goals: dict[Upload, tuple[Goal, Decisions, int]] = {}  # each with its horizon and time
+        self._outdated: set[Upload] = set()  # their horizons need a new time, even without a new decision
+        self._mirrored: set[str] = set()
         self._turn = asyncio.Lock()
 
     async def run(self) -> None:
@@ -49,12 +51,19 @@ class HorizonWriter:
             except ClusterError:  # there is no controller
                 pass
 
-    async def save(self) -> None:
-        """Raises ObjectStoreError or ClusterError."""
+    async def save(self, *, is_flush: bool = False) -> None:
+        """Only a time covers the commits of another cluster, so a flush and the end of a mirror renew all times.
+
+        Raises ObjectStoreError or ClusterError.
+        """
         image = self._cluster.image
-        if image.level < JOURNEYS or TRANSACTIONS_TOPIC not in image.topics or not self._bucket.is_ours:
+        may_have_commits = TRANSACTIONS_TOPIC in image.topics or image.lineages or image.mirrored or self._mirrored
+        if image.level < JOURNEYS or not (may_have_commits or is_flush) or not self._bucket.is_ours:
             return
         async with self._turn:
+            if is_flush or self._mirrored.difference(image.mirrored):
+                self._outdated = set(self._uploads())
+            self._mirrored = set(image.mirrored)
             self._stored = {one.key: await self._read(one.key) for one in await self._bucket.store.list(HORIZONS)}
             stored = reduce(Horizons.merged, self._stored.values(), Horizons())
             self._known = self._known.merged(stored).merged(Horizons(self._decided()))
@@ -72,20 +81,28 @@ class HorizonWriter:
             return Horizons()
 
     def _decided(self) -> Decisions:
-        topic = self._cluster.image.topics[TRANSACTIONS_TOPIC]
+        if (topic := self._cluster.image.topics.get(TRANSACTIONS_TOPIC)) is None:
+            return ()
         shards = (self._replicas.find((topic.topic_id, number)) for number in range(len(topic.partitions)))
         return tuple(0 if shard is None else shard.high_watermark for shard in shards)
 
     async def _advance(self) -> None:
         self._collect()
-        decided, reached = self._known.decided, self._known.reached
-        behind = [one for one in self._uploads() if one not in self._goals and reached.get(_place(one)) != decided]
+        decided = self._known.decided
+        behind = [one for one in self._uploads() if one not in self._goals and self._needs_goal(one)]
         if behind or self._switched_off(decided):
             wall_ms = self._clock.wall_ms()
             await self._bucket.catch_up()  # a deposed leader may lack records of these transactions
-            self._goals |= {one: (Goal(one), decided, wall_ms) for one in behind}
+            # A mirror can still copy commits of any time.
+            self._goals |= {one: (Goal(one), decided, 0 if one.partition.mirror else wall_ms) for one in behind}
+            self._outdated.difference_update(behind)
             self._known = self._known.merged(Horizons((), dict.fromkeys(self._switched_off(decided), decided)))
             self._collect()
+
+    def _needs_goal(self, upload: Upload) -> bool:
+        known, place = self._known, _place(upload)
+        needs_time = upload.partition.mirror is None and (upload in self._outdated or not known.times_ms.get(place))
+        return needs_time or known.reached.get(place) != known.decided
 
     def _switched_off(self, decided: Decisions) -> list[Place]:
         """Their horizons advance without uploads. When these begin again, an old horizon would cast doubt on old transactions."""

@@ -174,7 +174,9 @@ async def test_level_3_writes_no_new_format_and_its_restore_says_what_is_not_gua
     ]
     async with restored(cluster.objects.objects) as new:
         assert (await outputs(new), dict(new.node.cluster.image.lineages)) == ([[b"1"], [], [b"1"]], {})
-        assert "can be restored in part" in new.report.notes[0]
+        (doubt,) = new.report.left_out
+        assert "a-0 (producer 0 at " in doubt and "b-0" in doubt and "level 3" in doubt
+    assert "can be restored in part" in (await previewed(cluster)).notes[0]
 
 
 @on_nodes(1, **BUCKET)
@@ -220,7 +222,8 @@ def test_a_timer_that_outlasts_the_marker_of_its_transaction_is_reported(topic, 
                 await asyncio.sleep(5)
                 assert (await committed(new, "a"), await committed(new, topic)) == ([b"1"], [b"timer"])
                 if stuck == "a":  # the bucket has no marker at all
-                    assert f"{topic}-0 can have delayed records" in new.report.notes[0] and "in a-0 were" in new.report.notes[0]
+                    (doubt,) = new.report.left_out
+                    assert f"{topic}-0 can have delayed records" in doubt and "uploads of a-0 are" in doubt
                 else:
                     assert new.report.left_out[-1].startswith("a part of the transaction")
 
@@ -271,11 +274,11 @@ async def test_transactions_of_level_3_are_in_doubt_until_later_horizons_confirm
     await commit(writer, b"3", "ab")
     async with restored(cluster.objects.objects) as new:
         assert await outputs(new) == [[b"1", b"2"], [b"1"], []]
-        assert "can be restored in part, because the uploads of b-0 are" in new.report.notes[0]
+        assert "a-0 (producer 0 at " in new.report.left_out[0] and "the uploads of b-0 are" in new.report.left_out[0]
     freed.set()
     await asyncio.sleep(10)
     async with restored(cluster.objects.objects) as new:
-        assert (await committed(new, "b"), new.report.notes) == ([b"1", b"2", b"3"], [])
+        assert (await committed(new, "b"), new.report.notes, new.report.left_out) == ([b"1", b"2", b"3"], [], [])
 
 
 @on_nodes(1, **BUCKET)
@@ -290,3 +293,65 @@ async def test_a_dry_run_names_the_partitions_that_are_behind_and_a_time_before_
     assert behind.endswith(f": b-0 ({since})") and cut == before
     async with restored(cluster.objects.objects) as new:
         assert since < re.search(r"from (\S+) on", new.report.left_out[0])[1]
+
+
+@on_nodes(1, **BUCKET)
+async def test_level_3_is_complete_without_a_commit(cluster):
+    _, writer = await begin(cluster)
+    assert await downgrade(cluster) is None
+    await writer.send("c", record(b"aborted"))
+    await writer.end(is_commit=False)
+    await asyncio.sleep(10)
+    async with restored(cluster.objects.objects) as new:
+        assert (new.report.is_complete, new.report.notes) == (True, [])
+
+
+@on_nodes(1, **BUCKET)
+async def test_a_deletion_of_level_3_that_has_no_marker_left_is_reported(cluster):
+    ids, writer = await begin(cluster)
+    assert await downgrade(cluster) is None
+    await cluster[1].produce("c", [record(b"1")])
+    block(cluster.objects, ids["a"])
+    await writer.send("c", record(None))
+    await commit(writer, b"2", "a")
+    await writer.send("c", record(b"aborted"))
+    await writer.end(is_commit=False)
+    for request in "1234":
+        await cluster.configure(TOPIC, "c", {"quorumlog.compaction.request": request, "delete.retention.ms": "1000"})
+        await asyncio.sleep(20)
+    async with restored(cluster.objects.objects) as new:
+        assert await outputs(new) == [[], [], []]
+        (doubt,) = new.report.left_out
+        assert "c-0 can have delayed records or deletions" in doubt
+
+
+async def commit_a_timer_and_delete_its_marker(cluster, writer):
+    await cluster.configure(TOPIC, "b", DELAYS)
+    await writer.send("b", later(b"timer", 3_600_000))
+    await commit(writer, b"2", "a")
+    assert await delete_records(cluster[1], "b", 10_000) == 0
+
+
+@on_nodes(1, **BUCKET)
+async def test_horizons_that_lack_a_later_commit_hide_no_expired_marker(cluster):
+    ids, writer = await begin(cluster)
+    await commit(writer, b"1", "a")
+    for stuck in ("horizons", ids["a"]):
+        block(cluster.objects, stuck)
+    await commit_a_timer_and_delete_its_marker(cluster, writer)
+    await commit(writer, b"3", "c")
+    async with restored(cluster.objects.objects) as new:
+        (doubt,) = new.report.left_out
+        assert "b-0 can have delayed records" in doubt and "a-0" in doubt
+
+
+@on_nodes(1, **BUCKET)
+async def test_a_clean_stop_leaves_no_doubt_about_earlier_levels_or_expired_markers(cluster):
+    _, writer = await begin(cluster)
+    assert await downgrade(cluster) is None
+    await commit(writer, b"1", "ac", wait_s=0)
+    assert await upgrade(cluster) is None
+    await commit_a_timer_and_delete_its_marker(cluster, writer)
+    await cluster[1].stop()
+    async with restored(cluster.objects.objects) as new:
+        assert (await committed(new, "a"), new.report.left_out) == ([b"1", b"2"], [])

@@ -145,7 +145,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         breaks="A restore ends each partition before its first incomplete transaction.",
         needs="A disaster between the uploads of two partitions of a transaction.",
         edits=(
-            edit("quorumlog.node.recovery.restoration:Restoration._copy", "7c5c111fe3b4", ("await cutting.apply(cut)", "pass")),
+            edit("quorumlog.node.recovery.restoration:Restoration._copy", "b30eaf03260f", ("await cutting.apply(cut)", "pass")),
         ),
         seeds=200,
         judge="everything",

@@ -1,0 +1,66 @@
+"""Finds the transactions that the cut cannot check, because the bucket has no note of them. No I/O.
+
+docs/architecture/restore.md#doubts has the rules and their limits.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from heapq import nlargest
+from sys import maxsize
+
+from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from quorumlog.partitions.remote.commits import Place
+
+from .copied import Copied
+from .survey import Survey
+
+
+@dataclass(frozen=True, slots=True)
+class Doubt:
+    """Transactions may have a part in `keeping`, and lack one in `late`."""
+
+    keeping: list[Place]
+    late: list[Place]
+
+
+def unchecked_commits(found: Survey, partitions: Sequence[Copied]) -> Doubt | None:
+    """About markers without a usable note: those of a level below 4, or of another cluster."""
+    return _doubt({one.source.place: one.progress.trace.unchecked_ms for one in partitions}, _confirmed_ms(found))
+
+
+def expired_markers(found: Survey, partitions: Sequence[Copied]) -> Doubt | None:
+    """About delayed records and deletions of keys, which can outlast the markers of this cluster's transactions."""
+    if TRANSACTIONS_TOPIC not in found.image.topics:
+        return None
+    mirrored = {one.place for one in found.sources if one.topic in found.image.mirrored}
+    confirmed_ms = {place: time_ms for place, time_ms in _confirmed_ms(found).items() if place not in mirrored}
+    if found.reach is None:
+        return _doubt(found.forgotten_ms | _compacted_ms(partitions), confirmed_ms)
+    # If the horizons themselves are out of date, only a marker shows that there were later decisions.
+    decided_ms = max({one.progress.doubted_ms for one in partitions} - {maxsize}, default=0)
+    behind = {place: time_ms for place, time_ms in confirmed_ms.items() if found.reach.is_behind(place) or time_ms < decided_ms}
+    return _doubt(found.forgotten_ms, behind)
+
+
+def _doubt(kept_ms: Mapping[Place, int], confirmed_ms: Mapping[Place, int]) -> Doubt | None:
+    """A partition casts no doubt on itself, because its records precede their marker."""
+    newest = nlargest(2, kept_ms, key=kept_ms.__getitem__)
+    late = [place for place, time_ms in confirmed_ms.items() if any(time_ms < kept_ms[one] for one in newest if one != place)]
+    if not late:
+        return None
+    since_ms = min(confirmed_ms[place] for place in late)
+    return Doubt([place for place, time_ms in kept_ms.items() if time_ms > since_ms], late)
+
+
+def _confirmed_ms(found: Survey) -> dict[Place, int]:
+    return {one.place: 0 for one in found.sources if one.is_uploaded} if found.reach is None else found.reach.confirmed_ms()
+
+
+def _compacted_ms(partitions: Sequence[Copied]) -> dict[Place, int]:
+    """Below level 4, a backup does not say how far it is compacted. It then has fewer records than offsets."""
+    return {
+        one.source.place: backup.written_ms
+        for one in partitions
+        if (backup := one.source.backup) and one.source.topic != OFFSETS_TOPIC
+        if one.progress.trace.record_count < sum(piece.end_offset - piece.base_offset for piece in backup.pieces)
+    }
