@@ -43,6 +43,7 @@ from .tenants import PartitionCounts, default_number, settle_topic
 
 NAME_LENGTH_MAX = 249  # so that "<name>-<partition>" fits a file name
 NAME = re.compile(r"[a-zA-Z0-9._-]+")
+VOTER = re.compile(r"(?P<id>\d+)@(?P<host>[^,]+):\d+")
 USE_DEFAULT = -1
 METADATA_TOPIC = "__cluster_metadata"  # Kafka's tools know the quorum by this name
 
@@ -110,11 +111,17 @@ class Partitions:
         self._requested += count
 
     def placed(self, topic: str, existing: Iterable[Replicas], count: int, replication_factor: int) -> list[Replicas]:
-        """Raises INVALID_REPLICATION_FACTOR if there are fewer brokers, or none is live."""
+        """Raises INVALID_REPLICATION_FACTOR if there are fewer brokers, none is live, or a host is yet to join."""
         if not 1 <= replication_factor <= self._placer.broker_count:
             raise ClusterError(
                 ErrorCode.invalid_replication_factor,
                 f"replication factor {replication_factor}; {self._placer.broker_count} brokers can take replicas, the least is 1",
+            )
+        if replication_factor > self._placer.host_count and (voter := _voter_of_absent_host(self._draft)):
+            raise ClusterError(
+                ErrorCode.invalid_replication_factor,
+                f"replication factor {replication_factor}; replicas would share a host, because voter {voter} is not registered. "
+                "Start it, or remove it from the setting voters",
             )
         self.count(topic, count)
         return self._placer.place(existing, count, replication_factor)
@@ -146,6 +153,16 @@ class Partitions:
         if not live:
             raise _bad_assignment(partition, replicas, "none of them is live")
         return tuple(sorted(live)), next((node for node in live if not self._draft.is_drained(node)), live[0])
+
+
+def _voter_of_absent_host(draft: Draft) -> str | None:
+    """A configured voter on a machine without registered nodes. In a new cluster, those of one machine can all come first."""
+    brokers = draft.image.brokers
+    present = {broker.peer.host for broker in brokers.values()}
+    for voter in VOTER.finditer(draft.config.broker_defaults.get("controller.quorum.voters", "")):
+        if int(voter["id"]) not in brokers and voter["host"].strip("[]") not in present:
+            return voter[0]
+    return None
 
 
 def create_topics(draft: Draft, request: CreateTopics, new_uuid: Callable[[], UUID]) -> CreateTopicsReply:

@@ -7,7 +7,8 @@ followers that comes first, and so leads when the leader dies, who is first behi
 not burden one neighbour with all it led. Deterministic: equal images place alike.
 
 Leaders are live. Followers may be fenced brokers where there are not enough live ones, or none on another host or rack, as in
-Kafka: one that is down for an hour must not keep anybody from creating topics; it gets its replicas when it is back.
+Kafka: one that is down for an hour must not keep anybody from creating topics; it gets its replicas when it is back. Brokers that
+are stopping or drained follow too, if two replicas would otherwise share a host: the restart of a machine must leave no trace.
 """
 
 from collections import Counter
@@ -16,7 +17,7 @@ from itertools import cycle, islice, permutations
 
 from quorumlog.wire.ids import NodeId
 
-from ..configs.maintenance import drained_nodes
+from ..configs.maintenance import decommissioned_nodes, drained_nodes
 from ..image import Image
 from .places import Places
 
@@ -32,6 +33,7 @@ class Placer:
         self._places = Places(image.brokers)
         self._live = [node for node, broker in usable.items() if not broker.fenced]
         self._drained = drained_nodes(image)
+        self._staying = sorted(set(image.brokers) - decommissioned_nodes(image))
         self._cluster = Load()
         placed = Counter(state.replicas for topic in image.topics.values() for state in topic.partitions.values())
         for replicas, times in placed.items():
@@ -42,6 +44,10 @@ class Placer:
     def broker_count(self) -> int:
         """Brokers that can take replicas: the greatest replication factor that can be placed. None while nobody could lead."""
         return len(self._usable) if self._live else 0
+
+    @property
+    def host_count(self) -> int:
+        return self._places.host_count
 
     def place(self, existing: Iterable[Replicas], count: int, replication_factor: int) -> list[Replicas]:
         """Replicas, the preferred leader first, for `count` more partitions of a topic that has the existing ones."""
@@ -61,13 +67,19 @@ class Placer:
         return placed
 
     def substitute(self, topic: "Load", replicas: Replicas, gone: Collection[int]) -> Replicas | None:
-        """The replicas of a partition, with another live node in the place of each that is gone; None if there are too few."""
+        """The replicas of a partition, with another live node in the place of each that is gone; None if there are too few.
+
+        Also None while the only free host is down or drained.
+        """
         placed, kept = list(replicas), [node for node in replicas if node not in gone]
         for place, node in enumerate(replicas):
             if node not in gone:
                 continue
             free = [other for other in self._live if other not in self._drained and other not in (*replicas, *kept)]
             if not free:
+                return None
+            staying = [other for other in self._staying if other not in replicas]
+            if not self._places.on_other_hosts(free, kept) and self._places.on_other_hosts(staying, kept):
                 return None
             if place == 0:
                 placed[0] = min(self._places.apart(free, kept), key=lambda node: self._leader_cost(topic, node))
@@ -97,7 +109,12 @@ class Placer:
     def _followers(self, chosen: list[int]) -> Sequence[int]:
         """Who can be next: on a host and a rack of its own, if there is one."""
         free = self._undrained([node for node in self._usable if node not in chosen])
-        return free if self._places.are_equal else self._places.apart(free, chosen)
+        if self._places.are_equal:
+            return free
+        best = self._places.apart(free, chosen)
+        if self._places.on_other_hosts(best[:1], chosen):
+            return best
+        return self._places.apart(self._places.on_other_hosts(self._staying, chosen), chosen) or best
 
     def _undrained(self, nodes: Sequence[NodeId]) -> Sequence[int]:
         """Those that are not drained; all if every one is."""

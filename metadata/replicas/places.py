@@ -39,6 +39,15 @@ class Places:
         others = [node for node in nodes if self[node].host not in hosts] or nodes
         return [node for node in others if self[node].rack not in racks] or others
 
+    def on_other_hosts(self, nodes: Sequence[NodeId], chosen: Collection[NodeId]) -> Sequence[NodeId]:
+        """Those of `nodes` that share no host with the chosen ones."""
+        hosts, _ = self._used(chosen)
+        return [node for node in nodes if self[node].host not in hosts]
+
+    @property
+    def host_count(self) -> int:
+        return len(self._hosts)
+
     def is_apart(self, node: NodeId, chosen: Collection[NodeId]) -> bool:
         """Whether none of all nodes shares less with the chosen ones than this one."""
         if self.are_equal:

@@ -3,10 +3,12 @@
 from collections import Counter
 from unittest.mock import patch
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
+from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES, DRAINED_NODES
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.replicas.placement import Load, Placer, Replicas
 from tests.metadata.given import broker_record, image_of, state
@@ -143,3 +145,25 @@ def test_without_a_live_broker_nothing_can_be_placed() -> None:
     assert Placer(image_of([broker_record(1, 1, fenced=True)])).broker_count == 0
     leaving = structs.replace(broker_record(2, 2), in_shutdown=True)
     assert Placer(image_of([broker_record(1, 1), leaving])).broker_count == 1
+
+
+def three_hosts(configs: dict[str, str], **of_third: bool) -> Image:
+    records = [broker_record(node, node, host=f"h{node // 100}") for node in (101, 102, 103, 201, 301, 302)]
+    return image_of([structs.replace(one, **of_third) if one.host == "h3" else one for one in records], broker_configs=configs)
+
+
+@pytest.mark.parametrize(
+    "image", [three_hosts({}, fenced=True), three_hosts({}, in_shutdown=True), three_hosts({DRAINED_NODES: "301,302"})]
+)
+def test_a_host_that_restarts_still_gets_its_replicas(image: Image) -> None:
+    """It leads none of them, and gets none that other hosts can take. A decommission waits for it."""
+    placed = Placer(image).place((), 12, 3)
+    assert all({node // 100 for node in replicas} == {1, 2, 3} and replicas[2] > 300 for replicas in placed)
+    assert max(holders_of(Placer(image).place((), 12, 2))) == 201
+    assert Placer(image).substitute(Load(), (101, 201, 301), {301}) is None
+
+
+def test_a_decommissioned_host_gets_nothing() -> None:
+    placer = Placer(three_hosts({DECOMMISSIONED_NODES: "301,302"}))
+    assert placer.substitute(Load(), (101, 201, 301), {301, 302}) == (101, 201, 102)
+    assert max(holders_of(placer.place((), 12, 3))) == 201

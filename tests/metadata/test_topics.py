@@ -224,3 +224,24 @@ def test_topics_are_deleted_by_name_or_id(controller_of: ControllerOf) -> None:
         assert decision.reply.topics[-1] == DeletedTopic("events", TOPIC_ID, ErrorCode.none, None)
         assert created(controller.decide(CreateTopics((NewTopic("events", 1, 1),)), 0.2).reply)[0].error_code is ErrorCode.none
         assert len(controller.image.topic_configs) == 0
+
+
+@pytest.mark.parametrize(
+    ("nodes", "voters", "replicas", "is_created"),
+    [
+        ((101, 102, 103), "101@peer101:1,201@b:1,301@c:1", 3, False),
+        ((101, 102, 201), "101@peer101:1, 201@b:1, 301@[::1]:1", 3, False),
+        ((101, 102, 201), "101@peer101:1,201@b:1,301@c:1", 2, True),
+        ((101, 102, 201, 301), "101@peer101:1,201@b:1,301@c:1", 4, True),
+        ((101, 102, 103), "101@peer101:1,102@peer101:2,104@peer101:4", 3, True),
+    ],
+)
+def test_a_topic_waits_for_the_hosts_of_the_voters(
+    controller_of: ControllerOf, nodes: tuple[int, ...], voters: str, replicas: int, is_created: bool
+) -> None:
+    """Only if its replicas would share a host, and the missing voter is on another machine."""
+    image = image_of([broker_record(node, node, host=f"h{node // 100}") for node in nodes])
+    controller = controller_of(image, broker_defaults={"controller.quorum.voters": voters})
+    reply = controller.decide(CreateTopics((NewTopic("__consumer_offsets", 5, replicas),)), 0.1).reply
+    assert ("__consumer_offsets" in controller.image.topics) == is_created
+    assert ("would share a host" in str(reply)) != is_created
