@@ -7,7 +7,8 @@ The hello travels as gRPC metadata, both ways, so that it is judged before the f
     quorumlog-source         id of the node that speaks
     quorumlog-destination    id of the node it speaks to
 
-A node's certificate has the common name and the DNS name `node-<id>`, and the cluster's id as its organisation.
+A node's certificate has the common name and the DNS name `node-<id>`, and the cluster's id as its organisation. The nodes of a
+host can share a certificate with the common name `host-<number>`, and the DNS name of each. Host 2 has the nodes 201 to 299.
 
 Functions import cryptography themselves. A node without certificates never loads it, and a node with certificates loads it when
 it checks its own, before it serves anybody.
@@ -15,6 +16,8 @@ it checks its own, before it serves anybody.
 
 import functools
 import ipaddress
+import os
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,6 +26,8 @@ from typing import Any
 from quorumlog.wire.ids import NodeId
 
 PROTOCOL_VERSION = 1
+IDS_PER_HOST = 100
+NODES_MAX = IDS_PER_HOST - 1  # of a host
 
 
 class Refused(Exception):
@@ -39,8 +44,8 @@ class PeerCredentials:
 
     @classmethod
     def read(cls, directory: str | Path, node_id: NodeId) -> "PeerCredentials":
-        """From `ca.pem`, `node-<id>.pem` and `node-<id>.key`. Raises OSError naming the file."""
-        folder, name = Path(directory), node_name(node_id)
+        """From `ca.pem`, `node-<id>.pem` and `node-<id>.key`, or those of its host. Raises OSError naming the file."""
+        folder, name = Path(directory), certificate_name(directory, node_id)
         return cls(
             ca_pem=(folder / "ca.pem").read_bytes(),
             certificate_pem=(folder / f"{name}.pem").read_bytes(),
@@ -103,6 +108,32 @@ def node_name(node_id: NodeId) -> str:
     return f"node-{node_id}"
 
 
+def host_name(number: int) -> str:
+    """The name of a host in its certificate."""
+    return f"host-{number}"
+
+
+def nodes_of_host(number: int) -> range:
+    return range(number * IDS_PER_HOST + 1, (number + 1) * IDS_PER_HOST)
+
+
+def host_number_of(node_id: NodeId) -> int | None:
+    """None for an id that belongs to no host."""
+    number, position = divmod(node_id, IDS_PER_HOST)
+    return number if number > 0 and position else None
+
+
+def possible_names(node_id: NodeId) -> list[str]:
+    """The names of the certificates that can identify a node, the preferred one first."""
+    number = host_number_of(node_id)
+    return [node_name(node_id), *([host_name(number)] if number else [])]
+
+
+def certificate_name(directory: str | Path, node_id: NodeId) -> str:
+    """The name of the files that a node uses: its own, unless only its host has a certificate."""
+    return next((name for name in possible_names(node_id) if os.path.exists(Path(directory, f"{name}.pem"))), node_name(node_id))
+
+
 def check_hello(hello: Hello, *, cluster_id: str, node_id: NodeId, allows_own_id: bool = False) -> None:
     """Raises Refused unless the hello is meant for this node of this cluster."""
     if hello.cluster_id != cluster_id:
@@ -116,11 +147,19 @@ def check_hello(hello: Hello, *, cluster_id: str, node_id: NodeId, allows_own_id
 def check_certificate(pem: bytes, *, cluster_id: str, node_id: NodeId) -> None:
     """Raises Refused unless a certificate (whose signature is verified already) is that of this node of this cluster."""
     common_name, organisation = _subject(pem)
-    if (common_name, organisation) != (node_name(node_id), cluster_id):
+    if common_name not in possible_names(node_id) or organisation != cluster_id:
         raise Refused(
             f"the certificate is for {common_name!r} of cluster {organisation!r}, "
             f"not for {node_name(node_id)!r} of cluster {cluster_id!r}"
         )
+    if common_name == node_name(node_id):
+        return
+    # A caller verifies only the DNS name, so the names must agree with the subject.
+    named, hosts = _named_nodes(pem)
+    if node_id not in named:
+        raise Refused(f"the certificate of {common_name!r} lacks the DNS name {node_name(node_id)!r}")
+    if len(hosts) > 1:
+        raise Refused(f"the certificate of {common_name!r} has DNS names of the nodes of several hosts: {sorted(hosts)}")
 
 
 def check_caller(hello: Hello, *, certificates: Iterable[bytes] | None, host: str) -> None:
@@ -162,3 +201,17 @@ def _subject(pem: bytes) -> tuple[str, str]:
         return values[0] if len(values) == 1 else ""
 
     return only(x509.NameOID.COMMON_NAME), only(x509.NameOID.ORGANIZATION_NAME)
+
+
+@functools.lru_cache(maxsize=64)
+def _named_nodes(pem: bytes) -> tuple[frozenset[NodeId], frozenset[int]]:
+    """The nodes among the DNS names, and the numbers of their hosts."""
+    from cryptography import x509
+
+    try:
+        names = x509.load_pem_x509_certificate(pem).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except (x509.ExtensionNotFound, ValueError):
+        return frozenset(), frozenset()
+    matches = (re.fullmatch(r"node-([1-9][0-9]{0,9})", name.lower()) for name in names.get_values_for_type(x509.DNSName))
+    nodes = frozenset(int(found[1]) for found in matches if found)
+    return nodes, frozenset(filter(None, map(host_number_of, nodes)))

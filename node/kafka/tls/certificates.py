@@ -10,7 +10,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumlog.host.peer_identity import PeerCredentials, Refused, check_certificate, check_pair, node_name
+from quorumlog.host.peer_identity import PeerCredentials, Refused, certificate_name, check_certificate, check_pair, possible_names
 from quorumlog.host.renewal import Renewed
 from quorumlog.host.rpc.tls import PeerTls
 from quorumlog.host.sleep import sleep
@@ -34,7 +34,7 @@ class Certificates:
     def __init__(self, config: NodeConfig) -> None:
         """Raises ConfigError if a file cannot be used."""
         self.of_listeners = {one.name: context_of_listener(config, one) for one in config.listeners if one.protocol.uses_tls}
-        self._files = certificate_files(config)
+        self._config = config
         # HTTP only requests a certificate: health checks have none, and other clients have a password or a token.
         has_client_certificates = any(config.client_auth(one) is not ssl.CERT_NONE for one in config.listeners)
         client_auth = ssl.CERT_OPTIONAL if has_client_certificates else ssl.CERT_NONE
@@ -64,13 +64,13 @@ class Certificates:
     def _missing_hosts(self) -> Iterator[str]:
         """Listeners whose clients will refuse the certificate, because they connect to a name that it does not have."""
         with suppress(OSError, ValueError):
-            certificate = _read(self._files["clients"])[0] if self._hosts else None
+            certificate = _read(self._config.tls_certificate_file)[0] if self._hosts else None
             for listener, host in self._hosts.items():
                 if certificate is not None and not is_for_host(certificate, host):
                     yield f"clients of the listener {listener} connect to {host}, which the certificate for clients does not name"
 
     def expiries(self) -> dict[str, float]:
-        return read_expiries(self._files)
+        return read_expiries(certificate_files(self._config))
 
     def warning(self) -> str | None:
         """All certificates that expire soon, so that an old authority in a bundle does not hide the others."""
@@ -95,7 +95,7 @@ def certificate_files(config: NodeConfig) -> dict[str, str]:
         if config.tls_ca_file:
             files[f"clients {TRUSTED}"] = config.tls_ca_file
     if config.certs_dir:
-        files["other nodes"] = f"{config.certs_dir}/{node_name(config.node_id)}.pem"
+        files["other nodes"] = f"{config.certs_dir}/{certificate_name(config.certs_dir, config.node_id)}.pem"
         files[f"other nodes {TRUSTED}"] = f"{config.certs_dir}/ca.pem"
     return files
 
@@ -166,6 +166,6 @@ def _between_nodes(config: NodeConfig) -> Renewed[PeerCredentials]:
             raise ConfigError(f"certs_dir {config.certs_dir}: {error}") from error
         return credentials
 
-    name = node_name(config.node_id)
-    files = [str(Path(config.certs_dir) / file) for file in ("ca.pem", f"{name}.pem", f"{name}.key")]
+    pairs = [f"{name}.{ending}" for name in possible_names(config.node_id) for ending in ("pem", "key")]
+    files = [str(Path(config.certs_dir) / file) for file in ("ca.pem", *pairs)]
     return Renewed("TLS between nodes", files, read)
