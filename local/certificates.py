@@ -2,6 +2,7 @@
 
 ca.pem, ca.key                  the authority. Its key must stay with the operator.
 node-ID.pem, node-ID.key        by which nodes know each other: common name `node-ID`, organisation the cluster id
+host-N.pem, host-N.key          of all nodes of host number N, for other nodes and for clients: common name `host-N`
 listener-HOST.pem and .key      that a node shows to its clients, with the names by which they reach it
 client-NAME.pem and .key        that proves a client's name: common name NAME, no organisation, so that it is never a node
 """
@@ -17,7 +18,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from quorumlog.host.peer_identity import host_name, node_name, nodes_of_host
 from quorumlog.local.layout import write_new
+from quorumlog.node.kafka.tls.certificates import is_for_host
 
 CLOCK_SKEW = datetime.timedelta(hours=1)  # a node whose clock is behind must not refuse a certificate made just now
 ORGANISATION_MAX = 64  # ub-organization-name, RFC 5280 appendix A
@@ -53,6 +56,29 @@ def node_pair(cluster_id: str, node_id: int, hosts: Sequence[str]) -> Certificat
     name = f"node-{node_id}"
     usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
     return CertificateSpec(name, _name(name, cluster_id), [name, "localhost", "127.0.0.1", *hosts], usages)
+
+
+def host_pair(cluster_id: str, number: int, hosts: Sequence[str]) -> CertificateSpec:
+    """It names every node that the host can have, so that more cores need no new certificate."""
+    name = host_name(number)
+    usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+    return CertificateSpec(name, _name(name, cluster_id), [*hosts, *map(node_name, nodes_of_host(number))], usages)
+
+
+def check_host_pair(directory: Path, number: int, host: str) -> None:
+    """Raises CertificateError if the certificate with this number exists, and is that of another machine."""
+    path = directory / f"{host_name(number)}.pem"
+    try:
+        certificate = x509.load_pem_x509_certificate(path.read_bytes())
+    except FileNotFoundError:
+        return
+    except (OSError, ValueError) as error:
+        raise CertificateError(f"cannot read {path}: {error}") from error
+    if not is_for_host(certificate, host):
+        raise CertificateError(
+            f"{path} does not name {host}, so another machine is host {number}. Correct the order of the hosts. "
+            "If the machine was renamed or replaced, delete the certificate and its key, and create them again"
+        )
 
 
 def listener_pair(hosts: Sequence[str]) -> CertificateSpec:

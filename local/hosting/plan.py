@@ -1,6 +1,7 @@
 """The file `host.toml`: which nodes run on this machine, and with which settings. docs/operations/hosts.md explains the keys.
 
-Of the nodes in `node_ids`, the one at index i uses these ports:
+The file either lists `node_ids`, or has `nodes`: then the ids follow from the host's number (`numbering.py`). The node at index i
+of `node_ids`, or of all ids of the host, uses these ports:
 
     base_port + i           Kafka clients
     base_port + i + 100     other nodes
@@ -9,13 +10,17 @@ Of the nodes in `node_ids`, the one at index i uses these ports:
 """
 
 import difflib
+import os
+import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, get_args, get_origin, get_type_hints
 
-from quorumlog.host.peer_identity import is_loopback
+from quorumlog.host.peer_identity import NODES_MAX, certificate_name, host_name, host_number_of, is_loopback, nodes_of_host
 from quorumlog.host.text import TextError, located, meant_path, parse_toml, read_text
+from quorumlog.local.hosting.numbering import check_voters_stay, chosen_nodes, earlier_nodes, entries, number_in
+from quorumlog.local.hosting.resources import Resources, read_resources
 from quorumlog.local.layout import (
     DEFAULT_BASE_PORT,
     HTTP_PORT_OFFSET,
@@ -26,10 +31,12 @@ from quorumlog.local.layout import (
 from quorumlog.node.config import ConfigError, load_config
 from quorumlog.raft.identity import FIRST_GENERATION, GENERATION
 
-NODES_MAX = 99
+AUTO = "auto"
+VOTING_HOSTS = 3  # also of five hosts or more, so that a longer list does not change the voters
 READINESS_PORT_OFFSET = 199
 ANYWHERE = "0.0.0.0"
-WITH_SECRETS = ("first_user", "settings", "nodes")
+BOTH_NODES = re.compile(r"^nodes *=.*^\[nodes\.", re.MULTILINE | re.DOTALL)  # which is not valid TOML
+WITH_SECRETS = ("first_user", "settings", "node")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,9 +45,11 @@ class HostFile:
 
     cluster_id: str
     host: str  # the name by which clients and other machines reach this one
-    node_ids: list[int]  # unique in the cluster
+    hosts: list[str] = field(default_factory=list)  # all machines; the position of one is its number
+    nodes: int | str = 0  # how many, or AUTO; 0 with node_ids
+    node_ids: list[int] = field(default_factory=list)  # unique in the cluster
     data_dir: str
-    voters: str = ""  # by default, this machine has the whole cluster
+    voters: str = ""  # by default, the first nodes of the first hosts; with node_ids, this machine has the whole cluster
     rack: str = ""
     base_port: int = DEFAULT_BASE_PORT
     certs_dir: str = ""
@@ -48,7 +57,12 @@ class HostFile:
     first_user: str = ""  # as --add-scram of `quorumlog format`
     pin_cores: bool = False
     settings: dict[str, Any] = field(default_factory=dict)  # of all nodes
-    nodes: dict[str, dict[str, Any]] = field(default_factory=dict)  # node id -> settings of this node only
+    node: dict[str, dict[str, Any]] = field(default_factory=dict)  # node id -> settings of this node only
+
+    @property
+    def number(self) -> int | None:
+        """The number of this host; None with node_ids."""
+        return number_in(self.hosts, self.host) if self.nodes else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +73,7 @@ class HostedNode:
     settings: Mapping[str, Any]
     config_file: Path
     http: str  # host:port at which this machine reaches it
+    is_new: bool = False  # it has no data yet
 
     @property
     def format_words(self) -> list[str]:
@@ -74,11 +89,13 @@ class HostedNode:
 
 def read_host_file(path: Path) -> HostFile:
     """Raises LocalClusterError that names the key, what it is, and what is allowed."""
+    text = ""
     try:
         text = read_text(path)
         return parse_host_file(parse_toml(text, str(path)))
     except TextError as error:
-        raise LocalClusterError(str(error)) from error
+        advice = ". Beside nodes, the settings of a node belong under [node.ID]" if BOTH_NODES.search(text) else ""
+        raise LocalClusterError(f"{error}{advice}") from error
     except LocalClusterError as error:
         raise LocalClusterError(located(str(error), text, str(path))) from error
 
@@ -86,12 +103,13 @@ def read_host_file(path: Path) -> HostFile:
 def parse_host_file(values: Mapping[str, Any]) -> HostFile:
     """Raises LocalClusterError."""
     known, hints = {one.name: one for one in fields(HostFile)}, get_type_hints(HostFile)
+    values = _with_checked_nodes(values)
     for name, value in values.items():
         if name not in known:
             nearest = difflib.get_close_matches(name, known, n=1)
             guess = f"did you mean {nearest[0]!r}?" if nearest else "settings of nodes belong under [settings]."
             raise LocalClusterError(f"unknown key {name!r}; {guess} Known are {', '.join(known)}")
-        if not _is_of(hints[name], value):
+        if name != "nodes" and not _is_of(hints[name], value):
             shown = "of another type" if name in WITH_SECRETS else repr(value)
             raise LocalClusterError(f"{name} is {shown}; expected {_name_of(hints[name])}")
     for name, one in known.items():
@@ -99,8 +117,34 @@ def parse_host_file(values: Mapping[str, Any]) -> HostFile:
             raise LocalClusterError(f"{name} is not set")
     file = HostFile(**values)
     file = replace(file, host=file.host.strip(), data_dir=meant_path(file.data_dir), certs_dir=meant_path(file.certs_dir))
+    if ("nodes" in values) == ("node_ids" in values):
+        raise LocalClusterError(f'expected either nodes, such as nodes = "{AUTO}", or node_ids')
+    if file.nodes:
+        hosts = [name.strip() for name in file.hosts] or [file.host]
+        file = replace(file, hosts=hosts, host=hosts[number_in(hosts, file.host) - 1])
+        _check_numbered(file)
+    else:
+        _check_listed(file)
     _check(file)
     return file
+
+
+def _with_checked_nodes(values: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Tables [nodes.ID] mean the same as [node.ID]. TOML does not allow them beside a value of `nodes`."""
+    match values.get("nodes"):
+        case None:
+            return values
+        case dict():
+            if "node" in values:
+                raise LocalClusterError("there are tables [nodes.ID] and [node.ID]; name all of them [node.ID]")
+            return {"node" if name == "nodes" else name: value for name, value in values.items()}
+        case str(text) if text.strip().lower() == AUTO:
+            return {**values, "nodes": AUTO}
+        case count if _is_of(int, count) and 1 <= count <= NODES_MAX:
+            return values
+        case other:
+            shown = "a list" if isinstance(other, list) else repr(other)  # a list of tables can contain secrets
+            raise LocalClusterError(f'nodes is {shown}; expected "{AUTO}", or a number from 1 to {NODES_MAX}')
 
 
 def _is_of(hint: Any, value: Any) -> bool:
@@ -113,27 +157,39 @@ def _is_of(hint: Any, value: Any) -> bool:
 
 
 def _name_of(hint: Any) -> str:
-    names = {str: "a text", int: "a number", bool: "true or false", list: "a list of numbers"}
-    return names.get(get_origin(hint) or hint, "a table")
+    names = {str: "a text", int: "a number", bool: "true or false", list[int]: "a list of numbers", list[str]: "a list of texts"}
+    return names.get(hint, "a table")
 
 
-def _check(file: HostFile) -> None:
+def _check_numbered(file: HostFile) -> None:
+    """The file is the same on all machines, so it can have settings of the nodes of others."""
+    ids = {str(node_id) for number in range(1, len(file.hosts) + 1) for node_id in nodes_of_host(number)}
+    if unknown := sorted(file.node.keys() - ids):
+        raise LocalClusterError(f"[node.{unknown[0]}] has settings of a node that none of hosts has; host 1 has 101 to 199")
+
+
+def _check_listed(file: HostFile) -> None:
+    if file.hosts:
+        raise LocalClusterError("hosts needs nodes instead of node_ids; with node_ids, name the other machines in voters")
     ids = file.node_ids
     if not 1 <= len(ids) <= NODES_MAX or len(set(ids)) < len(ids) or min(ids) < 0:
         raise LocalClusterError(f"node_ids is {ids}; expected 1 to {NODES_MAX} different ids that are not negative")
+    if unknown := sorted(file.node.keys() - set(map(str, ids))):
+        raise LocalClusterError(f"[nodes.{unknown[0]}] has settings of a node that is not in node_ids")
+
+
+def _check(file: HostFile) -> None:
     if not 0 < file.base_port < 65_536 - HTTP_PORT_OFFSET - NODES_MAX:
         raise LocalClusterError(f"base_port is {file.base_port}; the most allowed is {65_535 - HTTP_PORT_OFFSET - NODES_MAX}")
-    if unknown := sorted(file.nodes.keys() - set(map(str, ids))):
-        raise LocalClusterError(f"[nodes.{unknown[0]}] has settings of a node that is not in node_ids")
     if not is_loopback(file.host) and not file.certs_dir:
         raise LocalClusterError(f"certs_dir is not set: nodes that others reach at {file.host} need certificates")
 
 
-def plan_nodes(file: HostFile) -> list[HostedNode]:
+def plan_nodes(file: HostFile, resources: Resources | None = None) -> list[HostedNode]:
     """The nodes of the machine. Raises LocalClusterError for a setting that a node would refuse."""
     nodes = []
-    for index, node_id in enumerate(file.node_ids):
-        settings = _settings_of(file, index, node_id) | file.settings | file.nodes.get(str(node_id), {})
+    for index, node_id in _indexed_nodes(file, resources):
+        settings = _settings_of(file, index, node_id) | file.settings | file.node.get(str(node_id), {})
         # Only the node can read the generation of a directory that exists. It checks the risks when it starts.
         generation = FIRST_GENERATION if Path(meant_path(str(settings["data_dir"]))).exists() else GENERATION
         try:
@@ -145,11 +201,38 @@ def plan_nodes(file: HostFile) -> list[HostedNode]:
         if known is not None and known != config.peer_address:
             raise LocalClusterError(f"voters says that node {node_id} is at {known}, but it is at {config.peer_address}")
         http = config.http_listen.replace(ANYWHERE, "127.0.0.1")
-        nodes.append(HostedNode(node_id, settings, Path(file.data_dir) / f"node-{node_id}.toml", http))
+        nodes.append(
+            HostedNode(node_id, settings, Path(file.data_dir) / f"node-{node_id}.toml", http, not _has_data(config.data_dir))
+        )
     directories = [str(node.settings["data_dir"]) for node in nodes]
     if len(set(directories)) < len(directories):
         raise LocalClusterError("two nodes have the same data_dir")
+    if file.nodes and not file.voters:
+        check_voters_stay(nodes[0].config_file, _first_of_hosts(file))
     return nodes
+
+
+def wanted_count(file: HostFile, resources: Resources) -> int:
+    """How many nodes the machine would have without its earlier ones."""
+    return resources.node_count if file.nodes == AUTO else int(file.nodes) or len(file.node_ids)
+
+
+def _indexed_nodes(file: HostFile, resources: Resources | None) -> list[tuple[int, int]]:
+    """The index of each node's ports, and its id."""
+    if (number := file.number) is None:
+        return list(enumerate(file.node_ids))
+    elsewhere = {int(node_id): str(own["data_dir"]) for node_id, own in file.node.items() if "data_dir" in own}
+    earlier = earlier_nodes(Path(file.data_dir))
+    earlier |= {node_id for node_id, path in elsewhere.items() if host_number_of(node_id) == number and _has_data(path)}
+    ids = chosen_nodes(number, count=wanted_count(file, resources or read_resources()), earlier=earlier)
+    return [(nodes_of_host(number).index(node_id), node_id) for node_id in ids]
+
+
+def _has_data(directory: str) -> bool:
+    try:
+        return bool(entries(Path(meant_path(directory))))
+    except LocalClusterError:  # the node reports its broken disk, and the others run
+        return True
 
 
 def _settings_of(file: HostFile, index: int, node_id: int) -> dict[str, Any]:
@@ -160,7 +243,7 @@ def _settings_of(file: HostFile, index: int, node_id: int) -> dict[str, Any]:
         "node_id": node_id,
         "cluster_id": file.cluster_id,
         "data_dir": str(Path(file.data_dir) / f"node-{node_id}"),
-        "voters": file.voters or _all_here(file),
+        "voters": file.voters or (_first_of_hosts(file) if file.nodes else _all_here(file)),
         "host": file.host,
         "rack": file.rack,
         "kafka_listen": f"{protocol}://{listen}:{port}",
@@ -169,6 +252,7 @@ def _settings_of(file: HostFile, index: int, node_id: int) -> dict[str, Any]:
         "peer_advertised": f"{file.host}:{port + PEER_PORT_OFFSET}",
         "http_listen": f"{listen}:{port + HTTP_PORT_OFFSET}",
         "certs_dir": file.certs_dir,
+        **({"quorum_learner": True} if file.nodes and index == 0 else {}),  # each host can get a voter later
         **(tls if file.certs_dir and protocol.endswith("SSL") else {}),
     }
 
@@ -180,7 +264,13 @@ def protocol_of(file: HostFile) -> str:
 
 def listener_name(file: HostFile) -> str:
     """The certificate that all nodes of the machine show to their clients."""
-    return f"listener-{file.host}"
+    return _own_or_shared(file, f"listener-{file.host}")
+
+
+def _own_or_shared(file: HostFile, name: str) -> str:
+    """The host's certificate stands in for one that does not exist."""
+    number = file.number
+    return name if number is None or os.path.exists(Path(file.certs_dir, f"{name}.pem")) else host_name(number)
 
 
 def certificate_names(file: HostFile, nodes: Sequence[HostedNode]) -> list[str]:
@@ -189,7 +279,8 @@ def certificate_names(file: HostFile, nodes: Sequence[HostedNode]) -> list[str]:
         return []
     shown = {str(node.settings.get("tls_certificate_file", "")) for node in nodes}
     own = str(Path(file.certs_dir) / f"{listener_name(file)}.pem")
-    return [*(f"node-{node.node_id}" for node in nodes), *([listener_name(file)] if own in shown else [])]
+    names = [_own_or_shared(file, certificate_name(file.certs_dir, node.node_id)) for node in nodes]
+    return list(dict.fromkeys([*names, *([listener_name(file)] if own in shown else [])]))
 
 
 def listen_address(file: HostFile) -> str:
@@ -201,6 +292,11 @@ def listen_address(file: HostFile) -> str:
 
 def readiness_port(file: HostFile) -> int:
     return file.base_port + READINESS_PORT_OFFSET
+
+
+def _first_of_hosts(file: HostFile) -> str:
+    voting = enumerate(file.hosts[: min(voter_count(len(file.hosts)), VOTING_HOSTS)], start=1)
+    return ",".join(f"{nodes_of_host(number)[0]}@{host}:{file.base_port + PEER_PORT_OFFSET}" for number, host in voting)
 
 
 def _all_here(file: HostFile) -> str:

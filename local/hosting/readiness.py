@@ -36,8 +36,14 @@ class Readiness:
     A client never waits for a node.
     """
 
-    def __init__(self, nodes: Sequence[HostedNode], address: tuple[str, int], say: Callable[[str], None]) -> None:
-        """Raises LocalClusterError if the address cannot be used."""
+    def __init__(
+        self, nodes: Sequence[HostedNode], address: tuple[str, int], say: Callable[[str], None], *, new_nodes_wait: bool = False
+    ) -> None:
+        """Raises LocalClusterError if the address cannot be used.
+
+        With `new_nodes_wait`, they start after the first node is ready, which shows that no other machine has the host's number.
+        """
+        self._waiting = {node.node_id for node in nodes[1:] if new_nodes_wait and node.is_new}
         self._nodes = nodes
         self._say = say
         self._reasons: Mapping[int, str] = {node.node_id: "starting" for node in nodes}
@@ -56,6 +62,10 @@ class Readiness:
         self._server.shutdown()
         self._server.server_close()
 
+    def may_start(self, node: HostedNode) -> bool:
+        """Once true for a node, it stays true."""
+        return node.node_id not in self._waiting
+
     def response(self, path: str) -> tuple[int, dict[str, object]]:
         """Status and body for a path."""
         if path == "/healthz":
@@ -71,11 +81,16 @@ class Readiness:
     def _watch(self) -> None:
         was_ready = False
         while not self._closed.wait(CHECK_S):
-            self._reasons = {node.node_id: unreadiness(node.http) for node in self._nodes}
+            self._reasons = {node.node_id: self._reason(node) for node in self._nodes}
+            if self._waiting and not self._reasons[self._nodes[0].node_id]:
+                self._waiting = set()
             is_ready = not any(self._reasons.values())
             if is_ready and not was_ready:
                 self._say(f"ready: {', '.join(f'node {node.node_id}' for node in self._nodes)}")
             was_ready = is_ready
+
+    def _reason(self, node: HostedNode) -> str:
+        return unreadiness(node.http) if self.may_start(node) else f"starts when node {self._nodes[0].node_id} is ready"
 
     def _handler(self) -> type[BaseHTTPRequestHandler]:
         respond = self.response

@@ -82,9 +82,11 @@ class Supervisor:
         format_options: Sequence[str] = (),
         cores: Sequence[Collection[int]] | None = None,
         node_command: Sequence[str] = NODE_COMMAND,
+        may_start: Callable[[HostedNode], bool] = lambda _: True,
     ) -> None:
         """`cores` has those of each node; without it, the kernel chooses. `say` gets lines for the operator."""
         self._say = say
+        self._may_start = may_start
         self._supervised = [
             _Supervised(
                 node,
@@ -99,7 +101,8 @@ class Supervisor:
         while True:
             check()
             for one in self._supervised:
-                one.step(time.monotonic(), self._say)
+                if self._may_start(one.node):
+                    one.step(time.monotonic(), self._say)
             time.sleep(POLL_S)
 
     def stop(self, timeout_s: float = STOP_TIMEOUT_S) -> bool:

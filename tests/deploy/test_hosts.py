@@ -1,6 +1,7 @@
 """`deploy/systemd/host.toml` on three machines, which are three addresses of this one."""
 
 import json
+import os
 import re
 import shutil
 import signal
@@ -13,7 +14,8 @@ import pytest
 
 from quorumlog.local.cluster import unreadiness
 from quorumlog.local.hosting.plan import READINESS_PORT_OFFSET, plan_nodes, read_host_file
-from quorumlog.local.layout import PEER_PORT_OFFSET, ReservedPorts
+from quorumlog.local.hosting.resources import Resources
+from quorumlog.local.layout import ReservedPorts
 from quorumlog.local.secured import CLIENT_PROPERTIES
 from tests.cli.conftest import Run, run
 from tests.deploy.pages import BIN, ROOT, run_block
@@ -23,14 +25,17 @@ __all__ = ["run"]  # a fixture
 FOLDER = ROOT / "deploy" / "systemd"
 EXAMPLE = (FOLDER / "host.toml").read_text(encoding="utf-8")
 MACHINES = {f"host{number}.example": f"127.0.0.{number}" for number in (1, 2, 3)}
-NODES = {1: "[11, 12]", 2: "[21]", 3: "[31]"}
+NODES = {1: "2", 2: '"auto"', 3: '"auto"'}  # a machine with "auto" gets one core
 WITHIN_S = 180.0
 
 
 def test_the_example_is_accepted() -> None:
     """As it is shipped."""
-    nodes = plan_nodes(read_host_file(FOLDER / "host.toml"))
-    assert [node.settings["kafka_advertised"] for node in nodes] == [f"SASL_SSL://host1.example:{port}" for port in (9092, 9093)]
+    nodes = plan_nodes(read_host_file(FOLDER / "host.toml"), Resources(cores=3, memory_bytes=8 << 30))
+    assert EXAMPLE[EXAMPLE.index("cluster_id") :] in (ROOT / "docs" / "operations" / "hosts.md").read_text(encoding="utf-8")
+    assert [node.settings["kafka_advertised"] for node in nodes] == [
+        f"SASL_SSL://host1.example:{port}" for port in (19092, 19093)
+    ]
 
 
 @pytest.mark.needs("systemd")
@@ -53,9 +58,15 @@ class Machine:
         self.address, self.data_dir = f"127.0.0.{number}", directory / f"data{number}"
         self.readiness = f"{self.address}:{base_port + READINESS_PORT_OFFSET}"
         self._file = directory / f"host{number}.toml"
-        text = EXAMPLE.replace('host = "host1.example"', f'host = "host{number}.example"').replace("[11, 12]", NODES[number])
-        text = text.replace("9092", str(base_port)).replace("9192", str(base_port + PEER_PORT_OFFSET))
-        text = text.replace("/etc/quorumlog", str(directory)).replace("/var/lib/quorumlog", str(self.data_dir))
+        text = EXAMPLE.replace('host = "host1.example"', f'host = "host{number}.example"').replace('"auto"', NODES[number])
+        certs = directory / f"certs{number}"
+        certs.mkdir()
+        for name in ("ca.pem", "admin-password", f"host-{number}.pem", f"host-{number}.key"):
+            shutil.copy(directory / "certs" / name, certs)
+        text = f"base_port = {base_port}\n{text}"
+        text = text.replace("/etc/quorumlog/certs", str(certs)).replace("/var/lib/quorumlog", str(self.data_dir))
+        cores = sorted(os.sched_getaffinity(0))
+        self._prefix = ["taskset", "-c", str(cores[number % len(cores)])] if "auto" in NODES[number] else []
         for name, address in MACHINES.items():
             text = text.replace(name, address)
         self._file.write_text(text + "shutdown_timeout_ms = 2000\n")  # the node with an empty disk has nobody to wait for
@@ -63,7 +74,7 @@ class Machine:
 
     def start(self) -> None:
         self._log = self._file.with_suffix(".log").open("ab")
-        command = [str(BIN / "quorumlog"), "host", "--config", str(self._file)]
+        command = [*self._prefix, str(BIN / "quorumlog"), "host", "--config", str(self._file)]
         self.process = subprocess.Popen(command, stdout=self._log, stderr=self._log)
 
     def wait_until(self, pattern: str) -> None:
@@ -122,7 +133,7 @@ def test_three_machines_are_one_cluster(run: Run, machines: list[Machine], tmp_p
         return result.output
 
     hosts = {row["id"]: row["host"] for row in json.loads(command("nodes", "list", "--output", "json"))}
-    assert hosts == {11: "127.0.0.1", 12: "127.0.0.1", 21: "127.0.0.2", 31: "127.0.0.3"}
+    assert hosts == {101: "127.0.0.1", 102: "127.0.0.1", 201: "127.0.0.2", 301: "127.0.0.3"}
     command("topics", "create", "spread", "--partitions", 8, "--replication-factor", 3)
     rows = json.loads(command("topics", "describe", "spread", "--output", "json"))["partitions"]
     assert [len({hosts[node] for node in row["replicas"]}) for row in rows] == [3] * 8
@@ -131,6 +142,6 @@ def test_three_machines_are_one_cluster(run: Run, machines: list[Machine], tmp_p
     second = machines[1]
     second.begin_to_stop()
     assert second.ended() == 0
-    shutil.rmtree(second.data_dir / "node-21")
+    shutil.rmtree(second.data_dir / "node-201")
     second.start()
     second.wait_until(".*formatted for a new cluster only.*")

@@ -1,0 +1,80 @@
+"""The nodes of a host that has a number: those that it has room for, and all that it has had before."""
+
+import re
+from collections.abc import Collection, Sequence
+from pathlib import Path
+
+from quorumlog.host.peer_identity import host_number_of, nodes_of_host
+from quorumlog.host.text import TextError, parse_toml, read_text
+from quorumlog.local.layout import LocalClusterError
+
+NODE_ENTRY = re.compile(r"node-([0-9]+)(\.toml)?")
+SECOND_NODE = "SECOND_NODE"  # the file of node/controller/second_node.py, which would load gRPC into the service
+
+
+def number_in(hosts: Sequence[str], host: str) -> int:
+    """The position of a host, from 1. Raises LocalClusterError."""
+    names = [name.lower().rstrip(".") for name in hosts]
+    for name in names:
+        if not re.fullmatch(r"[^\s,;@/]+", name) or name.count(":") == 1:
+            raise LocalClusterError(f"hosts has {name!r}; expected one name or address, without a port")
+        if names.count(name) > 1:
+            raise LocalClusterError(f"hosts names {name} twice; each machine has one position, which is its number")
+    if (own := host.lower().rstrip(".")) not in names:
+        raise LocalClusterError(f"host is {host!r}; expected one of hosts: {', '.join(hosts)}")
+    return names.index(own) + 1
+
+
+def earlier_nodes(data_dir: Path) -> set[int]:
+    """Nodes with a directory or a file of settings. The file also shows a node whose data is on another disk."""
+    return {int(found[1]) for name in entries(data_dir) if (found := NODE_ENTRY.fullmatch(name))}
+
+
+def entries(directory: Path) -> list[str]:
+    """The names in a directory, if it exists. Raises LocalClusterError."""
+    try:
+        return [one.name for one in directory.iterdir() if one.name != "lost+found"]
+    except FileNotFoundError:
+        return []
+    except OSError as error:
+        raise LocalClusterError(f"cannot read {directory}: {error.strerror}") from error
+
+
+def chosen_nodes(number: int, *, count: int, earlier: Collection[int]) -> list[int]:
+    """The first node, the earlier ones, and new ones up to `count`. Raises LocalClusterError for a node of another host."""
+    own = nodes_of_host(number)
+    if foreign := sorted(set(earlier) - set(own)):
+        before = host_number_of(foreign[0])
+        advice = f"It was host {before}: correct host, or the order of hosts" if before else "Keep node_ids on this machine"
+        raise LocalClusterError(
+            f"data_dir has node {foreign[0]}, but this is host {number}, with the nodes {own[0]} to {own[-1]}. {advice}"
+        )
+    kept = {own[0], *earlier}
+    return sorted([*kept, *[node for node in own if node not in kept][: max(0, count - len(kept))]])
+
+
+def check_voters_stay(settings_file: Path, voters: str) -> None:
+    """Raises LocalClusterError if a node ran with one voter, and `hosts` now gives more. Those would wait for a new cluster."""
+    try:
+        before = str(parse_toml(read_text(settings_file), str(settings_file)).get("voters", voters))
+    except TextError:  # a new node
+        return
+    if "," in voters and "," not in before:
+        raise LocalClusterError(
+            f'hosts has grown, but the cluster began with one voter. Set voters = "{before}" on all machines, start them, '
+            "and add voters with `quorumlog quorum add`"
+        )
+
+
+def check_number_is_free(number: int, first_data_dir: Path) -> None:
+    """Raises LocalClusterError if the first node of the host has found another node with its id."""
+    note = first_data_dir / SECOND_NODE
+    try:
+        reason = note.read_text().strip()
+    except OSError:
+        return
+    if reason:
+        raise LocalClusterError(
+            f"another machine is host {number} ({reason}). Give this machine its own entry at the end of hosts, and an empty "
+            f"data_dir. If it is to replace the other machine, stop that one for good, and delete {note}"
+        )
