@@ -69,17 +69,14 @@ class Placer:
     def substitute(self, topic: "Load", replicas: Replicas, gone: Collection[int]) -> Replicas | None:
         """The replicas of a partition, with another live node in the place of each that is gone; None if there are too few.
 
-        Also None while the only free host is down or drained.
+        Also None while the only free host is down.
         """
         placed, kept = list(replicas), [node for node in replicas if node not in gone]
         for place, node in enumerate(replicas):
             if node not in gone:
                 continue
-            free = [other for other in self._live if other not in self._drained and other not in (*replicas, *kept)]
+            free = self._successors(replicas, kept)
             if not free:
-                return None
-            staying = [other for other in self._staying if other not in replicas]
-            if not self._places.on_other_hosts(free, kept) and self._places.on_other_hosts(staying, kept):
                 return None
             if place == 0:
                 placed[0] = min(self._places.apart(free, kept), key=lambda node: self._leader_cost(topic, node))
@@ -90,6 +87,14 @@ class Placer:
             load.discount(replicas)
             load.count(tuple(placed))
         return tuple(placed)
+
+    def _successors(self, replicas: Replicas, kept: Sequence[NodeId]) -> Sequence[NodeId]:
+        """Live nodes that can take a replica. Drained ones count only if two replicas would otherwise share a host."""
+        free = [node for node in self._live if node not in self._drained and node not in (*replicas, *kept)]
+        if not free or self._places.on_other_hosts(free, kept):
+            return free
+        apart = self._places.on_other_hosts([node for node in self._staying if node not in replicas], kept)
+        return [node for node in apart if node in self._live] if apart else free
 
     def _repeated(self, even: list[Replicas], count: int) -> list[Replicas]:
         """What has raised the costs of all brokers alike changes no choice: `_next` would choose the same again."""

@@ -156,11 +156,12 @@ def three_hosts(configs: dict[str, str], **of_third: bool) -> Image:
     "image", [three_hosts({}, fenced=True), three_hosts({}, in_shutdown=True), three_hosts({DRAINED_NODES: "301,302"})]
 )
 def test_a_host_that_restarts_still_gets_its_replicas(image: Image) -> None:
-    """It leads none of them, and gets none that other hosts can take. A decommission waits for it."""
+    """It leads none of them, and gets none that other hosts can take. A decommission waits until it is up."""
     placed = Placer(image).place((), 12, 3)
     assert all({node // 100 for node in replicas} == {1, 2, 3} and replicas[2] > 300 for replicas in placed)
     assert max(holders_of(Placer(image).place((), 12, 2))) == 201
-    assert Placer(image).substitute(Load(), (101, 201, 301), {301}) is None
+    is_up = not (image.brokers[302].fenced or image.brokers[302].in_shutdown)
+    assert Placer(image).substitute(Load(), (101, 201, 301), {301}) == ((101, 201, 302) if is_up else None)
 
 
 def test_a_decommissioned_host_gets_nothing() -> None:
