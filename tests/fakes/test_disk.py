@@ -152,7 +152,7 @@ def test_a_sync_after_a_failed_sync_saves_nothing() -> None:
         disk.fail_next("sync")
         with pytest.raises(StorageError, match="EIO"):
             file.sync()
-        file.sync()
+        disk.open("a").sync()
 
     assert b"" in outcomes(prepare, "a")
 
@@ -197,7 +197,7 @@ def test_what_is_cut_need_not_be_saved() -> None:
             file.sync()
         file.truncate(1)
         file.append([b"4"])
-        file.sync()
+        disk.open("a").sync()
 
     assert outcomes(prepare, "a") == {b"14"}
 
