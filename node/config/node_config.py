@@ -40,7 +40,8 @@ class NodeConfig(ShareSettings):
         "File with lines `NAME:PASSWORD`. With it, /metrics requires one of these users (basic authentication).", ""
     )
     certs_dir: str = setting(
-        "Directory with ca.pem, node-ID.pem and node-ID.key for TLS between nodes. Without it, nodes connect over loopback only.",
+        "Directory with ca.pem, node-ID.pem and node-ID.key (or host-N.pem and host-N.key) for TLS between nodes. "
+        "Without it, nodes connect over loopback only.",
         "",
     )
     rack: str = setting("Rack of this node. The replicas of a partition are distributed over the racks.", "")
@@ -272,7 +273,9 @@ class NodeConfig(ShareSettings):
     replication_message_bytes: int = setting(
         "Maximum number of bytes of records in one message to a follower.", 1 << 20, least=4096
     )
-    replication_ping_ms: int = setting("Maximum interval between two messages of a follower to its leader.", 500, least=10)
+    replication_ping_ms: int = setting(
+        "Interval at which a follower acknowledges records again that are not yet committed.", 500, least=10
+    )
     shutdown_timeout_ms: int = setting(
         "Maximum time that a clean stop waits for its last uploads, and then until other nodes have taken over the leadership.",
         10_000,

@@ -47,7 +47,7 @@ SUBJECTS = {
     "connections_max_reauth_",
     "Authorization and the audit log": "authorization super_users allow_everyone_ audit_",
     "Defaults of topics": "num_partitions default_replication_ min_insync_ auto_create_ segment_ index_ message_",
-    "Disks, retention and compaction": "flush_ follower_ disk_ retention_ scrub_ log_cleaner_ checkpoint_",
+    "Disks, retention and compaction": "flush_ journal_ follower_ disk_ retention_ scrub_ log_cleaner_ checkpoint_",
     "Tiered storage": "remote_",
     "Replication and failover": "replica session_ heartbeat_ leader_ partitions_ shutdown_",
     "Metadata quorum": "quorum_ election_ raft_ snapshot_",
