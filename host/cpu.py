@@ -6,7 +6,7 @@ SCHEDSTAT = "/proc/thread-self/schedstat"  # ns on a CPU, ns of waiting for one,
 def read_waited_s() -> float | None:
     """Seconds for which the calling thread was ready to run and had no CPU; None if the kernel does not count them."""
     try:
-        with open(SCHEDSTAT, encoding="ascii") as file:
-            return int(file.read().split()[1]) / 1e9
+        with open(SCHEDSTAT, "rb", buffering=0) as file:
+            return int(file.read(128).split()[1]) / 1e9
     except (OSError, IndexError, ValueError):
         return None

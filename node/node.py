@@ -144,7 +144,7 @@ class Node:
         self._workers = {name: host.make_worker(name) for name in WORKERS}
         self.replicas = self._make_replicas()
         self._write_back = self._make_write_back()
-        self.changes = self._make_changes()
+        self.changes = Changes(self.replicas, host.clock, part_size=config.partitions_handled_at_once_max)
         self.retention = Retention(self.replicas, self.changes)
         self.compactor = self._make_compactor()
         self.scrubber = self._make_scrubber()
@@ -271,10 +271,6 @@ class Node:
         write_back = WriteBack(*parts, journal_bytes=journal_bytes, round_over=replicas.effects.flusher.round_over)
         self.cluster.subscribe(write_back.on_image)
         return write_back
-
-    def _make_changes(self) -> Changes:
-        settings = partition_settings(self.config)
-        return Changes(self.replicas, self.host.clock, part_size=settings.handled_at_once_max, followers_flush=settings.fsync)
 
     def _make_compactor(self) -> Compactor:
         config, host = self.config, self.host

@@ -9,6 +9,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from msgspec import structs
+
 from quorumlog.host.ports import Buffer
 from quorumlog.wire.batches import NO_SEQUENCE, BatchError, BatchHeader, read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -168,7 +170,7 @@ class Appender:
             return Appended(offset, offset, -1, log.start_offset, False, buffers, header.size)
         last = self._write(paired, now, wall_ms, is_paired=True)
         both, size = buffers + last.buffers, header.size + last.size
-        return replace(last, base_offset=offset, buffers=both, size=size, original_offset=last.base_offset)
+        return structs.replace(last, base_offset=offset, buffers=both, size=size, original_offset=last.base_offset)
 
     def append_marker(
         self,

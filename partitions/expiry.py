@@ -1,7 +1,6 @@
 """When time alone gives `Partition.roll_if_old` or `Partition.apply_retention` something to do."""
 
 from .log.retention import kept_until_ms, retained_from
-from .log.rolling import roll_after_ms
 from .partition import Partition
 
 AT_ONCE = float("-inf")
@@ -18,7 +17,7 @@ def next_expiry_ms(partition: Partition) -> float:
     if partition.dedup is not None:
         times.append(partition.dedup.ids.next_expiry_ms)
     if active.size > 0:
-        times.append(active.created_ms + roll_after_ms(active, config, log.directory))
+        times.append(log.rolls_at_ms)
     if partition.has_retention:
         if retained_from(log.segments, config, high_watermark=log.end_offset, wall_ms=0) > first.base_offset:
             return AT_ONCE  # too large

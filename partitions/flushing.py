@@ -1,7 +1,8 @@
 """A partition's part of a flush round: which files to sync, and what changes when they are durable."""
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
+
+from msgspec import Struct
 
 from quorumlog.host.ports import Disk, DiskFile, KVStore, WriteBatch
 from quorumlog.wire.ids import Offset
@@ -15,8 +16,7 @@ from .settings import PartitionSettings
 from .status import Status
 
 
-@dataclass(slots=True, eq=False)
-class Flush:
+class Flush(Struct, eq=False):
     """One flush of one partition, from `Flushes.begin` to `Flushes.end`.
 
     In between, another thread calls `sync_together` and then `checkpoint`. A checkpoint must not precede the sync of its data.
@@ -30,13 +30,13 @@ class Flush:
     keys: Keys
     end_offset: Offset  # of the log when the flush began: all below is durable after `sync_together`
     truncations: int  # recovery ignores a checkpoint beyond a later truncation
-    high_watermark: Callable[[], Offset]
+    replica: ReplicaCore  # whose high watermark the checkpoint reads
     start_offset: Offset  # the log start that is durable after `sync_together`
     unneeded: Unneeded | None  # released from the page cache after the sync
 
     def checkpoint(self, batch: WriteBatch) -> None:
         """Add the checkpoint from which the next recovery starts."""
-        high_watermark = min(self.high_watermark(), self.end_offset)
+        high_watermark = min(self.replica.high_watermark, self.end_offset)
         put_checkpoint(batch, self.keys, Checkpoint(self.end_offset, high_watermark, self.truncations))
 
 
@@ -73,7 +73,7 @@ class Flushes:
             log.keys,
             log.end_offset,
             log.truncations,
-            lambda: replica.high_watermark,
+            replica,
             log.start_offset,
             self._page_cache.take_unneeded(),
         )

@@ -1,9 +1,11 @@
 """The requests to a partition, and its results."""
 
 from collections.abc import Awaitable, Callable, Hashable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from quorumlog.host.ports import Buffer
 from quorumlog.wire.ids import LeaderEpoch, Offset
@@ -26,9 +28,8 @@ class Damage(Value, frozen=True):
     is_certain: bool = True  # False: perhaps these bytes had never been synced
 
 
-@dataclass(slots=True)
-class Progress:
-    """What has changed in a partition since its progress was last taken. Treated as a value."""
+class Progress(Value, frozen=True):
+    """What has changed in a partition since its progress was last taken."""
 
     role_before: Role | None  # None if role and leader epoch are the same
     has_new_state: bool  # the controller has decided something about it
@@ -64,8 +65,7 @@ class CacheMiss(NamedTuple):
         return cls(name, 0, lambda: None, arrival)
 
 
-@dataclass(slots=True)
-class Appended:
+class Appended(Value, frozen=True):
     """The result of an append. The batch is committed when the record at `last_offset` is."""
 
     base_offset: Offset

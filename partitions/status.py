@@ -108,8 +108,9 @@ class Status:
         """Also checks that the log is sound."""
         if self.role is not Role.FOLLOWER:
             raise ClusterError(ErrorCode.not_leader_or_follower, f"{self.tp}: node {self.node_id} is {self.role.value}")
-        self.check_epoch(leader_epoch)
-        self.check_sound()
+        if leader_epoch != self._replica.leader_epoch or self.damage is not None:
+            self.check_epoch(leader_epoch)
+            self.check_sound()
 
     def check_epoch(self, leader_epoch: LeaderEpoch) -> None:
         held = self._replica.leader_epoch

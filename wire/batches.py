@@ -93,7 +93,7 @@ class BatchHeader(NamedTuple):
 
     def placed(self, base_offset: Offset, leader_epoch: LeaderEpoch) -> "BatchHeader":
         """With the two fields that the leader writes."""
-        return BatchHeader(base_offset, self.batch_length, leader_epoch, *self[3:])
+        return tuple.__new__(BatchHeader, (base_offset, self.batch_length, leader_epoch, *self[3:]))
 
     @property
     def compression(self) -> int:
@@ -164,7 +164,7 @@ def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
         if is_old_format(buffer, position):
             raise OldFormat(f"message format v{buffer[position + 16]}; only v2 record batches are taken")
         raise BatchError(f"{len(buffer) - position} bytes, and a batch header has {HEADER_SIZE}")
-    header = BatchHeader(*HEADER.unpack_from(buffer, position))
+    header = tuple.__new__(BatchHeader, HEADER.unpack_from(buffer, position))  # as `_make`, without a call of Python
     if header.magic != MAGIC:
         if header.magic in (0, 1):
             raise OldFormat(f"message format v{header.magic}; only v2 record batches are taken")

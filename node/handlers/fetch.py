@@ -338,8 +338,9 @@ class Fetch:
                 with_entries=self._with_entries,
                 prefetched=self._prefetched,
             )
-        finally:
-            services.replicas.effects.perform(partition)
+        except ClusterError:
+            services.replicas.effects.perform(partition)  # the read may have found damage
+            raise
 
     def _closer_than(self, partition: Partition, item: WantedPartition) -> int | None:
         """The replica from which the client should read instead of the leader."""

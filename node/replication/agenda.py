@@ -22,13 +22,11 @@ REVIEW_MS = 3_600_000  # all partitions are due at this interval: a change witho
 class Changes(Listener):
     """Owned by the node. A notification costs one call, however many agendas there are."""
 
-    def __init__(self, replicas: Replicas, clock: Clock, *, part_size: int, followers_flush: bool = True) -> None:
-        """Without `followers_flush`, nothing says which follower has received records."""
+    def __init__(self, replicas: Replicas, clock: Clock, *, part_size: int) -> None:
         self.clock, self.part_size = clock, part_size
         self.noted = asyncio.Event()
         self.agendas: list[Agenda] = []
         self._replicas = replicas
-        self._received_bytes = None if followers_flush else 0
         self._new: dict[Partition, None] = {}
         replicas.effects.subscribe(self)
 
@@ -45,9 +43,6 @@ class Changes(Listener):
 
     def distribute(self) -> None:
         """Pass on to all agendas what was noted."""
-        if self._received_bytes is not None and self._received_bytes != self._replicas.received_bytes:
-            self._received_bytes = self._replicas.received_bytes
-            self.note_all()
         if self._new:
             changed, self._new = self._new, {}
             retired = [partition for partition in changed if partition.status.is_retired]

@@ -41,7 +41,7 @@ class Listener:
         """The role or the leader epoch is new, or the partition leaves this node."""
 
     def on_follower_flushed(self, partition: Partition) -> None:
-        """A follower here has synced records, or its log start."""
+        """A follower here has synced records or its log start, or has written records with `flush_policy=os`."""
 
     def on_acknowledged(self, partition: Partition, follower: NodeId, flushed_offset: Offset) -> None:
         """A follower of a partition that is led here has synced its log up to this offset."""
@@ -99,7 +99,7 @@ class Effects:
             self._check_isr(partition)
         if progress.high_watermark_moved or progress.start_moved:
             self._move_watermarks(partition)
-        if self.low_watermarks.is_awaited:
+        if self.low_watermarks.callbacks:
             self.low_watermarks.wake(partition.tp)
         if partition.status.damage is not None:
             for listener in self._listeners["on_damaged"]:
@@ -117,6 +117,10 @@ class Effects:
         self.reads.wake(partition.tp)
         self.low_watermarks.wake(partition.tp)
         self._report_role(partition)
+
+    def follower_flushed(self, partition: Partition) -> None:
+        for listener in self._listeners["on_follower_flushed"]:
+            listener.on_follower_flushed(partition)
 
     def follow_again(self, partition: Partition) -> None:
         for listener in self._listeners["follow_again"]:
@@ -174,8 +178,7 @@ class Effects:
         if partition.status.role is Role.LEADER:
             self.flushed.release(partition.tp, partition.replica.flushed_offset)
         else:
-            for listener in self._listeners["on_follower_flushed"]:
-                listener.on_follower_flushed(partition)
+            self.follower_flushed(partition)
         self.perform(partition)
         if not partition.status.is_retired:
             self._snapshots.mark(partition)

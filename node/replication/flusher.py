@@ -58,10 +58,10 @@ class Flusher:
 
     def mark(self, partition: Partition) -> None:
         """The partition has new bytes: sync them in the next round."""
+        if not self._dirty:
+            self._task = self._task or self._tasks.spawn(self._run(), "flush rounds")
+            self._wakeup.set()
         self._dirty[partition] = None
-        if self._task is None:
-            self._task = self._tasks.spawn(self._run(), "flush rounds")
-        self._wakeup.set()
 
     def forget(self, partition: Partition) -> None:
         """The partition is being closed or deleted."""

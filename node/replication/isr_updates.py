@@ -167,6 +167,8 @@ class IsrUpdates:
     def _is_settled(self, partition: Partition) -> bool:
         """Whether the members of the set have the whole log, and the other replicas are fenced."""
         replica, is_live = partition.replica, self._cluster.image.is_live
+        if len(replica.isr) == len(replica.replicas) and replica.is_at_rest():
+            return True
         complete, isr = replica.replicas_with(replica.log_end_offset), replica.isr
         return all(node in complete if node in isr else not is_live(node) for node in replica.replicas)
 

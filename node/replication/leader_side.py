@@ -64,8 +64,7 @@ class LeaderSide(Listener):
             return
         kept = [unpinned(batch) for batch in appended]
         for sender in senders:
-            sender.keep(partition, kept)
-            sender.queue_records(partition)
+            sender.queue_batches(partition, kept)
 
     def on_watermarks(self, partition: Partition) -> None:
         for sender in self._senders.of(partition):

@@ -109,8 +109,9 @@ class ReplicaReceiver:
         self._wakeup.set()
 
     def acknowledge(self, partition: Partition) -> None:
+        if not self._acknowledgments:
+            self._wakeup.set()
         self._acknowledgments[partition] = None
-        self._wakeup.set()
 
     async def close(self) -> None:
         await cancelled(self._task)
@@ -197,15 +198,15 @@ class ReplicaReceiver:
             await stream.close()  # ends the receiver, too
 
     def _ping_when_due(self) -> None:
-        """Send a message if none has been sent for `ping_s`. It acknowledges again what is not known to be committed."""
+        """If no message has been sent for `ping_s`, acknowledge again what is not known to be committed."""
         if self._ping_timer is not None:
             self._ping_timer.cancel()
         loop = asyncio.get_running_loop()
         due_in_s = self._sent_at + self._ping_s - loop.time()
         if due_in_s <= 0:
             self._uncommitted = {one: None for one in self._uncommitted if one.high_watermark < one.flushed_offset}
-            self._acknowledgments.update(self._uncommitted)
-            self._wakeup.set()
+            for partition in self._uncommitted:
+                self.acknowledge(partition)
             due_in_s = self._ping_s
         self._ping_timer = loop.call_later(due_in_s, self._ping_when_due)
 
@@ -261,14 +262,16 @@ class ReplicaReceiver:
     # --- messages of the leader
 
     def _on_message(self, data: bytes) -> None:
-        sections = decode_leader_message(data)
+        sections, wall_ms = decode_leader_message(data), self._clock.wall_ms()
         for at, (section, records) in enumerate(sections):
-            partition, event_ids = self._partitions.get(section.handle), None
-            if partition is not None and partition.dedup is not None:
+            if (partition := self._partitions.get(section.handle)) is None:
+                continue
+            event_ids = None
+            if records and partition.dedup is not None:
                 event_ids = fetched_ids_at_once(records, partition.settings.decompressed_bytes_max)
                 if event_ids is None:
                     raise _Interrupted(sections[at:])
-            self._take(section, records, event_ids)
+            self._take(partition, section, records, event_ids, wall_ms)
         if self._summary.is_due:
             self._summary.log()
             self._summary = Summary(logger)
@@ -279,20 +282,40 @@ class ReplicaReceiver:
             partition, event_ids = self._partitions.get(section.handle), None
             if partition is not None and partition.dedup is not None:
                 event_ids = await self._run_in_thread(partial(fetched_ids, records, partition.settings.decompressed_bytes_max))
-            self._take(section, records, event_ids)
+            if (partition := self._partitions.get(section.handle)) is not None:
+                self._take(partition, section, records, event_ids, self._clock.wall_ms())
 
-    def _take(self, section: Section, records: memoryview, event_ids: FetchedIds | None) -> None:
-        """Ignore the section if its handle or its leader epoch has ended."""
-        partition = self._partitions.get(section.handle)
-        if partition is not None and section.leader_epoch == partition.replica.leader_epoch:
-            try:
-                self._on_section(partition, section, records, event_ids)
-            except ClusterError as error:
-                logger.warning("%s: cannot take what node %d sent: %s", partition.tp, self.leader, error)
-                self._replicas.effects.perform(partition)
-                self._begin_later(partition)
+    def _take(
+        self, partition: Partition, section: Section, records: memoryview, event_ids: FetchedIds | None, wall_ms: int
+    ) -> None:
+        """Ignore the section if its leader epoch has ended."""
+        if (leader_epoch := section.leader_epoch) != partition.replica.leader_epoch:
+            return
+        try:
+            if not records and section.HasField("refusal"):
+                self._on_refusal(partition, section)
+                return
+            partition.follower.apply(
+                leader_epoch,
+                records,
+                high_watermark=section.high_watermark,
+                log_start_offset=section.log_start_offset,
+                wall_ms=wall_ms,
+                event_ids=event_ids,
+            )
+        except ClusterError as error:
+            logger.warning("%s: cannot take what node %d sent: %s", partition.tp, self.leader, error)
+            self._replicas.effects.perform(partition)
+            self._begin_later(partition)
+            return
+        self._refusals.pop(partition, None)
+        self._replicas.effects.perform(partition)
+        if records:
+            self._brake(partition, len(records))
+            if not partition.settings.fsync:  # no flush round follows
+                self._replicas.effects.follower_flushed(partition)
 
-    def _on_section(self, partition: Partition, section: Section, records: memoryview, event_ids: FetchedIds | None) -> None:
+    def _on_refusal(self, partition: Partition, section: Section) -> None:
         match section.WhichOneof("refusal"):
             case "diverging":
                 partition.follower.on_diverging(
@@ -320,23 +343,6 @@ class ReplicaReceiver:
                 kind = (f"node {self.leader} refused", f"({why})")
                 self._summary.add([kind], "%s: node %d refused: %s", partition.tp, self.leader, why)
                 self._begin_later(partition)
-            case _:
-                self._apply(partition, section, records, event_ids)
-                self._brake(partition, len(records))
-
-    def _apply(self, partition: Partition, section: Section, records: memoryview, event_ids: FetchedIds | None) -> None:
-        partition.follower.apply(
-            section.leader_epoch,
-            records,
-            high_watermark=section.high_watermark,
-            log_start_offset=section.log_start_offset,
-            wall_ms=self._clock.wall_ms(),
-            event_ids=event_ids,
-        )
-        self._refusals.pop(partition, None)
-        self._replicas.effects.perform(partition)
-        if records and not partition.settings.fsync:  # no flush round follows
-            self.acknowledge(partition)
 
     # --- throttle and disk space
 
@@ -348,11 +354,11 @@ class ReplicaReceiver:
 
     def _brake(self, partition: Partition, size: int) -> None:
         """Count the received bytes. If there are more than the throttle allows, let the leader pause for as long as necessary."""
-        if not size:
-            return
         self._replicas.received_bytes += size
         if not self._has_room_for(partition, size):
             self._pause(partition, NO_ROOM_S)
+        if partition.node_id in partition.replica.isr:
+            return
         now = self._clock.now()
         bucket = self._throttle.bucket_for(partition, self._replicas.node_id, now)
         if bucket is not None:

@@ -39,7 +39,7 @@ HANDLES_MAX = 100_000
 UUID_BYTES = 16
 # How long a new high watermark or log start waits for records, to be sent with them.
 AWAITED_WATERMARKS_S = 0.02  # if the follower needs it: see `queue_watermarks`
-QUIET_WATERMARKS_S = 0.05  # otherwise: a message of its own costs nearly as much as one with a record
+QUIET_WATERMARKS_S = 0.25  # otherwise: a message of its own costs nearly as much as one with a record
 LITTLE_BYTES = 64 << 10  # this much is sent at once
 LITTLE_WAITS_S = 0.01  # at most, for an acknowledgment: the follower may be slow, or have lost the partition
 FRESH_BYTES_MAX = 16 << 20  # of one follower's stream: batches that are sent soon need not be read from the disk
@@ -171,12 +171,15 @@ class ReplicaSender:
         partition, flushed = following.partition, acknowledgment.flushed_offset
         if flushed >= following.next_offset:
             self._unacknowledged.pop(following, None)
+        committed = partition.replica.high_watermark
         partition.leader.on_acknowledged(self.follower, acknowledgment.leader_epoch, flushed, now)
         for listener in self._replicas.effects.of_acknowledgments:  # usually none
             listener.on_acknowledged(partition, self.follower, flushed)
         if acknowledgment.log_start_offset != following.log_start_offset:
             following.log_start_offset = acknowledgment.log_start_offset
             partition.replica.on_log_start(self.follower, acknowledgment.leader_epoch, acknowledgment.log_start_offset)
+        elif partition.replica.high_watermark == committed:
+            return
         self._replicas.effects.perform(partition)
 
     def _on_pause(self, handle: int, *, is_paused: bool) -> None:
@@ -187,7 +190,7 @@ class ReplicaSender:
             if is_paused:
                 self._due_records.pop(following, None)
             else:
-                self.queue_records(following.partition)
+                self._queue_records(following)
 
     def _on_begin(self, begin: Begin) -> None:
         try:
@@ -273,14 +276,14 @@ class ReplicaSender:
 
     # --- changes of the partitions
 
-    def keep(self, partition: Partition, appended: Sequence[Appended]) -> None:
-        """Keep these batches in memory until they are sent."""
+    def queue_batches(self, partition: Partition, appended: Sequence[Appended]) -> None:
+        """Keep these batches in memory until they are sent, and schedule that."""
         following = self._by_partition[partition]
         for batch in appended:
             following.fresh.add(batch, following.next_offset)
+        self._queue_records(following)
 
-    def queue_records(self, partition: Partition) -> None:
-        following = self._by_partition[partition]
+    def _queue_records(self, following: Following) -> None:
         if following.is_held or following.is_paused:
             return
         self._due_records[following] = None
@@ -294,12 +297,13 @@ class ReplicaSender:
         so small that a successor of this leader could not raise the high watermark by itself.
         """
         following = self._by_partition[partition]
-        sent, present = following.watermarks_sent, _watermarks(partition)
+        sent, present = following.watermarks_sent, (partition.replica.high_watermark, partition.log.start_offset)
         if sent != present:
-            self._due_watermarks[following] = None
             has_new_start, replica = sent[1] != present[1], partition.replica
             is_awaited = self._has_readers or has_new_start or len(replica.isr) <= replica.min_insync_replicas
-            self._wakeup.set_within(AWAITED_WATERMARKS_S if is_awaited else QUIET_WATERMARKS_S)
+            if is_awaited or not self._due_watermarks:
+                self._wakeup.set_within(AWAITED_WATERMARKS_S if is_awaited else QUIET_WATERMARKS_S)
+            self._due_watermarks[following] = None
 
     # --- sending
 
@@ -337,6 +341,8 @@ class ReplicaSender:
         return FRESH_BYTES_MAX - self._fresh_room.left < LITTLE_BYTES
 
     def _bucket_for(self, following: Following) -> TokenBucket | None:
+        if self.follower in following.partition.replica.isr:
+            return None
         return self._throttle.bucket_for(following.partition, self.follower, self._clock.now())
 
     def _hold(self, following: Following, bucket: TokenBucket) -> None:
@@ -355,7 +361,7 @@ class ReplicaSender:
 
     def _resume(self, following: Following) -> None:
         following.is_held = False
-        self.queue_records(following.partition)
+        self._queue_records(following)
 
     def _next_message(self) -> list[Buffer]:
         message = LeaderMessage()
@@ -373,6 +379,7 @@ class ReplicaSender:
                 self._add_section(message, following, 0)
             self._wakeup.clear_deadline()
         if records:
+            self._records_sent_at = self._loop.time()
             self._senders.sent_bytes[self.follower] += self._message_bytes - room
         return encode_leader_message(message, records)
 
@@ -402,7 +409,6 @@ class ReplicaSender:
             self._add_section(message, following, size)
             following.next_offset = next_offset
             self._unacknowledged[following] = None
-            self._records_sent_at = self._loop.time()
         if following.next_offset >= partition.log.end_offset:
             self._due_records.pop(following, None)
         return size
@@ -420,7 +426,10 @@ class ReplicaSender:
 
     def _add_section(self, message: LeaderMessage, following: Following, size: int) -> None:
         partition = following.partition
-        following.watermarks_sent = high_watermark, log_start_offset = _watermarks(partition)
+        following.watermarks_sent = high_watermark, log_start_offset = (
+            partition.replica.high_watermark,
+            partition.log.start_offset,
+        )
         self._due_watermarks.pop(following, None)
         message.sections.add(
             handle=following.handle,
@@ -454,7 +463,3 @@ def _next_batches(following: Following, max_bytes: int) -> Batches:
     if read.size:
         following.prefetched = Prefetched()
     return Batches(read.buffers, read.size, read.next_offset, read.miss)
-
-
-def _watermarks(partition: Partition) -> tuple[int, int]:
-    return partition.replica.high_watermark, partition.log.start_offset

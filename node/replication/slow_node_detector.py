@@ -110,9 +110,8 @@ class Delays:
 
     def _slowdown(self, rounds: int) -> float:
         """The factor by which waits for a CPU have slowed this node down in the last rounds. It is 1 if there were none."""
-        waits = list(self._waits)[-rounds:]
-        took_s, waited_s = sum(took for took, _ in waits), sum(waited for _, waited in waits)
-        return took_s / max(took_s - waited_s, took_s / SLOWDOWN_MAX)
+        took_s, waited_s = (sum(times, 0.0) for times in zip(*list(self._waits)[-rounds:], strict=True))
+        return float(took_s / max(took_s - waited_s, took_s / SLOWDOWN_MAX))
 
     def _busy_nodes(self) -> set[NodeId]:
         """This node is busy if a follower is: it writes at least as much."""

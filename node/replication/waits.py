@@ -49,24 +49,20 @@ class ReadWaits:
     """
 
     def __init__(self) -> None:
-        self._callbacks: defaultdict[TopicPartition, dict[Callable[[], None], None]] = defaultdict(dict)
-
-    @property
-    def is_awaited(self) -> bool:
-        return bool(self._callbacks)
+        self.callbacks: defaultdict[TopicPartition, dict[Callable[[], None], None]] = defaultdict(dict)
 
     def add(self, tps: Iterable[TopicPartition], callback: Callable[[], None]) -> None:
         for tp in tps:
-            self._callbacks[tp][callback] = None
+            self.callbacks[tp][callback] = None
 
     def remove(self, tps: Iterable[TopicPartition], callback: Callable[[], None]) -> None:
         for tp in tps:
-            callbacks = self._callbacks.get(tp)
+            callbacks = self.callbacks.get(tp)
             if callbacks is not None:
                 callbacks.pop(callback, None)
                 if not callbacks:
-                    del self._callbacks[tp]
+                    del self.callbacks[tp]
 
     def wake(self, tp: TopicPartition) -> None:
-        for callback in self._callbacks.get(tp, ()):
+        for callback in self.callbacks.get(tp, ()):
             callback()

@@ -53,7 +53,7 @@ class EntryIndex:
     # --- learning and forgetting
 
     def learn(self, stored: StoredBatch, batch: WriteBatch) -> None:
-        if not is_entry(stored.header):
+        if not stored.header.attributes & CONTROL or not is_entry(stored.header):
             return
         offset = stored.header.base_offset
         floor = floor_in(stored.read()) if stored.size <= FLOOR_BYTES_MAX else None

@@ -125,8 +125,11 @@ class Derived:
 
     @property
     def is_worth_saving(self) -> bool:
-        """Whether the next start would spend more on the batches after the last snapshot than a new snapshot costs."""
-        return self._bytes_since_snapshot > len(self.producers) * SNAPSHOT_WORTH_BYTES
+        """Whether the next start would spend more on the batches after the last snapshot than a new snapshot costs.
+
+        It reads from an entry of the index in any case.
+        """
+        return self._bytes_since_snapshot > self.index.interval_bytes + len(self.producers) * SNAPSHOT_WORTH_BYTES
 
     def save_full_blocks(self, synced_offset: Offset) -> None:
         """The log is durable below this offset: move index entries to the store, if there are many."""

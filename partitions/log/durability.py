@@ -40,6 +40,8 @@ class Durability:
     def end_flush(self, start_offset: Offset) -> None:
         """`start_offset` is the log start that the flush has made durable, or an earlier one."""
         assert self.flushing_to is not None, "no flush is running"
-        self.end_offset = max(self.end_offset, self.flushing_to)
-        self.start_offset = max(self.start_offset, start_offset)
+        if self.flushing_to > self.end_offset:
+            self.end_offset = self.flushing_to
+        if start_offset > self.start_offset:
+            self.start_offset = start_offset
         self.flushing_to = None

@@ -28,6 +28,7 @@ from .part import Cut, StoredBatch
 
 BLOCK_ENTRIES = 128
 TAIL_ENTRIES_MAX = 2048  # kept in memory at most, of those the store has
+_NO_BATCH = (-1, -1, -1, NO_TIMESTAMP)
 _BASE = struct.Struct(">q")
 _ENTRY_BYTES = 16
 
@@ -93,6 +94,7 @@ class OffsetIndex:
         self._cached: tuple[bytes, _Block] | None = None
         self.interval_bytes = 0
         self._bytes_since_entry = 0
+        self._last = _NO_BATCH  # segment base, offset, position, earlier max timestamp
 
     def set_interval(self, interval_bytes: int) -> None:
         self.interval_bytes = interval_bytes
@@ -103,6 +105,7 @@ class OffsetIndex:
         return len(self._offsets) - self._stored_count
 
     def learn(self, stored: StoredBatch, batch: WriteBatch) -> None:
+        self._last = stored.segment.base_offset, stored.header.base_offset, stored.position, stored.timestamp_before
         if not stored.position:
             self._bytes_since_entry = 0
         elif self._bytes_since_entry >= self.interval_bytes:
@@ -127,6 +130,10 @@ class OffsetIndex:
             return entry
         block = self._stored_block(segment_base, offset)
         return block.floor(offset) if block is not None else IndexEntry(segment_base, 0, NO_TIMESTAMP)
+
+    def last_batch(self, segment_base: int, offset: Offset) -> IndexEntry | None:
+        """The last batch of the log, if it begins there. A consumer that keeps up then reads no earlier one."""
+        return IndexEntry(*self._last[1:]) if self._last[:2] == (segment_base, offset) else None
 
     def floor_in_memory(self, segment_base: int, offset: Offset) -> IndexEntry | None:
         """As `floor`, but None if that needs the store."""
@@ -173,7 +180,7 @@ class OffsetIndex:
         for column in (self._bases, self._offsets, self._positions, self._timestamps):
             del column[end:]
         self._stored_count = min(self._stored_count, end)
-        self._cached = None
+        self._cached, self._last = None, _NO_BATCH
         straddling = self._store.floor(self._keys.index(offset - 1), self._keys.index(0)) if offset > 0 else None
         if straddling is not None:
             batch.put(straddling[0], _Block.decode(straddling[1]).below(offset).encode())
@@ -197,7 +204,7 @@ class OffsetIndex:
         """Replace the entries of a range of offsets. All earlier entries are durable, and are dropped from memory."""
         self.drain(batch, below=base_offset, all_entries=True)
         self._delete_front(bisect_left(self._offsets, end_offset))
-        self._cached = None
+        self._cached, self._last = None, _NO_BATCH
         batch.delete_range(self._keys.index(base_offset), self._keys.index(end_offset))
         for first_offset, block in blocks:
             batch.put(self._keys.index(first_offset), block)

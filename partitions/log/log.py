@@ -106,6 +106,7 @@ class Log:
     def apply_config(self, config: TopicConfig) -> None:
         self.config, self.segment_bytes = config, segment_bytes_max(config)
         self.derived.apply_config(config)
+        self._set_segments(self.segments)
 
     @property
     def size(self) -> int:
@@ -159,8 +160,8 @@ class Log:
 
     def roll_if_old(self, wall_ms: int) -> None:
         """Begin a new segment if the active one is older than `segment.ms`."""
-        self.wall_ms, active = wall_ms, self.active
-        if active.size > 0 and wall_ms - active.created_ms >= roll_after_ms(active, self.config, self.directory):
+        self.wall_ms = wall_ms
+        if wall_ms >= self.rolls_at_ms and self.active.size > 0:
             self.roll(wall_ms)
 
     def roll(self, wall_ms: int) -> None:
@@ -366,7 +367,7 @@ class Log:
 
     def end_flush(self, start_offset: Offset) -> None:
         """The flush is complete, and the disk has this log start. Saves the derived data that is due."""
-        self.durable.end_flush(min(start_offset, self.start_offset))
+        self.durable.end_flush(start_offset if start_offset < self.start_offset else self.start_offset)
         if self.derived.is_snapshot_due:
             self.save_derived()
         else:
@@ -403,6 +404,7 @@ class Log:
     def _set_segments(self, segments: list[Segment]) -> None:
         self.segments = segments
         self.active = segments[-1]
+        self.rolls_at_ms = self.active.created_ms + roll_after_ms(self.active, self.config, self.directory)
         self._bases = [segment.base_offset for segment in segments]
 
     def _new_segment(self, base_offset: Offset, wall_ms: int) -> Segment:
@@ -455,7 +457,8 @@ class Log:
             if event_ids:
                 stored.event_ids = event_ids.get(at)
             self.derived.on_append(stored)
-            newest = max(newest, header.newest_timestamp)
+            if (timestamp := header.newest_timestamp) > newest:
+                newest = timestamp
         self._write([data[start:end]], end - start, run[-1].header.next_offset, newest)
 
     def _write(self, buffers: Sequence[Buffer], size: int, next_offset: Offset, max_timestamp: int) -> None:
@@ -496,7 +499,7 @@ class Log:
         if segment is not self.active and not segment.is_pinned:
             self._files.on_read(segment)
         base = segment.base_offset
-        if (entry := self.index.floor_in_memory(base, offset)) is None:
+        if (entry := self.index.last_batch(base, offset) or self.index.floor_in_memory(base, offset)) is None:
             if prefetched and (place := prefetched.missing_keys(self.store, self.keys.index(base), self.keys.index(offset))):
                 return place
             entry = self.index.floor(base, offset)

@@ -1,8 +1,9 @@
 """The protocol of data that is derived from the batches of a log. `derived.py` has the list of these parts."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import NamedTuple, Protocol
+
+from msgspec import Struct
 
 from quorumlog.host.ports import Buffer, WriteBatch
 from quorumlog.wire.batches import BatchHeader
@@ -11,8 +12,7 @@ from quorumlog.wire.ids import Offset
 from .segment import Segment
 
 
-@dataclass(slots=True)
-class StoredBatch:
+class StoredBatch(Struct):
     """A batch that is about to be appended, or that is read again."""
 
     header: BatchHeader

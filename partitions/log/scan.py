@@ -2,7 +2,6 @@
 
 import struct
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from crc32c import crc32c
@@ -10,6 +9,7 @@ from crc32c import crc32c
 from quorumlog.host.ports import Disk, StorageError
 from quorumlog.wire.batches import CRC_START, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC, BatchError, BatchHeader, Buffer, read_header
 from quorumlog.wire.ids import LeaderEpoch, Offset
+from quorumlog.wire.values import Value
 
 from ..results import CacheMiss
 from .epochs import UNDEFINED_EPOCH, LeaderEpochs
@@ -34,8 +34,7 @@ class DamagedBatch(Exception):
         self.reason = str(self)
 
 
-@dataclass(slots=True)
-class Found:
+class Found(Value, frozen=True):
     """A batch and where it starts in its segment."""
 
     position: int

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from copy import copy
 from typing import Protocol
 
-from quorumlog.host.ports import Buffer, DiskFile, StorageError
+from quorumlog.host.ports import Buffer, DiskFile
 from quorumlog.wire.batches import NO_TIMESTAMP
 from quorumlog.wire.ids import Offset
 
@@ -47,14 +47,13 @@ class Segment:
     """Owned by its log, which opens, fills and closes it. The file is opened when it is first used."""
 
     __slots__ = (
-        "_disk", "_file", "_is_torn", "base_offset", "created_ms", "has_gaps", "is_pinned", "max_timestamp", "next_offset",
+        "_disk", "_file", "base_offset", "created_ms", "has_gaps", "is_pinned", "max_timestamp", "next_offset",
         "path", "size", "written_ms",
     )  # fmt: skip
 
     def __init__(self, disk: Opener, directory: str, base_offset: Offset, *, created_ms: int, has_gaps: bool = False) -> None:
         self._disk = disk
         self._file: DiskFile | None = None
-        self._is_torn = False
         self.path = f"{directory}/{file_name(base_offset)}"
         self.base_offset = base_offset
         self.next_offset = base_offset
@@ -89,14 +88,8 @@ class Segment:
         return SegmentRecord(self.size, self.next_offset, self.max_timestamp, self.created_ms)
 
     def append(self, buffers: Sequence[Buffer], *, size: int, next_offset: Offset, max_timestamp: int) -> None:
-        """Append batches of `size` bytes in all. After a StorageError all appends fail, because a part may have been written."""
-        if self._is_torn:
-            raise StorageError(f"{self.path}: an append failed before")
-        try:
-            self.file.append(buffers)
-        except StorageError:
-            self._is_torn = True
-            raise
+        """Append batches of `size` bytes in all. After a StorageError, a part may have been written."""
+        (self._file or self.open()).append(buffers)
         self.size += size
         self.next_offset = next_offset
         if max_timestamp > self.max_timestamp:

@@ -16,13 +16,16 @@ then for each transaction that has ended, but whose marker was not committed yet
 
 import struct
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from itertools import starmap
+
+from msgspec.structs import astuple
 
 from quorumlog.host.ports import NEVER
-from quorumlog.wire.batches import NO_SEQUENCE, NO_TIMESTAMP, SEQUENCE_LIMIT, BatchHeader
+from quorumlog.wire.batches import LOG_APPEND_TIME, NO_SEQUENCE, NO_TIMESTAMP, SEQUENCE_LIMIT, TRANSACTIONAL, BatchHeader
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, ProducerEpoch
 from quorumlog.wire.records.markers import Marker
+from quorumlog.wire.values import Value
 
 from .aborted import AbortedTransaction
 from .open_transactions import Decided, OpenTransactions
@@ -38,7 +41,7 @@ _BATCH = struct.Struct(">iiqq")
 _DECIDED = struct.Struct(">qq")
 
 
-class ProducerBatch(NamedTuple):
+class ProducerBatch(Value, frozen=True, gc=False):
     """A batch that was appended."""
 
     first_sequence: int
@@ -162,10 +165,11 @@ class ProducerStates:
         """The batch is in the log."""
         state = self._touched(header, wall_ms)
         if header.base_sequence != NO_SEQUENCE:  # what coordinators write for a producer has none
-            append_time = header.max_timestamp if header.is_log_append_time else NO_TIMESTAMP
+            append_time = header.max_timestamp if header.attributes & LOG_APPEND_TIME else NO_TIMESTAMP
             batch = ProducerBatch(header.base_sequence, header.last_sequence, header.base_offset, append_time)
-            state.batches = [*state.batches[1 - BATCHES_REMEMBERED :], batch]
-        if header.is_transactional and header.producer_id not in self.transactions:
+            state.batches.append(batch)
+            del state.batches[:-BATCHES_REMEMBERED]
+        if header.attributes & TRANSACTIONAL and header.producer_id not in self.transactions:
             self.transactions.begin(header.producer_id, header.base_offset)
         self._make_room()
 
@@ -228,7 +232,7 @@ class ProducerStates:
             first_offset = -1 if opened is None else opened
             count, coordinator_epoch = len(state.batches), state.coordinator_epoch
             parts.append(_PRODUCER.pack(producer_id, state.epoch, state.last_seen_ms, count, coordinator_epoch, first_offset))
-            parts.extend(_BATCH.pack(*batch) for batch in state.batches)
+            parts += starmap(_BATCH.pack, map(astuple, state.batches))
         parts.extend(_DECIDED.pack(*one) for one in self.transactions.decided)
         return b"".join(parts)
 
@@ -244,7 +248,7 @@ class ProducerStates:
             coordinator_epoch, first_offset = rest or (NO_EPOCH, -1)
             position += layout.size
             end = position + batch_count * _BATCH.size
-            batches = [ProducerBatch._make(fields) for fields in _BATCH.iter_unpack(snapshot[position:end])]
+            batches = [ProducerBatch(*fields) for fields in _BATCH.iter_unpack(snapshot[position:end])]
             self._producers[producer_id] = ProducerState(epoch, last_seen_ms, batches, coordinator_epoch)
             if first_offset >= 0:
                 opened[producer_id] = first_offset

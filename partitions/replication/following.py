@@ -50,13 +50,11 @@ class Follower:
         """
         self._status.check_follows(leader_epoch)
         self._status.on_matched()  # the leader sends records only after it has matched this log
-        view = memoryview(data)
-        if view.nbytes:
-            self._append(view, high_watermark, wall_ms, event_ids)
+        if data:
+            self._append(memoryview(data), high_watermark, wall_ms, event_ids)
         self._replica.on_leader_high_watermark(high_watermark)
-        new_start = min(log_start_offset, self._replica.high_watermark)
-        if new_start > self._log.start_offset:
-            self._log.raise_start(new_start)
+        if log_start_offset > self._log.start_offset < self._replica.high_watermark:
+            self._log.raise_start(min(log_start_offset, self._replica.high_watermark))
 
     def on_diverging(self, leader_epoch: LeaderEpoch, diverging: Diverging) -> None:
         """Truncate the log where it diverges from the leader's, or take a step towards that; then send the new position.

@@ -62,6 +62,7 @@ class ReplicaCore:
         self.flushed_offset = flushed_offset
         self.high_watermark = high_watermark
         self.configured_min_insync_replicas = min_insync_replicas
+        self._count_needed()
         self._waits_for_sync = waits_for_sync
         self._lag_time_max_s = lag_time_max_s
         self._proposal_timeout_s = proposal_timeout_s
@@ -70,11 +71,6 @@ class ReplicaCore:
         self._proposed: set[int] = set()  # members of any in-sync set that may still be decided on
         self._proposal_count = 0
         self._proposed_at = -inf
-
-    @property
-    def min_insync_replicas(self) -> int:
-        """The configured number, or all replicas if there are fewer. Replicas that a move is adding do not count."""
-        return min(self.configured_min_insync_replicas, max(1, self._settled_count))
 
     @property
     def knows_committed(self) -> bool:
@@ -143,6 +139,7 @@ class ReplicaCore:
 
     def set_min_insync_replicas(self, count: int) -> None:
         self.configured_min_insync_replicas = count
+        self._count_needed()
         self._advance()
 
     # --- the log
@@ -173,8 +170,8 @@ class ReplicaCore:
 
     def on_leader_high_watermark(self, high_watermark: Offset) -> None:
         """What the leader says is committed, as far as this log reaches."""
-        known = min(high_watermark, self.log_end_offset)
-        self.high_watermark = max(self.high_watermark, known)
+        if high_watermark > self.high_watermark:
+            self.high_watermark = min(high_watermark, self.log_end_offset)
 
     # --- followers, to their leader
 
@@ -259,7 +256,7 @@ class ReplicaCore:
         """
         if not self.is_leader or (self._proposal_count and now - self._proposed_at < self._proposal_timeout_s):
             return None
-        if self._is_at_rest():
+        if self.is_at_rest():
             return None
         wanted = {self.node_id}
         for node, follower in self._followers.items():
@@ -267,6 +264,14 @@ class ReplicaCore:
                 wanted.add(node)
         result = tuple(sorted(wanted))
         return result if result != self.isr else None
+
+    def is_at_rest(self) -> bool:
+        """Whether no follower can leave or join, as in most of thousands of partitions, also while a node is down."""
+        for node, follower in self._followers.items():
+            may_change = follower.flushed_offset < self.log_end_offset if node in self.isr else follower.is_fetching
+            if may_change:
+                return False
+        return True
 
     def close_followers(self, now: float) -> list[NodeId]:
         """Those that keep up outside the in-sync set, but stay behind the high watermark.
@@ -311,8 +316,13 @@ class ReplicaCore:
     def _set_isr(self, replicas: tuple[NodeId, ...], isr: tuple[NodeId, ...], adding: tuple[NodeId, ...] = ()) -> None:
         self.replicas = replicas
         self._settled_count = len(replicas) - len(adding)
+        self._count_needed()
         self.isr = tuple(sorted(isr))
         self._forget_proposals()  # they name an older partition epoch: the controller will refuse them
+
+    def _count_needed(self) -> None:
+        """The configured number, or all replicas if there are fewer. Replicas that a move is adding do not count."""
+        self.min_insync_replicas: int = min(self.configured_min_insync_replicas, max(1, self._settled_count))
 
     def _forget_proposals(self) -> None:
         self._proposed.clear()
@@ -327,14 +337,6 @@ class ReplicaCore:
             follower.caught_up_at = now if is_complete else max(follower.caught_up_at, follower.mark_at)
             follower.mark_offset, follower.mark_at = self.log_end_offset, now
         self._advance()
-
-    def _is_at_rest(self) -> bool:
-        """Whether no follower can leave or join, as in most of thousands of partitions, also while a node is down."""
-        for node, follower in self._followers.items():
-            may_change = follower.flushed_offset < self.log_end_offset if node in self.isr else follower.is_fetching
-            if may_change:
-                return False
-        return True
 
     def _is_lagging(self, follower: _Follower, now: float) -> bool:
         is_late = follower.is_paused or now - follower.caught_up_at > self._lag_time_max_s

@@ -9,16 +9,16 @@
 Most numbers in a record take one byte or two. Those are read in place, for a call would cost more than all else.
 """
 
-from typing import NamedTuple
-
 from quorumlog.wire.batches import BatchError, BatchHeader, Buffer
 from quorumlog.wire.encoding import unsigned_varint
 from quorumlog.wire.records.record import varint
+from quorumlog.wire.values import Value
 
 READ_WHOLE = 32
 READ_FIRST = 8
 TAIL_BYTES, TAIL_RECORDS = 2048, 3  # the last record is searched in so many bytes, or what so many records take on average
 TAIL_TRIES = 20
+COPIED_BYTES_MAX = 4096  # bytes are indexed faster than a view
 RECORDS_MAX = 500_000  # read in one batch: half a second, in which nobody else is served
 UINT32_MAX = 2**32 - 1
 NULL = 1  # the length -1, as it is written
@@ -26,7 +26,7 @@ EVENT_ID = b"event-id"
 HEADERS_MAX = 500_000  # read in one batch: they take two bytes each, and compressed nearly none
 
 
-class Contents(NamedTuple):
+class Contents(Value, frozen=True):
     """Of the records that were read. Timestamps count from the batch's base timestamp."""
 
     oldest: int
@@ -46,7 +46,7 @@ def contents_of(data: Buffer, record_count: int, *, read_all: bool) -> Contents:
             return _joined(first, last)
     if record_count > RECORDS_MAX:
         raise BatchError(f"{record_count} records in a batch, of which all must be read; at most {RECORDS_MAX} are")
-    contents = _read(data, 0, 0, record_count)
+    contents = _read(bytes(data) if len(data) <= COPIED_BYTES_MAX else data, 0, 0, record_count)
     if contents.end != len(data):
         raise BatchError(f"{len(data) - contents.end} bytes follow the {record_count} records")
     return contents

@@ -5,8 +5,9 @@ acks=all waits for the high watermark, acks=1 for this node's own flush. acks=0 
 
 import asyncio
 from collections.abc import Awaitable
-from dataclasses import dataclass
 from uuid import UUID
+
+from msgspec import Struct
 
 from quorumlog.partitions.checks.topic_rules import RecordsRefused
 from quorumlog.partitions.producers.unacknowledged import Successor
@@ -26,8 +27,7 @@ ALL, LEADER, NONE = -1, 1, 0
 TIMEOUT_MAX_S = 3600.0
 
 
-@dataclass(slots=True)
-class Outcome:
+class Outcome(Struct):
     """One partition of the request: its result and what that waits for, or the error. It keeps no bytes of the request."""
 
     tp: TopicPartition

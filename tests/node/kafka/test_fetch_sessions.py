@@ -170,7 +170,7 @@ def test_partitions_come_and_go() -> None:
     assert stage.sessions.partition_count == 1
     answer = stage.send({}, forget=(1,))
     assert (answer.session_id, answer.topics, len(stage.sessions)) == (0, (), 0)
-    assert stage.reads._callbacks == {}, "nobody is called for it any more"
+    assert stage.reads.callbacks == {}, "nobody is called for it any more"
 
 
 def test_errors_of_sessions() -> None:

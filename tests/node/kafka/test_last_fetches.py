@@ -136,7 +136,7 @@ def test_a_new_record_costs_one_read_whatever_the_number_of_partitions():
             assert [one["partition_index"] for _, one in found if one["records"]] == [7]
             assert (len(found), read.call_count) == (260, 1)
             scene.node.clients.on_left(scene.client)
-            assert not scene.node.replicas.reads.is_awaited
+            assert not scene.node.replicas.reads.callbacks
 
     run(script())
 

@@ -1,6 +1,6 @@
 """What is kept in memory for a follower."""
 
-from dataclasses import replace
+from msgspec.structs import replace
 
 from quorumlog.node.replication.fresh_batches import FreshBatches, Room, unpinned
 from quorumlog.partitions.results import Appended

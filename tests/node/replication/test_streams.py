@@ -21,14 +21,14 @@ from quorumlog.node.replication.cold_reads import ColdReads
 from quorumlog.node.replication.disk_space import DiskSpace
 from quorumlog.node.replication.follower_side import FollowerSide
 from quorumlog.node.replication.leader_side import LeaderSide
-from quorumlog.node.replication.messages import SERVICE
+from quorumlog.node.replication.messages import SERVICE, encode_leader_message
 from quorumlog.node.replication.replicas import Replicas
 from quorumlog.node.replication.sender import AWAITED_WATERMARKS_S, LITTLE_BYTES, QUIET_WATERMARKS_S
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.dedup.event_ids import hashed
 from quorumlog.partitions.partition import Partition, PartitionSettings
 from quorumlog.partitions.results import Damage
-from quorumlog.proto.replication_pb2 import FollowerMessage, LeaderMessage
+from quorumlog.proto.replication_pb2 import FollowerMessage, LeaderMessage, Section
 from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.compression import Compression
@@ -510,6 +510,8 @@ def test_nonsense_of_a_leader_changes_nothing(nonsense: str) -> None:
         async def babble(stream: PeerStream) -> None:
             asked.append(await stream.receive())
             await stream.send([NONSENSE[nonsense]])
+            refusal = Section(handle=0, leader_epoch=stage.follower.partition.leader_epoch, error_code=6)
+            await stream.send(encode_leader_message(LeaderMessage(sections=[refusal]), []))  # its answer shows that both are read
             while True:
                 asked.append(await stream.receive())
 
@@ -517,7 +519,7 @@ def test_nonsense_of_a_leader_changes_nothing(nonsense: str) -> None:
         assert leaders_peers is not None
         leaders_peers.serve_stream(SERVICE, babble)
         stage.show(image_of(), FOLLOWER)
-        await stage.until(lambda: len(asked) >= 3)
+        await stage.until(lambda: len(asked) >= 2)
         held = stage.follower.partition
         assert (held.log_start_offset, held.log_end_offset, held.high_watermark, held.damage) == (0, 0, 0, None)
         leaders_peers.serve_stream(SERVICE, stage.leader.leader_side.serve)

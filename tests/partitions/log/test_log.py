@@ -1,6 +1,5 @@
 """A log on one node: append, read, flush, crash, recover, against a list of batches."""
 
-import random
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -14,11 +13,9 @@ from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.partitions.flushing import Flush, sync_together
 from quorumlog.partitions.log.failed_sync import copy_unsynced
 from quorumlog.partitions.log.open_files import OPEN_SEGMENTS_MAX
-from quorumlog.partitions.log.segment import Segment
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.batches import HEADER_SIZE, read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from tests.fakes.disk import SimDisk
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import SETTINGS, Host, batch_of, joined, send, stored
 
@@ -333,14 +330,13 @@ def check(partition: Partition, twin: Twin) -> None:
 
 def test_nothing_is_appended_behind_an_append_that_failed() -> None:
     """A part of it may be there: what came behind would not be found where it is looked for."""
-    disk = SimDisk(random.Random(1))
-    disk.make_directory("d")
-    segment = Segment(disk, "d", 0, created_ms=0)
-    disk.fail_next("append")
+    host = Host()
+    partition = host.leader()
+    host.disk.fail_next("append")
     for _ in range(2):
         with pytest.raises(StorageError, match="append"):
-            segment.append([b"x" * 100], size=100, next_offset=1, max_timestamp=0)
-    assert segment.size == 0
+            send(partition, [b"x" * 100])
+    assert partition.size == 0
 
 
 @pytest.mark.parametrize("then", ["append", "roll", "save", "close"])

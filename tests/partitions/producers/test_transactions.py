@@ -13,7 +13,7 @@ from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.log.rebuild import rebuild
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.partitions.producers.aborted import AbortedIndex
-from quorumlog.partitions.producers.states import ProducerStates
+from quorumlog.partitions.producers.states import ProducerBatch, ProducerStates
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.records.markers import Marker, build_marker, read_marker
@@ -273,7 +273,12 @@ def test_a_snapshot_of_before_transactions_can_be_read() -> None:
     producers.restore(old + (40).to_bytes(8, "big") + (-1).to_bytes(8, "big", signed=True))
     state = producers.get(7)
     assert state is not None
-    assert (state.epoch, state.last_seen_ms, state.coordinator_epoch, state.batches) == (3, 100, -1, [(0, 2, 40, -1)])
+    assert (state.epoch, state.last_seen_ms, state.coordinator_epoch, state.batches) == (
+        3,
+        100,
+        -1,
+        [ProducerBatch(0, 2, 40, -1)],
+    )
     again = ProducerStates(expiration_ms=1000, producers_max=2)
     again.restore(producers.encode())
     assert again.get(7) == state

@@ -74,12 +74,9 @@ REPLICATION: tuple[Mutant, ...] = (
         "it followed by its election.",
         edits=(
             edit(
-                f"{FETCHER}._apply",
-                "96e8cdf7c285",
-                (
-                    "self._replicas.effects.perform(partition)",
-                    "self._replicas.effects.perform(partition)\n    self.acknowledge(partition)",
-                ),
+                f"{FETCHER}._take",
+                "3b4be3c26e4b",
+                ("if not partition.settings.fsync:", "if True:"),
             ),
             edit(
                 f"{FETCHER}._next_message",
@@ -124,7 +121,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{CORE}.isr_wanted",
-                "8a918209b9ea",
+                "620a5bebb285",
                 ("        return None\n    wanted", "        return None\n    self._forget_proposals()\n    wanted"),
             ),
         ),
@@ -151,8 +148,8 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{CORE}.on_leader_high_watermark",
-                "3e949afe69fa",
-                ("known = min(high_watermark, self.log_end_offset)", "known = high_watermark"),
+                "e94ef7e9fe27",
+                ("min(high_watermark, self.log_end_offset)", "high_watermark"),
             ),
         ),
         seeds=40,
@@ -295,7 +292,7 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.flushing:Flushes.begin",
-                "af23b651212d",
+                "51220b2755fb",
                 (" or log.start_offset > log.durable.start_offset else None", " else None"),
             ),
         ),

@@ -47,7 +47,7 @@ SICKNESS: tuple[Mutant, ...] = (
         name="blames-an-overloaded-machine",
         breaks="A leader that waits for a CPU gives the other nodes more time.",
         needs="All nodes wait for a CPU, in uneven bursts.",
-        edits=(edit(f"{DELAYS}:Delays._slowdown", "e95aca578c25", ("took_s - waited_s", "took_s")),),
+        edits=(edit(f"{DELAYS}:Delays._slowdown", "b75ac20ce7a5", ("took_s - waited_s", "took_s")),),
         seeds=20,
         judge="sick",
     ),

@@ -13,7 +13,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="skips-the-fsync",
         breaks="What is said to be flushed is on the disk.",
         needs="Any record, if the disk is asked; for clients, power cuts of all, or of one that leads afterwards.",
-        edits=(edit(f"{FLUSH}:sync_together", "2bd58e4ded7b", ("for file in flush.files]", "for file in flush.files[:0]]")),),
+        edits=(edit(f"{FLUSH}:sync_together", "f8ac364a501c", ("in flush.files}", "in flush.files[:0]}")),),
         seeds=40,
     ),
     Mutant(
@@ -23,7 +23,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{FLUSH}:sync_together",
-                "2bd58e4ded7b",
+                "f8ac364a501c",
                 ("for directory in flush.directories)", "for directory in flush.directories[:0])"),
             ),
         ),
@@ -36,7 +36,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.open_files:OpenFiles.take_unsynced",
-                "67dc96f79785",
+                "b198bd18bcb7",
                 ("in self._unsynced]", "in list(self._unsynced)[-1:]]"),
             ),
         ),
@@ -284,7 +284,7 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.log:Log._append_run",
-                "b17a6ed88324",
+                "d9a83dcf974a",
                 ("active.size + at - start", "at - start + bool(active.size)"),
             ),
         ),
@@ -408,7 +408,7 @@ STORAGE: tuple[Mutant, ...] = (
         needs="A leader that falls out of favour with several batches of one producer that nobody has, is cut, and leads "
         "again before the producer has sent them all to the leader between. Leaders that move often, producers with "
         "requests under way.",
-        edits=(edit("quorumlog.partitions.log.log:Log.truncate", "5054b8b469d1", ("self._restore_producers()", "pass")),),
+        edits=(edit("quorumlog.partitions.log.log:Log.truncate", "12dec376198a", ("self._restore_producers()", "pass")),),
         seeds=140,
     ),
     Mutant(
