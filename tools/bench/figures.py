@@ -60,6 +60,10 @@ class Measured:
     round: int
     figure: Figure
 
+    @property
+    def key(self) -> "Key":
+        return self.workload, self.figure.case, self.figure.what, self.figure.unit
+
 
 Key = tuple[str, str, str, Unit]  # workload, case, what, unit
 
@@ -77,17 +81,13 @@ class Figures:
 
     def lines(self) -> list[Key]:
         """Every line of the table once, in order of first appearance."""
-        return list(dict.fromkeys((m.workload, m.figure.case, m.figure.what, m.figure.unit) for m in self.measured))
+        return list(dict.fromkeys(m.key for m in self.measured))
 
     def contestants(self) -> list[str]:
         return list(dict.fromkeys(m.contestant for m in self.measured))
 
     def values(self, key: Key, contestant: str) -> list[float]:
-        return [
-            m.figure.value
-            for m in self.measured
-            if m.contestant == contestant and (m.workload, m.figure.case, m.figure.what, m.figure.unit) == key
-        ]
+        return [m.figure.value for m in self.measured if m.contestant == contestant and m.key == key]
 
     def median(self, key: Key, contestant: str) -> float | None:
         values = self.values(key, contestant)
@@ -96,10 +96,14 @@ class Figures:
     def is_behind(self, key: Key, contestant: str) -> bool:
         """Whether the contestant did not keep up with the rate that the key's case offers."""
         workload, case, _, _ = key
-        if not self.values(key, contestant) or case == GAVE_UP.case:
-            return bool(self.values((workload, GAVE_UP.case, GAVE_UP.what, TURNS), contestant))
+        gave_up, measured = (self._rounds(one, contestant) for one in ((workload, GAVE_UP.case, GAVE_UP.what, TURNS), key))
+        if gave_up and (case == GAVE_UP.case or len(gave_up - measured) >= len(measured)):  # the median round has no value
+            return True
         waits = [self.median((workload, case, f"{what}, p50", MS), contestant) or 0.0 for what in ("acknowledged", DELIVERED)]
         return max(waits) > BEHIND_MS or self.median((workload, case, SUSTAINED, RECORDS_S), contestant) == 0
+
+    def _rounds(self, key: Key, contestant: str) -> set[int]:
+        return {m.round for m in self.measured if (m.contestant, m.key) == (contestant, key)}
 
     def ratio(self, key: Key, peer: str) -> float | None:
         """Our median divided by the peer's. None if one is not positive, or if one system did not keep up."""

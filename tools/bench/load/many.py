@@ -41,7 +41,8 @@ def produce_small_batches(gate: Gate, bootstrap: str, load: SmallBatches) -> Sen
             producer.poll(0)
         if records == before:
             time.sleep(0.0005)
-    left = sum(producer.flush(FLUSH_TIMEOUT_S) for producer in producers)
+    deadline = time.monotonic() + FLUSH_TIMEOUT_S  # for all together, so that they give up before the crew does
+    left = sum(producer.flush(max(0, deadline - time.monotonic())) for producer in producers)
     if left or failed:
         raise (RuntimeError if failed else BehindError)(
             f"{left} records were not acknowledged, {len(failed)} refused: {failed[:1]}"
