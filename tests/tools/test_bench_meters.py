@@ -1,14 +1,17 @@
 """Meters read processes as the kernel shows them, children included; the page cache is emptied of what was written."""
 
+import os
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from tools.bench import caches
-from tools.bench.meters import Meter, resident_mib
+from tools.bench.meters import Meter, compiled_since, compiler_cpu_s, resident_mib
 
 PARENT = "import subprocess, sys; subprocess.run([sys.executable, '-c', sys.argv[1]])"
 CHILD = """
@@ -58,3 +61,16 @@ def test_dropping_the_cache_keeps_the_bytes(tmp_path: Path) -> None:
     path.write_bytes(b"x" * 100_000)
     caches.drop([tmp_path])
     assert path.read_bytes() == b"x" * 100_000
+
+
+def test_only_threads_with_the_name_of_a_compiler_count_as_compiling() -> None:
+    def work(name: str) -> float:
+        Path("/proc/thread-self/comm").write_text(name)
+        before, began = compiler_cpu_s([os.getpid()]), time.thread_time()
+        while time.thread_time() - began < 0.05:
+            pass
+        return compiled_since(before, [os.getpid()])
+
+    with ThreadPoolExecutor(1) as pool:
+        collecting, compiling = pool.map(work, ["GC Thread#0", "C2 CompilerThread0"])
+    assert collecting == 0 < compiling

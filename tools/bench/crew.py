@@ -61,6 +61,9 @@ class Crew:
             process.kill()
             process.join()
 
+    def pids(self) -> list[int]:
+        return [process.pid for process in self._processes if process.pid]
+
     def go(self) -> None:
         for line in self._lines:
             line.send("go")

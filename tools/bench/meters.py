@@ -3,7 +3,8 @@
 import contextlib
 import os
 import re
-from collections.abc import Sequence
+import time
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -14,6 +15,7 @@ PROC = Path("/proc")
 DEVICES = Path("/sys/dev/block")
 MIB_KIB = 1024
 SECTOR_BYTES = 512
+COMPILERS = ("C1 Compiler", "C2 Compiler")  # how the names of these threads begin in HotSpot
 
 
 class Meter:
@@ -41,10 +43,27 @@ def cpu_s(pids: Sequence[int]) -> float:
     """User and system time so far, of children that have ended too."""
     total = 0.0
     for process in _with_children(pids):
-        with contextlib.suppress(psutil.NoSuchProcess):
+        with contextlib.suppress(psutil.NoSuchProcess, OSError):
             times = process.cpu_times()
-            total += times.user + times.system + times.children_user + times.children_system
+            total += time.clock_gettime(_cpu_clock(process.pid)) + times.children_user + times.children_system
     return total
+
+
+def compiler_cpu_s(pids: Sequence[int]) -> dict[int, float]:
+    """The CPU time so far of each thread with which a JVM compiles. A JVM ends some of them when it has little to compile."""
+    found = {}
+    for process in _with_children(pids):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            for thread in process.threads():
+                with contextlib.suppress(OSError):
+                    if (PROC / f"{process.pid}/task/{thread.id}/comm").read_text().startswith(COMPILERS):
+                        found[thread.id] = thread.user_time + thread.system_time
+    return found
+
+
+def compiled_since(before: Mapping[int, float], pids: Sequence[int]) -> float:
+    """CPU seconds. `before` is a result of `compiler_cpu_s`."""
+    return sum(seconds - before.get(thread, 0.0) for thread, seconds in compiler_cpu_s(pids).items())
 
 
 def resident_mib(pids: Sequence[int]) -> float:
@@ -68,6 +87,11 @@ def reset_peak(pid: int) -> None:
     """Let the kernel begin anew with the highest resident memory of a process (proc(5), clear_refs)."""
     with contextlib.suppress(OSError):
         (PROC / str(pid) / "clear_refs").write_text("5")
+
+
+def _cpu_clock(pid: int) -> int:
+    """What clock_getcpuclockid(3) returns on Linux. /proc counts ticks of 10 ms, which are too coarse for an idle node."""
+    return ~pid << 3 | 2
 
 
 def _with_children(pids: Sequence[int]) -> list[psutil.Process]:

@@ -13,8 +13,6 @@ from tests.cluster.raw import ALL, RawConnection, batch, eventually
 from tools.bench.crew import BehindError, WorkersGate
 from tools.bench.load.phase import LATE_MAX_S, Phase
 
-OVERTIME_S = 0.5  # a producer that is late stops this long after the end of a phase
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Batches:
@@ -61,8 +59,10 @@ class _Sender:
     def follow(self, phase: Phase, indexes: range) -> list[float]:
         waits: list[float] = []
         for index in indexes:
-            if waits and time.monotonic() > phase.end + OVERTIME_S:
+            if phase.is_warm_up and time.monotonic() > phase.end:
                 break
+            if time.monotonic() > phase.end + LATE_MAX_S / 2:
+                raise BehindError(f"batches are still unsent {LATE_MAX_S / 2:g} s after the last one was due")
             due = phase.wait_for(index)
             self._send(self._rng.sample(self._partitions, self._load.per_request))
             waits += [time.monotonic() - due] * self._load.per_request
@@ -71,7 +71,10 @@ class _Sender:
     def _send(self, partitions: list[int]) -> None:
         data = [{"index": index, "records": self._batch(base_sequence=self._sequences[index])} for index in partitions]
         topics = [{"name": self._topic, "partition_data": data}]
-        response = self._node.ask("produce", 9, acks=ALL, timeout_ms=30_000, topic_data=topics)
+        try:
+            response = self._node.ask("produce", 9, acks=ALL, timeout_ms=30_000, topic_data=topics)
+        except TimeoutError:
+            raise BehindError(f"a request has no response after {LATE_MAX_S:g} s") from None
         for one in response.responses[0].partition_responses:
             if one.error_code != ErrorCode.none:
                 kind = BehindError if one.error_code == ErrorCode.request_timed_out else RuntimeError

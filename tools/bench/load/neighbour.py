@@ -1,4 +1,4 @@
-"""Another program on the brokers' file system. It writes at a fixed rate and never syncs, as a log or a download does."""
+"""Another program on the brokers' file system. It writes at a fixed rate, as a download or a backup does."""
 
 import os
 import tempfile
@@ -7,14 +7,18 @@ from pathlib import Path
 
 from tools.bench.crew import WorkersGate
 
-MB_PER_S = 20
+MB_PER_S = 100  # about what a link of 1 Gbit/s carries
 
 
-def write_beside(gate: WorkersGate, directory: Path) -> None:
-    megabyte = os.urandom(10**6)
-    with tempfile.NamedTemporaryFile(prefix="neighbour-", dir=directory) as file:
+def write_beside(gate: WorkersGate, directory: Path, syncs: bool) -> float:
+    """Returns the MB a second that it reached. If it `syncs`, it does so after the bytes of each second."""
+    megabyte, count = os.urandom(10**6), 0
+    with tempfile.NamedTemporaryFile(prefix="neighbour-", dir=directory, buffering=0) as file:
         gate()
-        due = time.monotonic()
-        while not gate.told_to_end(max(0, due - time.monotonic())):
+        began = time.monotonic()
+        while not gate.told_to_end(max(0, began + count / MB_PER_S - time.monotonic())):
             file.write(megabyte)
-            due += 1 / MB_PER_S
+            count += 1
+            if syncs and count % MB_PER_S == 0:
+                os.fdatasync(file.fileno())
+        return count / (time.monotonic() - began)

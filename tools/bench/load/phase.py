@@ -13,6 +13,7 @@ class Phase:
     begin: float
     seconds: float
     rate: float
+    is_warm_up: bool = False  # a client that is late may then omit the rest
 
     @property
     def end(self) -> float:

@@ -14,8 +14,8 @@ class Scale:
     rounds: int = 3
     seconds: float = 6.0  # of a phase
     warm_up_s: float = 8.0  # at least
-    jvm_warm_up_s: float = 60.0  # the same for a JVM, before a low, fixed rate
-    steady_s: float = 20.0  # of a phase at such a rate
+    jvm_warm_up_s: float = 30.0  # of new brokers in a JVM, at a multiple of a low, fixed rate
+    steady_s: float = 30.0  # of a phase at such a rate: it includes work that a broker does only twice a minute
     ordinary_rate: int = 50  # records a second
     ordinary_topics: int = 30  # of ten partitions
     faults: int = 3  # of each kind

@@ -25,39 +25,38 @@ DEVICE_WRITES = "device writes per batch"
 
 def measure_small(contestant: Contestant, bench: Bench) -> list[Figure]:
     """The CPU time for a batch of 1 KiB: 600 a second over 99 partitions, 20 in a request."""
-    return _costs(contestant, bench, SMALL_CASE, SMALL, SMALL_RATE)
+    return _costs(contestant, bench, SMALL_CASE, SMALL, SMALL_RATE, bench.scale.steady_s)
 
 
 def measure_lone(contestant: Contestant, bench: Bench) -> list[Figure]:
     """The CPU time for a lone record, beside the least that three Python processes with uvloop need."""
-    figures = _costs(contestant, bench, LONE_CASE, LONE, LONE_RATE)
+    figures = _costs(contestant, bench, LONE_CASE, LONE, LONE_RATE, bench.scale.steady_s / 2)
     net_us = next(figure.value for figure in figures if figure.what == NET)
-    floor_us = 1e6 * floor.cpu_s_per_record(bench.site, size=LONE.value_bytes, rate=LONE_RATE, seconds=bench.scale.steady_s / 2)
+    floor_us = 1e6 * floor.cpu_s_per_record(bench.site, size=LONE.value_bytes, rate=LONE_RATE, seconds=bench.scale.seconds)
     return [*figures, Figure(LONE_CASE, TO_FLOOR, TIMES, net_us / floor_us), Figure("the floor", "CPU time", CPU_US, floor_us)]
 
 
 def measure_writes(contestant: Contestant, bench: Bench) -> list[Figure]:
     """The device's writes for a batch of 16 KiB: 150 a second over 99 partitions. Those of other programs count too."""
     with _producers(contestant, bench, FULL) as load:
-        load.offer(FULL_RATE, bench.scale.steady_s)  # so that as many delayed writes enter the measurement as leave it
+        load.offer(FULL_RATE, bench.scale.seconds, is_warm_up=True)
         os.sync()
         before = device_writes(bench.site.directory)
         outcome = load.offer(FULL_RATE, bench.scale.steady_s)
-        os.sync()
+        os.sync()  # writes that a broker leaves to a later checkpoint, or to the kernel, count too
         after = device_writes(bench.site.directory)
     writes, size = ((new - old) / len(outcome.waits) for old, new in zip(before, after, strict=True))
     figures = [Figure(FULL_CASE, DEVICE_WRITES, WRITES, writes), Figure(FULL_CASE, "written per batch", BYTES, size)]
     return figures + outcome.latencies(FULL_CASE, "acknowledged")
 
 
-def _costs(contestant: Contestant, bench: Bench, case: str, batches: Batches, rate: float) -> list[Figure]:
+def _costs(contestant: Contestant, bench: Bench, case: str, batches: Batches, rate: float, seconds: float) -> list[Figure]:
     scale = bench.scale
     with _producers(contestant, bench, batches) as load:
-        figures = load.warm_up(rate, scale.jvm_warm_up_s if contestant.is_jvm else scale.warm_up_s)
-        busy = load.offer(rate, scale.steady_s)
-        load.offer(0, scale.seconds)  # delayed work for these batches is not idling
-        idle = load.offer(0, scale.seconds)
-    for what, cpu_s in {PER_BATCH: busy.cpu_s, NET: busy.cpu_s - idle.cores * busy.seconds}.items():
+        figures = load.warm_up(case, rate, scale, has_jvm=contestant.is_jvm)
+        busy = load.offer(rate, seconds)
+        idle_cores = load.idle_cores(scale.seconds)
+    for what, cpu_s in {PER_BATCH: busy.cpu_s, NET: busy.cpu_s - idle_cores * busy.seconds}.items():
         figures.append(Figure(case, what, CPU_US, 1e6 * cpu_s / len(busy.waits)))
     return figures + busy.latencies(case, "acknowledged")
 
