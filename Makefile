@@ -66,7 +66,7 @@ proto: $(INSTALLED) ## generate proto/*_pb2.py and .pyi from proto/*.proto, and 
 bench: $(INSTALLED) ## measure and print; PEER=kafka or PEER=nats beside that system, ARGS="--only throughput,latency"
 	$(BIN)/python -m tools.bench $(ARGS)
 
-figures: $(INSTALLED) ## measure beside Kafka for up to 25 minutes, and replace all published figures; ARGS=--quick is a smoke run
+figures: $(INSTALLED) ## measure beside Kafka for about 70 minutes, and publish; ARGS="--only ordinary" is a part, ARGS=--quick a smoke run
 	$(BIN)/python -m tools.bench figures $(ARGS)
 
 picture: $(INSTALLED) ## make the README's pictures: the demo's output, and the console (needs Chromium)

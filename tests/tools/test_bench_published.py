@@ -13,7 +13,7 @@ from tools.bench import plot, table, targets
 from tools.bench.__main__ import main
 from tools.bench.contestants import Contestant, Site
 from tools.bench.cores import Cores
-from tools.bench.figures import MS, OURS, RECORDS_S, TIMES, Figure, Figures, S
+from tools.bench.figures import GAVE_UP, MS, OURS, RECORDS_S, TIMES, Figure, Figures, S
 from tools.bench.published import costs, pages, plan, rows
 from tools.bench.published.data import Data, MissingFigureError
 from tools.bench.run import WORKLOADS, Run
@@ -29,7 +29,7 @@ def data_of(row, unit, ours, theirs) -> Data:
     figures = Figures()
     for name, values in ((OURS, ours), (KAFKA, theirs)):
         figures.add(workload, name, 1, [Figure(case, what, unit, value) for value in values])
-    return Data(PUBLISHED.conditions, figures)
+    return Data(PUBLISHED.runs, figures)
 
 
 @pytest.mark.parametrize("name", [pages.PAGE, pages.README, pages.MODULE])
@@ -48,7 +48,7 @@ def test_the_plot_agrees_with_the_data() -> None:
 
 
 def test_each_row_has_a_step_and_each_step_a_workload() -> None:
-    assert {row[0] for row in rows.ROWS} <= {step.workload for step in plan.STEPS} <= set(WORKLOADS)
+    assert {row[0] for row in rows.ROWS} <= set(plan.WORKLOADS) <= set(WORKLOADS)
 
 
 def test_the_readme_has_medians_and_names_a_row_in_which_kafka_is_ahead() -> None:
@@ -80,7 +80,7 @@ def test_a_saturated_system_gives_no_ratio(ours, theirs, ratio, is_kafka_ahead) 
 
 def test_generated_order_lines_are_not_called_real() -> None:
     data = data_of(("throughput", "order lines by key", "rate"), RECORDS_S, [1], [1])
-    assert "generated order lines" in rows.table(replace(data, conditions={"order lines": "made up"}))
+    assert "generated order lines" in rows.table(replace(data, runs=[{"workloads": ["throughput"], "order lines": "made up"}]))
 
 
 def test_costs_are_derived_from_the_figures() -> None:
@@ -94,10 +94,10 @@ def test_costs_are_derived_from_the_figures() -> None:
         ("start", "0.6 GB in 1,024 partitions, after a clean stop", "resident memory", 130),
     ]:
         figures.add(workload, OURS, 1, [Figure(case, what, MS, value)])
-    found = costs.costs_of(Data({"scale": {"partitions": 1024}}, figures))
+    found = costs.costs_of(Data([{"workloads": ["start"], "scale": {"partitions": 1024}}], figures))
     assert found == {"WRITE_MS": 20, "BATCH_MS": 0.5, "READ_MS": 2, "NODE_MIB": 100, "REPLICA_KIB": 10}
     with pytest.raises(MissingFigureError, match="--only throughput"):
-        costs.costs_of(Data({}, Figures()))
+        costs.costs_of(Data([], Figures()))
 
 
 def test_the_time_limit_leaves_out_later_rounds_and_a_failure_ends_nothing() -> None:
@@ -139,6 +139,55 @@ def test_steps_that_share_a_cluster_start_one_for_each_system_and_round() -> Non
     assert events == 2 * [f"{what} {name}" for name in (OURS, KAFKA) for what in ("start", "measure", "measure", "stop")]
 
 
+def test_the_step_after_a_failure_gets_a_new_cluster_also_if_the_old_one_cannot_be_stopped() -> None:
+    numbers = iter(range(1, 9))
+
+    @contextmanager
+    def fresh():
+        yield (number := next(numbers))
+        if number == 1:
+            raise OSError("a node has crashed")
+
+    def measure(name, contestant, bench):
+        with contestant.fresh() as number:
+            yield Figure("case", "cluster", TIMES, number)
+        if name == "b":
+            raise KeyError("broken")
+
+    steps = [plan.Step(name, {OURS: plan.Turn(partial(measure, name))}, rounds=1, shares_cluster=True) for name in "abcd"]
+    run = Run(Site(Cores((0,), (0,)), Path()), FULL, [replace(CONTESTANTS[0], fresh=fresh)], None, lambda _: None)
+    plan.follow(run, steps, 60, save=lambda: None)
+    assert [one.figure.value for one in run.figures.measured] == [1, 1, 2, 2]
+    assert [failure.split(": ")[2] for failure in run.failures] == ["KeyError", "OSError"]
+
+
+def test_each_run_keeps_its_own_date_commit_and_failures(tmp_path) -> None:
+    data = Data([], Figures())
+    for day, (name, failures) in enumerate([("basic", ["kit, round 1"]), ("ordinary", ["lone, round 2"]), ("lone", [])], 1):
+        figures, workloads = Figures(), plan.SELECTIONS[name]
+        for workload in workloads:
+            figures.add(workload, OURS, 1, [Figure("case", "day", TIMES, day)])
+        contestants = {OURS: {"version": f"1.0 abc{day}"}, KAFKA: {"version": "4"}}
+        own = {"workloads": workloads, "date": f"day {day}", "failures": failures, "contestants": contestants}
+        data.with_run(PUBLISHED.runs[0] | own, figures).save(tmp_path / "data.json")
+        data = Data.load(tmp_path / "data.json")
+    assert [data.median(workload, "case", "day") for workload in ("kit", "writes", "lone")] == [1, 2, 3]
+    assert [run["failures"] for run in data.runs] == [["kit, round 1"], [], []]
+    ordinary, lone, basic = (line for line in rows.machine(data).splitlines() if "measured on" in line)
+    assert ordinary.endswith("`writes`, measured on day 2 at commit `abc2`:")
+    assert lone == "`lone`, measured on day 3 at commit `abc3`:"
+    assert basic == "The part `basic`, measured on day 1 at commit `abc1`:"
+
+
+@pytest.mark.parametrize("values", [[], [2]])
+def test_a_peer_that_gave_up_in_most_rounds_has_a_row_that_says_so(values) -> None:
+    data = data_of(rows.LATENCY, MS, [1, 1, 1], values)
+    for round_ in (2, 3):
+        data.figures.add("latency", KAFKA, round_, [GAVE_UP])
+    assert "| none: Kafka does not keep up |" in rows.table(data)
+    assert "| 1 ms | does not keep up |" in rows.headlines(data)
+
+
 @pytest.mark.parametrize(
     ("rates", "elapsed_s", "is_over"),
     [
@@ -171,14 +220,14 @@ def test_a_smoke_run_saves_and_renders_outside_the_pages(monkeypatch, tmp_path) 
 
         return plan.Step(workload, dict.fromkeys((OURS, KAFKA), plan.Turn(measure)))
 
-    monkeypatch.setattr(plan, "STEPS", [replay(step.workload) for step in plan.STEPS])
+    monkeypatch.setattr(plan, "PARTS", {part: [replay(step.workload) for step in steps] for part, steps in plan.PARTS.items()})
     monkeypatch.setattr("tools.bench.report.KEPT", tmp_path)
     monkeypatch.setattr("tools.bench.contestants.networks.offered", lambda: False)
     monkeypatch.setattr("tools.bench.contestants.kafka.java_version", lambda: "Java")
     monkeypatch.setattr("tests.clients.cache.java", str)
     monkeypatch.setattr("tests.clients.cache.classpath", str)
     monkeypatch.delenv("QUORUMLOG_REAL_EVENTS", raising=False)
-    for more in ([], ["--only", "latency"]):
+    for more in ([], ["--only", "ordinary"], ["--only", "latency"]):
         done = CliRunner().invoke(main, ["figures", "--quick", *more])
         assert done.exit_code == 0, done.output
         assert "the real order lines are left out" in done.output

@@ -96,8 +96,8 @@ class Run:
                     if contestant.name.startswith(OURS) or workload not in ONLY_OURS:
                         self.turn(workload, contestant, round_, WORKLOADS[workload], self.scale)
 
-    def turn(self, workload: str, contestant: Contestant, round_: int, measure: Workload, scale: Scale) -> None:
-        """Measure one contestant once. A failure is reported, and does not end the run."""
+    def turn(self, workload: str, contestant: Contestant, round_: int, measure: Workload, scale: Scale) -> bool:
+        """Measure one contestant once, and return whether it finished. A failure is reported, and does not end the run."""
         self.say(f"{workload}, round {round_}: {contestant.name}")
         bench = Bench(self.site, scale, self.lines, self.say)
         try:
@@ -110,7 +110,11 @@ class Run:
         except Exception as error:
             self.failures.append(f"{workload}, round {round_}: {contestant.name}: {type(error).__name__}: {error}")
             self.say("".join(traceback.format_exception(error)))
-        os.sync()  # what one contestant left to the kernel to write is not the next one's burden
+        else:
+            return True
+        finally:
+            os.sync()  # what one contestant left to the kernel to write is not the next one's burden
+        return False
 
 
 def new_run(site: Site, scale: Scale, contestants: Sequence[Contestant]) -> Run:

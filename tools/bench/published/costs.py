@@ -19,7 +19,7 @@ def costs_of(data: Data) -> dict[str, float]:
         "BATCH_MS": round((small - large) / SMALL_BATCHES_PER_MB, 2),
         "READ_MS": round(data.median("consuming", "4 consumers and a producer", f"{PER_MB} read"), 1),
         "NODE_MIB": round(data.median("throughput", "1 KiB, four producers", "brokers' peak memory") / NODES),
-        "REPLICA_KIB": round((filled_mib - empty_mib) * 1024 / (NODES * data.conditions["scale"]["partitions"])),
+        "REPLICA_KIB": round((filled_mib - empty_mib) * 1024 / (NODES * data.conditions("start")["scale"]["partitions"])),
     }
 
 

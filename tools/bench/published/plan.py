@@ -12,7 +12,21 @@ from tools.bench.contestants import Contestant
 from tools.bench.figures import OURS
 from tools.bench.run import Run
 from tools.bench.targets import KAFKA
-from tools.bench.workloads import QUICK, Workload, consuming, encryption, failover, idle, kit, latency, many, start, throughput
+from tools.bench.workloads import (
+    QUICK,
+    Workload,
+    batches,
+    consuming,
+    encryption,
+    failover,
+    idle,
+    kit,
+    latency,
+    many,
+    ordinary,
+    start,
+    throughput,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,9 +51,25 @@ def _on_warm_cluster(workload: str, measure: Workload, **sizes: float) -> Step:
     return Step(workload, {OURS: Turn(measure, sizes), KAFKA: Turn(measure, sizes | JVM)}, shares_cluster=True)
 
 
+def _on_ordinary_cluster(workload: str, measure: Workload, systems: Sequence[str] = (OURS, KAFKA)) -> Step:
+    return Step(workload, dict.fromkeys(systems, Turn(measure)), shares_cluster=True)
+
+
+# Kafka does not sync, so it omits the steps about the cost of syncs.
+ORDINARY = (
+    _on_ordinary_cluster("ordinary", ordinary.measure),
+    _on_ordinary_cluster("idling", ordinary.measure_idling),
+    _on_ordinary_cluster("neighbour", ordinary.measure_neighbour, [OURS]),
+    _on_ordinary_cluster("sustained", ordinary.measure_sustained),
+    _on_ordinary_cluster("ordinary-java", ordinary.measure_java),
+    # These need new clusters. The 300 partitions would cost CPU time, and so would their deletion, which Kafka delays.
+    Step("batches", dict.fromkeys((OURS, KAFKA), Turn(batches.measure_small))),
+    Step("writes", {OURS: Turn(batches.measure_writes)}),
+    Step("lone", {OURS: Turn(batches.measure_lone)}),
+)
 JVM = {"warm_up_s": 60.0}  # it compiles for so long
 # Kafka needs a minute for each fault and two minutes for the restarts with data, so it runs less of these.
-STEPS = (
+BASIC = (
     _on_warm_cluster("throughput", throughput.measure),
     _on_warm_cluster("consuming", partial(consuming.measure, from_disk=False)),
     _on_warm_cluster("latency", latency.measure, seconds=4.0),
@@ -60,6 +90,14 @@ STEPS = (
     Step("idle", {OURS: Turn(idle.measure, {"warm_up_s": 2.0, "seconds": 4.0})}),
     Step("kit", {OURS: Turn(kit.measure)}),
     Step("start", {OURS: Turn(start.measure), KAFKA: Turn(start.measure_empty)}),
+)
+PARTS = {"ordinary": ORDINARY, "basic": BASIC}  # each is a run of its own
+WORKLOADS = [step.workload for steps in PARTS.values() for step in steps]
+# What `--only` accepts. The first part has the name of its first workload, which therefore needs a second name.
+SELECTIONS = (
+    {workload: [workload] for workload in WORKLOADS}
+    | {part: [step.workload for step in steps] for part, steps in PARTS.items()}
+    | {"ordinary-librdkafka": ["ordinary"]}
 )
 
 
@@ -85,14 +123,21 @@ def follow(
 
 
 def _take_turns(run: Run, group: Sequence[Step], contestant: Contestant, round_: int, save: Callable[[], None]) -> None:
-    with ExitStack() as running:
-        if group[0].shares_cluster:
-            contestant = _with_one_cluster(contestant, running)
-        for step in group:
-            if turn := step.turns.get(contestant.name):
+    """After a turn that did not finish, the next one gets a new cluster: the old one may be broken or have a backlog."""
+    waiting = [(step.workload, step.turns[contestant.name]) for step in group if contestant.name in step.turns]
+    while waiting:
+        with ExitStack() as running:
+            current = _with_one_cluster(contestant, running) if group[0].shares_cluster else contestant
+            is_finished = True
+            while waiting and is_finished:
+                workload, turn = waiting.pop(0)
                 scale = run.scale if run.scale == QUICK else replace(run.scale, **turn.sizes)
-                run.turn(step.workload, contestant, round_, turn.measure, scale)
+                is_finished = run.turn(workload, current, round_, turn.measure, scale)
                 save()
+            try:
+                running.close()
+            except Exception as error:
+                run.failures.append(f"{workload}, round {round_}: the end of {contestant.name}: {type(error).__name__}: {error}")
 
 
 def _with_one_cluster(contestant: Contestant, running: ExitStack) -> Contestant:

@@ -2,19 +2,23 @@
 
 import re
 from collections.abc import Iterator
+from typing import Any
 
 from tools.bench import plot
-from tools.bench.figures import OURS, Figures, Key
+from tools.bench.figures import DELIVERED, OURS, SUSTAINED, Figures, Key
+from tools.bench.published import plan
 from tools.bench.published.costs import PER_MB, costs_of
 from tools.bench.published.data import Data
 from tools.bench.table import number
 from tools.bench.targets import ACKNOWLEDGED, KAFKA
-from tools.bench.workloads import encryption, latency, warming
+from tools.bench.workloads import batches, encryption, latency, offering, ordinary, warming
 
 NAMES = {OURS: "quorumlog", KAFKA: "Kafka"}
 VALUES_MIN, FEW = 3, "†"
 P50, P99 = "acknowledged, p50", "acknowledged, p99"
 
+ORDINARY_CPU = ("ordinary", "* records/s", ordinary.CPU)
+ORDINARY_LATENCY = ("ordinary", "* records/s", f"{DELIVERED}, p50")
 PRODUCE = ("throughput", "1 KiB, one producer", "rate")
 CONSUME = ("consuming", "from the page cache", "rate")
 LATENCY = ("latency", "100 records/s", P50)
@@ -27,6 +31,21 @@ KIT_FIRST = ("kit", "three nodes in memory", "import and first start")
 
 # Workload, case and figure, with the label. {lines} is the kind of order lines; {case} is the case with its sizes.
 ROWS = {
+    ORDINARY_CPU: "Ordinary load, librdkafka: CPU time",
+    ORDINARY_LATENCY: "Ordinary load, librdkafka: time to the consumer, p50",
+    ("ordinary", "* records/s", f"{DELIVERED}, p99"): "Ordinary load, librdkafka: time to the consumer, p99",
+    ("ordinary-java", "* records/s", ordinary.CPU): "Ordinary load, Java: CPU time",
+    ("ordinary-java", "* records/s", f"{DELIVERED}, p50"): "Ordinary load, Java: time to the consumer, p50",
+    ("ordinary-java", "* records/s", f"{DELIVERED}, p99"): "Ordinary load, Java: time to the consumer, p99",
+    ("sustained", ordinary.UNDER_LIMIT, SUSTAINED): "Ordinary load: highest rate with a {case}",
+    ("idling", ordinary.IDLE_CLIENTS, ordinary.CPU): "300 idle partitions with their clients: CPU time",
+    ("idling", ordinary.NO_CLIENT, ordinary.CPU): "300 idle partitions without clients: CPU time",
+    ("batches", batches.SMALL_CASE, batches.PER_BATCH): "CPU time per batch of {case}",
+    ("lone", batches.LONE_CASE, batches.NET): "CPU time for a lone record, without idling",
+    ("lone", batches.LONE_CASE, batches.TO_FLOOR): "That time, divided by that of a minimal Python program",
+    ("writes", batches.FULL_CASE, batches.DEVICE_WRITES): "Device writes per batch of {case}",
+    ("neighbour", ordinary.BESIDE, ordinary.SLOWDOWN): "Ordinary load: p99 {case}, divided by p99 alone",
+    ("neighbour", ordinary.BESIDE_SYNCS, ordinary.SLOWDOWN): "The same if that writer syncs each second",
     PRODUCE: "Produce 1 KiB, one producer",
     ("throughput", "1 KiB, four producers", "rate"): "Produce 1 KiB, four producers",
     ("throughput", "100 B, one producer", "rate"): "Produce 100 bytes, one producer",
@@ -56,6 +75,8 @@ ROWS = {
     ("idle", "one topic, no client", "brokers' CPU time"): "CPU time while idle",
 }
 HEADLINES = {
+    ORDINARY_CPU: "300 partitions, three groups, {case}: CPU time",
+    ORDINARY_LATENCY: "The same load: time to the consumer, p50",
     PRODUCE: "One producer, records of 1 KiB",
     CONSUME: "One consumer, records of 1 KiB",
     LATENCY: "Time to an acknowledgment at 100 records/s, p50",
@@ -68,7 +89,7 @@ HEADLINES = {
 
 def labels(data: Data) -> dict[Key, str]:
     """The rows that have data."""
-    lines = "real" if data.conditions["order lines"] == "real" else "generated"
+    lines = "real" if data.conditions("throughput").get("order lines") == "real" else "generated"
     return {key: label.format(lines=lines, case=key[1]) for row, label in ROWS.items() if (key := data.key(*row))}
 
 
@@ -109,7 +130,7 @@ def kafka_is_ahead(figures: Figures, key: Key) -> bool:
 
 def headlines(data: Data) -> str:
     """A small table for the README. Other rows in which Kafka is ahead are named below it."""
-    shown = {key: label for row, label in HEADLINES.items() if (key := data.key(*row))}
+    shown = {key: label.format(case=key[1]) for row, label in HEADLINES.items() if (key := data.key(*row))}
     lines = ["| | quorumlog | Kafka |", "|---|--:|--:|"]
     lines += [f"| {label} | {' | '.join(_rounded(data.figures, key, name) for name in NAMES)} |" for key, label in shown.items()]
     if ahead := [label for key, label in labels(data).items() if key not in shown and kafka_is_ahead(data.figures, key)]:
@@ -119,34 +140,61 @@ def headlines(data: Data) -> str:
 
 def _rounded(figures: Figures, key: Key, name: str) -> str:
     """The median with two significant digits: runs differ by more than the third one."""
+    if figures.is_behind(key, name):
+        return "does not keep up"
     if (median := figures.median(key, name)) is None:
         return ""
-    return "does not keep up" if figures.is_behind(key, name) else f"{float(f'{median:.2g}'):,.10g} {key[3].name}"
+    return f"{float(f'{median:.2g}'):,.10g} {key[3].name}"
 
 
 def machine(data: Data) -> str:
-    conditions = data.conditions
+    """The conditions of each run, in the order of the plan."""
+    runs = sorted(data.runs, key=lambda run: plan.WORKLOADS.index(run["workloads"][0]))
+    return "\n\n".join(_conditions(data, run) for run in runs)
+
+
+def _conditions(data: Data, conditions: dict[str, Any]) -> str:
+    workloads = conditions["workloads"]
+    parts = (f"The part `{part}`" for part in plan.PARTS if plan.SELECTIONS[part] == workloads)
+    subject = next(parts, ", ".join(f"`{workload}`" for workload in workloads))
     machine, versions = conditions["machine"], {name: each["version"] for name, each in conditions["contestants"].items()}
     kafka = re.sub(r" \d{4}-\d\d-\d\d", "", versions[KAFKA])  # without the date of Java's release
+    release, _, commit = versions[OURS].partition(" ")
     lines = [
+        f"{subject}, measured on {conditions['date']}" + (f" at commit `{commit}`:" if commit else ":"),
+        "",
         f"- Hardware: {machine['processor']}, {machine['memory']}, {machine['disk']}; {conditions['cores']}.",
         f"- System: {machine['system']}, Python {machine['Python']}.",
-        f"- Versions: quorumlog {versions[OURS].split()[0]}, Apache Kafka {kafka}, {machine['client']}.",
+        f"- Versions: quorumlog {release}, Apache Kafka {kafka}, {machine['client']}.",
         f"- Load average before the run: {conditions['load average before']}.",
-        *_warm_ups(data),
+        *_warm_ups(data, workloads),
+        *_compilers(data, workloads),
     ]
     if failures := conditions["failures"]:
         lines.append(f"- Turns that failed: {len(failures)}. The data file has their errors.")
     return "\n".join(lines)
 
 
-def _warm_ups(data: Data) -> Iterator[str]:
+def _warm_ups(data: Data, workloads: list[str]) -> Iterator[str]:
     """How long Kafka was warmed up, and whether its rate was still rising."""
     for workload, label in {"throughput": "Warm-up of Kafka", "encryption": "With TLS"}.items():
         duration, trend = (data.key(workload, warming.CASE, what) for what in (warming.DURATION, warming.TREND))
-        if duration and trend and data.figures.values(trend, KAFKA):
+        if workload in workloads and duration and trend and data.figures.values(trend, KAFKA):
             seconds, times = (_values(data.figures, key, KAFKA).rstrip(FEW) for key in (duration, trend))
             yield f"- {label}: {seconds} s. The rate of its last three intervals is {times} times that of the three before."
+
+
+def _compilers(data: Data, workloads: list[str]) -> Iterator[str]:
+    """How long Kafka was warmed up for a fixed rate, and whether JVMs were still compiling."""
+    for workload, label in {
+        "ordinary": "the ordinary load",
+        "ordinary-java": "Java's clients",
+        "batches": "small batches",
+    }.items():
+        duration, compiling = (data.key(workload, warming.CASE, what) for what in (warming.DURATION, offering.COMPILING))
+        if workload in workloads and duration and compiling and data.figures.values(compiling, KAFKA):
+            seconds, cores = (_values(data.figures, key, KAFKA).rstrip(FEW) for key in (duration, compiling))
+            yield f"- Warm-up of Kafka for {label}: {seconds} s. At its end, the compilers use {cores} cores."
 
 
 def costs(data: Data) -> str:
