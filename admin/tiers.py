@@ -4,17 +4,16 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Self
 
+from quorumlog.admin.node_states import node_states
 from quorumlog.wire import reports
 from quorumlog.wire.reports import Tier
 
 from .client import Admin
 from .configs import Resource
-from .errors import AdminError
 from .json_values import typed
 from .units import age, size_text
 
 ENABLE, STATE, STORE = "remote.storage.enable", reports.TIERS.name, reports.STORE.name
-TIMEOUT_S = 2.0
 UNUSED = {  # no failures: a cluster passes through these states while its nodes are restarted one by one
     "off": "it has no remote_storage_url",
     "starting": "it waits until the cluster is at level 3, and its controller has remote_storage_url",
@@ -59,13 +58,7 @@ def store_problems(admin: Admin, nodes: Iterable[int]) -> tuple[dict[int, str], 
 
     Both are empty if the user may not describe the nodes' settings.
     """
-    try:
-        found = admin.transport.try_each(
-            nodes, lambda node: admin.configs.state(Resource.broker(node), STORE, node=node, timeout_s=TIMEOUT_S)
-        )
-    except AdminError:
-        return {}, {}
-    states: dict[int, reports.Store] = {node: one for node, one in sorted(found.items()) if one}
+    states: dict[int, reports.Store] = node_states(admin, nodes, STORE)
     failures = {node: one["error"] for node, one in states.items() if one["error"]}
     if all(one["state"] == "off" for one in states.values()):
         return failures, {}

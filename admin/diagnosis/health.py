@@ -7,8 +7,10 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError, partly
 from quorumlog.admin.mirrors.status import ENDED, PAUSED, Status, visible_mirrors
+from quorumlog.admin.node_states import node_states
 from quorumlog.admin.tiers import store_problems
 from quorumlog.admin.wording import about_partitions, counted
+from quorumlog.wire import reports
 from quorumlog.wire.ids import TopicPartition
 
 from .state import Condition, PartitionState, State, read_state
@@ -64,12 +66,22 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     found = assess(state, min_in_sync(admin, topics[:TOPICS_MAX])[0], nodes_min)
     failures, unused = ({}, {}) if state.complaint else store_problems(admin, sorted(state.up))
     reasons = [*found.reasons, *(f"node {node} cannot use the object store: {error}" for node, error in failures.items())]
+    reasons += [] if state.complaint else _damaged_leaders(admin, sorted(state.up))
     warnings = [f"node {node} saves nothing to the object store: {cause}" for node, cause in unused.items()]
     mirrors = [] if state.complaint else [one for one in visible_mirrors(admin) if one.state != ENDED or one.topics]
     reasons += [f"mirror {one.name}: {stop}" for one in mirrors for stop in one.stops()]
     warnings += [f"mirror {one.name}: {text}" for one in mirrors for text in _mirror_warnings(one)]
     lags = {one.name: MirrorLag(one.lag_records, one.lag_ms / 1000) for one in mirrors}
     return replace(found, healthy=not reasons, reasons=reasons, warnings=warnings, mirrors=lags)
+
+
+def _damaged_leaders(admin: Admin, nodes: Iterable[int]) -> list[str]:
+    """The metadata does not show them: a damaged replica stays the leader if no other one is complete."""
+    return [
+        f"node {node} leads {counted(found['led'], 'damaged partition')}, without a complete replica; its log has the names"
+        for node, found in node_states(admin, nodes, reports.DAMAGE.name).items()
+        if found["led"]
+    ]
 
 
 def _mirror_warnings(mirror: Status) -> list[str]:

@@ -76,6 +76,11 @@ class Repairs(Listener):
         state = self._state_of(partition)
         return state is not None and any(node != self._node_id for node in (*state.isr, *state.elr))
 
+    @property
+    def led_count(self) -> int:
+        """The number of damaged partitions that this node leads. They refuse records."""
+        return sum(one.damage is not None and one.role is Role.LEADER for one in self._reported)
+
     def forget(self, partition: Partition) -> None:
         """The partition leaves this node."""
         self._requested.discard(partition)

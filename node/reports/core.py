@@ -33,6 +33,7 @@ class CoreReports:
             Reporter(reports.LINEAGE, ResourceKind.TOPIC, self._lineage),
             Reporter(reports.PLACES, ResourceKind.BROKER, self._places, _first_half),
             Reporter(reports.PROBATIONS, ResourceKind.BROKER, self._probations, _first_half),
+            Reporter(reports.DAMAGE, ResourceKind.BROKER, lambda _: {"led": self._replicas.repairs.led_count}),
             Reporter(reports.FACTS, ResourceKind.BROKER, self._facts),
             Reporter(reports.EVENTS, ResourceKind.BROKER, partial(events, self._cluster)),
             Reporter(reports.BALANCE, ResourceKind.BROKER, self._balance, _with_fewer_moves),

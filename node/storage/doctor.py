@@ -31,13 +31,14 @@ MIB = 1 << 20
 ANEW = "If the other nodes are up, format an empty directory for this node, and start it: it fetches everything."
 REFETCH = (
     "Start the node, and run `quorumlog partitions verify TOPIC`. If another replica is complete, the node fetches the records "
-    "from it. Otherwise restore the file from a copy before you start the node."
+    "from it. Otherwise restore the file from a copy before you start the node. If only the end of the log is missing, "
+    "`quorumlog rebuild --data-dir {data_dir}` accepts that loss."
 )
 ADVICE = {
     Kind.DAMAGED: (ERROR, REFETCH),
     Kind.IN_DOUBT: (
         ERROR,
-        "Start the node, and the other nodes with replicas of this partition. They determine which replica has all records.",
+        "Start the node, and the other nodes with replicas of these records. They determine which replica has all records.",
     ),
     Kind.UNFINISHED: (NOTE, "Nothing. The node completes or removes this when it starts."),
     Kind.JOURNALED: (NOTE, "Keep the file `journal`. The node writes these records to the segments when it starts."),
@@ -162,7 +163,7 @@ def doctor(data_dir: str, quick: bool, output: str) -> None:
     findings = []
     store_path = os.path.join(data_dir, STORE_DIRECTORY)
     if not os.path.isdir(store_path):  # to open it would create one
-        refuse(f"{data_dir} is not the data directory of a node: it has no {STORE_DIRECTORY}/")
+        refuse(f"{data_dir} is not the data directory of a node: it has no {STORE_DIRECTORY}/. A host has one in each node-ID/")
     try:
         with open_storage(data_dir) as (disk, store):
             examination = Examination(data_dir, disk, store)
@@ -184,4 +185,4 @@ def _summary_text(summary: dict[str, Any], findings: list[Finding]) -> str:
     owner = f"node {summary['node_id']} of cluster {summary['cluster_id']!r}" if "node_id" in summary else summary["data_dir"]
     held = f"{summary['partitions']} partitions, {summary['segments']} segments, {summary['bytes'] // MIB} MiB"
     errors = sum(finding.severity == ERROR for finding in findings)
-    return f"{owner}: {held}: {f'{errors} errors' if errors else 'no errors'}"
+    return f"{owner}: {held}: {errors or 'no'} error{'s' * (errors != 1)}"

@@ -1,0 +1,21 @@
+"""Asks each node for a report about itself."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import AdminError
+
+TIMEOUT_S = 2.0
+
+
+def node_states(admin: Admin, nodes: Iterable[int], name: str) -> dict[int, Any]:
+    """Without the nodes that do not answer, or lack this report. Empty if the user may not describe the nodes' settings."""
+    try:
+        found = admin.transport.try_each(
+            nodes, lambda node: admin.configs.state(Resource.broker(node), name, node=node, timeout_s=TIMEOUT_S)
+        )
+    except AdminError:
+        return {}
+    return {node: one for node, one in sorted(found.items()) if one}
