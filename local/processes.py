@@ -37,20 +37,27 @@ def spawn(
     *,
     die_with_parent: bool,
     cores: Collection[int] = (),
+    blocked: Collection[signal.Signals] = (),
 ) -> Process:
     """Start a command in a session of its own (a Ctrl-C of ours does not reach it), its output appended to `log_file` or to ours.
 
     With `die_with_parent` it is killed when this process ends, however it ends; the program is an absolute path then.
-    With `cores` it runs on these processor cores only.
+    With `cores` it runs on these processor cores only. The signals in `blocked` stay pending until it unblocks them.
     """
     if not die_with_parent:
-        return _popen(command, log_file, environment, cores)
+        return _popen(command, log_file, environment, cores, blocked)
     killer = "kernel" if hasattr(ctypes.CDLL(None), "prctl") else "reaper"
     bound = [sys.executable, "-I", "-S", str(LAUNCHER), killer, str(os.getpid()), *command]
-    return _spawner(os.getpid()).run(lambda: _popen(bound, log_file, environment, cores))
+    return _spawner(os.getpid()).run(lambda: _popen(bound, log_file, environment, cores, blocked))
 
 
-def _popen(command: Sequence[str], log_file: Path | None, environment: Mapping[str, str], cores: Collection[int]) -> Process:
+def _popen(
+    command: Sequence[str],
+    log_file: Path | None,
+    environment: Mapping[str, str],
+    cores: Collection[int],
+    blocked: Collection[signal.Signals],
+) -> Process:
     with contextlib.ExitStack() as stack:
         if log_file is not None:
             log_file.touch(0o600)
@@ -58,6 +65,8 @@ def _popen(command: Sequence[str], log_file: Path | None, environment: Mapping[s
         if cores:  # the child inherits them from this thread
             stack.callback(os.sched_setaffinity, 0, os.sched_getaffinity(0))
             os.sched_setaffinity(0, cores)
+        if blocked:
+            stack.callback(signal.pthread_sigmask, signal.SIG_SETMASK, signal.pthread_sigmask(signal.SIG_BLOCK, blocked))
         return subprocess.Popen(
             command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
         )

@@ -80,6 +80,7 @@ async def _run(config: NodeConfig, started: float) -> int:
                 read_users(config.http_users_file)  # raises ConfigError
             if certificates.all:
                 asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, certificates.refresh)
+                signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGHUP])  # blocked by `quorumlog host`
             async with beside(certificates.watch(), "watch certificates"):
                 await _serve(config, disk, store, identity, certificates, stop, started)
     except (StorageError, StorageRefused, Fatal, ConfigError, Refused, ObjectStoreError, OSError, ValueError) as error:

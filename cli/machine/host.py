@@ -1,6 +1,7 @@
 """`quorumlog host`: several nodes on this machine as one service."""
 
 import datetime
+import signal
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -48,6 +49,9 @@ def host(context: click.Context, config_file: Path, check: bool, output: str) ->
     """
     if output != "table" and not check:
         raise click.UsageError("--output needs --check.")
+    if not check:  # there is nothing to reload before the nodes start
+        before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+        context.call_on_close(lambda: signal.signal(signal.SIGHUP, before))
     file, resources = read_host_file(config_file), read_resources()
     try:
         nodes = plan_nodes(file, resources)
@@ -83,12 +87,14 @@ def serve(file: HostFile, nodes: Sequence[HostedNode], cores: Sequence[frozenset
         write_settings(file, nodes)
         options = [f"--add-scram={file.first_user}"] if file.first_user else []
         supervisor = Supervisor(nodes, say=say, format_options=options, cores=cores, may_start=readiness.may_start)
+        signal.signal(signal.SIGHUP, lambda *_: supervisor.reload())
         readiness.start()
         try:
             supervisor.run(check)
         except StopRequested:
             say("stopping")
         finally:
+            signal.signal(signal.SIGHUP, signal.SIG_IGN)
             is_clean = supervisor.stop()
             readiness.close()
     return is_clean

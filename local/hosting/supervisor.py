@@ -61,7 +61,9 @@ class _Supervised:
     def _start(self, now: float, say: Callable[[str], None]) -> None:
         self._began = now
         try:
-            self.process = spawn(self._commands[self._index], None, environment(), die_with_parent=True, cores=self._cores)
+            self.process = spawn(
+                self._commands[self._index], None, environment(), die_with_parent=True, cores=self._cores, blocked=[signal.SIGHUP]
+            )
         except OSError as error:  # too many processes, for example: the other nodes must go on
             self._pause(now, say, f"cannot be started: {error}")
 
@@ -104,6 +106,12 @@ class Supervisor:
                 if self._may_start(one.node):
                     one.step(time.monotonic(), self._say)
             time.sleep(POLL_S)
+
+    def reload(self) -> None:
+        """Send SIGHUP to the nodes. They start with it blocked, so it does not end a process that has no handler."""
+        for one in self._supervised:
+            if one.process is not None:
+                one.process.send_signal(signal.SIGHUP)
 
     def stop(self, timeout_s: float = STOP_TIMEOUT_S) -> bool:
         """Stop all nodes cleanly and at the same time. After `timeout_s`, kill those that are left, and return False."""

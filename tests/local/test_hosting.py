@@ -208,3 +208,23 @@ def get(port: int) -> tuple[int, dict[str, Any]]:
 
 def test_settings_files_are_read_as_they_were_written(nodes: list[HostedNode]) -> None:
     assert tomllib.loads(nodes[0].config_file.read_text()) == nodes[0].settings
+
+
+@pytest.mark.process
+def test_sighup_waits_for_a_node_that_has_no_handler_yet(nodes: list[HostedNode], tmp_path: Path) -> None:
+    received, lines = tmp_path / "received", []
+    program = f"import signal; signal.sigwait([signal.SIGHUP]); open({str(received)!r}, 'w'); signal.pause()"
+    supervisor = Supervisor(nodes[:1], say=lines.append, node_command=(sys.executable, "-S", "-c", program))
+    deadline = time.monotonic() + WITHIN_S
+
+    def check() -> None:
+        assert time.monotonic() < deadline and not lines
+        supervisor.reload()
+        if received.exists():
+            raise Stopped
+
+    try:
+        with pytest.raises(Stopped):
+            supervisor.run(check)
+    finally:
+        supervisor.stop()
