@@ -25,19 +25,25 @@ class Renewed(Generic[T]):
         self._failed: object = None  # state of the files that were not valid
         self.value = make()
 
-    def refresh(self) -> None:
-        """Read the files again if they are others than before."""
+    @property
+    def has_refused_files(self) -> bool:
+        return self._failed is not None
+
+    def refresh(self, check: Callable[[T], None] = lambda _: None) -> None:
+        """Read the files again if they are not those in use. `check` raises ValueError to refuse the new value."""
         state = self._state()
         if state == self._read:
+            self._failed = None
             return
         try:
-            self.value = self._make()
+            value = self._make()
+            check(value)
         except (OSError, ValueError) as error:  # perhaps one file is replaced already, and the other one is not
             if state != self._failed:
                 logger.warning("%s: the new files are not valid, so the previous ones stay in use: %s", self._name, error)
             self._failed = state
             return
-        self._read, self._failed = state, None
+        self.value, self._read, self._failed = value, state, None
         self.on_new(self.value)
         logger.info("%s: new files are in use", self._name)
 

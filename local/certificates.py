@@ -75,10 +75,19 @@ def check_host_pair(directory: Path, number: int, host: str) -> None:
     except (OSError, ValueError) as error:
         raise CertificateError(f"cannot read {path}: {error}") from error
     if not is_for_host(certificate, host):
+        if isinstance(_host_name(host), x509.IPAddress) and host in _dns_names(certificate):
+            raise CertificateError(f"{path} has DNS:{host}, which clients do not accept for an address. Issue it with IP:{host}")
         raise CertificateError(
             f"{path} does not name {host}, so another machine is host {number}. Correct the order of the hosts. "
             "If the machine was renamed or replaced, delete the certificate and its key, and create them again"
         )
+
+
+def _dns_names(certificate: x509.Certificate) -> list[str]:
+    try:
+        return certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value.get_values_for_type(x509.DNSName)
+    except x509.ExtensionNotFound:
+        return []
 
 
 def listener_pair(hosts: Sequence[str]) -> CertificateSpec:

@@ -19,6 +19,7 @@ from quorumlog.local.hosting.plan import (
     HostedNode,
     HostFile,
     certificate_names,
+    check_certificates,
     core_sets,
     listen_address,
     plan_nodes,
@@ -61,6 +62,8 @@ def host(context: click.Context, config_file: Path, check: bool, output: str) ->
     cores = pinned_cores(file, nodes)
     check_number(file, nodes)
     check_host_certificate(file, nodes)
+    if check:
+        check_certificates(nodes)
     if output != "table":
         print_data(output, plan_data(file, nodes, resources))
         return

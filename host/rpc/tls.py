@@ -4,11 +4,17 @@ import os
 import ssl
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from quorumlog.host.peer_identity import PeerCredentials, Refused
 from quorumlog.host.tls_alerts import AlertingContext
+
+HANDSHAKE_ROUNDS = 4  # TLS 1.2 needs three
+ADVICE = {  # by OpenSSL's X509_V_ERR codes
+    **dict.fromkeys((2, 7, 18, 19, 20, 21), " (ca.pem lacks its CA, or its file lacks an intermediate CA)"),
+    26: " (it needs the key usages serverAuth and clientAuth)",
+}
 
 
 class PeerTls:
@@ -21,6 +27,22 @@ class PeerTls:
             self.of_client = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), credentials)
         except OSError as error:
             raise Refused(f"the certificate, its key or the authority cannot be used: {error}") from error
+
+
+def handshake_fault(credentials: PeerCredentials, name: str) -> str | None:
+    """Why a node with the same CAs would refuse the node `name`, as a server or as a client. Uses a handshake in memory."""
+    requests, responses = ssl.MemoryBIO(), ssl.MemoryBIO()
+    client = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), credentials).wrap_bio(responses, requests, server_hostname=name)
+    server = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), credentials).wrap_bio(requests, responses, server_side=True)
+    try:
+        for side in (client, server) * HANDSHAKE_ROUNDS:
+            with suppress(ssl.SSLWantReadError):
+                side.do_handshake()
+    except ssl.SSLCertVerificationError as error:
+        return f"{error.verify_message}{ADVICE.get(error.verify_code, '')}"
+    except ssl.SSLError as error:
+        return f"the TLS handshake fails: {error.reason}"
+    return None
 
 
 def _prepared(context: ssl.SSLContext, credentials: PeerCredentials) -> ssl.SSLContext:

@@ -283,6 +283,17 @@ def certificate_names(file: HostFile, nodes: Sequence[HostedNode]) -> list[str]:
     return list(dict.fromkeys([*names, *([listener_name(file)] if own in shown else [])]))
 
 
+def check_certificates(nodes: Sequence[HostedNode]) -> None:
+    """Raises LocalClusterError. At a start each node checks its own, so that one fault does not stop the others."""
+    from quorumlog.node.kafka.tls.certificates import check_existing_certificates
+
+    for node in nodes:
+        try:
+            check_existing_certificates(load_config(environment={}, overrides=node.settings, generation=FIRST_GENERATION))
+        except ConfigError as error:
+            raise LocalClusterError(f"node {node.node_id}: {error}") from error
+
+
 def listen_address(file: HostFile) -> str:
     """Loopback has many addresses (127.0.0.0/8), so several hosts can be tried on one machine."""
     if not is_loopback(file.host):

@@ -3,16 +3,24 @@
 import logging
 import ssl
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from ipaddress import ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumlog.host.peer_identity import PeerCredentials, Refused, certificate_name, check_certificate, check_pair, possible_names
+from quorumlog.host.peer_identity import (
+    PeerCredentials,
+    Refused,
+    certificate_name,
+    check_certificate,
+    check_pair,
+    node_name,
+    possible_names,
+)
 from quorumlog.host.renewal import Renewed
-from quorumlog.host.rpc.tls import PeerTls
+from quorumlog.host.rpc.tls import PeerTls, handshake_fault
 from quorumlog.host.sleep import sleep
 
 from ...config import ConfigError, NodeConfig
@@ -25,6 +33,7 @@ logger = logging.getLogger(__name__)
 
 CHECK_S = 5.0
 WARNING_S = 14 * 86_400
+REFUSED = "new certificate files are not valid, so the previous ones stay in use (see the log)"
 TRUSTED, INTERMEDIATE = "(trusted authority)", "(intermediate authority)"  # the ends of the uses of authorities
 
 
@@ -42,6 +51,8 @@ class Certificates:
         self.of_node = _between_nodes(config) if config.certs_dir else None  # by which the other nodes know it
         self._hosts = {one.name: one.advertised.host for one in config.listeners if one.protocol.uses_tls}
         self._logged = frozenset[str]()
+        self._chain = _chain_for_clients(config)  # the one in use
+        self._log_peer_fault()
         self._log_problems()
 
     @property
@@ -49,14 +60,41 @@ class Certificates:
         return [*self.of_listeners.values(), *(one for one in (self.of_http, self.of_node) if one is not None)]
 
     def refresh(self) -> None:
-        """Read files that have changed."""
+        """Read files that have changed. Refused files are tried again each time, because a certificate can become valid."""
+        if self.of_node is not None:
+            before = self.of_node.value
+            self.of_node.refresh(lambda new: self._check_for_nodes(new, before=before))
+            if self.of_node.value is not before:
+                self._log_peer_fault()
         for one in self.all:
-            one.refresh()
+            if one is not self.of_node:
+                one.refresh(lambda _: self._accept_for_clients())
         self._log_problems()
+
+    def _check_for_nodes(self, new: PeerCredentials, *, before: PeerCredentials) -> None:
+        """Raises ConfigError. Credentials that fail the check themselves are not worth keeping."""
+        if (fault := _peer_fault(self._config, new)) and not _peer_fault(self._config, before):
+            raise ConfigError(fault)
+
+    def _accept_for_clients(self) -> None:
+        """Raises ConfigError if the new certificate has a fault that the one in use does not have."""
+        file, chain, hosts = self._config.tls_certificate_file, _chain_for_clients(self._config), self._hosts.values()
+        if chain and self._chain and chain != self._chain:
+            if faults := _client_faults(chain[0], hosts) - _client_faults(self._chain[0], hosts):
+                raise ConfigError(_refusal_by_clients(file, faults))
+            # The CAs of clients are unknown here. If nodes get the same certificate, their check decides.
+            if self.of_node is not None and self.of_node.has_refused_files and Path(file) == _peer_file(self._config):
+                raise ConfigError(f"{file} is also the certificate for other nodes, and was refused for them")
+        self._chain = chain
+
+    def _log_peer_fault(self) -> None:
+        """The node still runs: it may be alone, or the other nodes may trust other CAs."""
+        if self.of_node is not None and (fault := _peer_fault(self._config, self.of_node.value)):
+            logger.warning("%s", fault)
 
     def _log_problems(self) -> None:
         """Each of them once, until it is solved."""
-        problems = frozenset(text for text in (self.warning(), *self._missing_hosts()) if text)
+        problems = frozenset(text for text in (self._expiry_warning(), *self._missing_hosts()) if text)
         for text in sorted(problems - self._logged):
             logger.warning("%s", text)
         self._logged = problems
@@ -73,6 +111,11 @@ class Certificates:
         return read_expiries(certificate_files(self._config))
 
     def warning(self) -> str | None:
+        """Includes a refused renewal, because the expiries are those of the files."""
+        refusal = REFUSED if any(one.has_refused_files for one in self.all) else None
+        return "; ".join(filter(None, (refusal, self._expiry_warning()))) or None
+
+    def _expiry_warning(self) -> str | None:
         """All certificates that expire soon, so that an old authority in a bundle does not hide the others."""
         now = time.time()
         texts = [
@@ -85,6 +128,56 @@ class Certificates:
         while True:
             await sleep(CHECK_S)
             self.refresh()
+
+
+def check_existing_certificates(config: NodeConfig) -> None:
+    """Raises ConfigError if this node, other nodes or clients would refuse a certificate. Missing ones are skipped."""
+    if config.certs_dir and _peer_file(config).exists() and (fault := _peer_fault(config, _between_nodes(config).value)):
+        raise ConfigError(fault)
+    listeners = [one for one in config.listeners if one.protocol.uses_tls]
+    if listeners and Path(config.tls_certificate_file).exists():
+        renewed_context(config, "TLS for clients")
+        chain = _chain_for_clients(config)
+        if chain and (faults := _client_faults(chain[0], (one.advertised.host for one in listeners))):
+            raise ConfigError(_refusal_by_clients(config.tls_certificate_file, faults))
+
+
+def _peer_file(config: NodeConfig) -> Path:
+    return Path(config.certs_dir, f"{certificate_name(config.certs_dir, config.node_id)}.pem")
+
+
+def _peer_fault(config: NodeConfig, credentials: PeerCredentials) -> str | None:
+    fault = handshake_fault(credentials, node_name(config.node_id))
+    return fault and f"other nodes would refuse {_peer_file(config)}: {fault}"
+
+
+def _chain_for_clients(config: NodeConfig) -> list["x509.Certificate"]:
+    """Empty if there is none, or if it cannot be read."""
+    try:
+        return _read(config.tls_certificate_file) if config.tls_certificate_file else []
+    except (OSError, ValueError):
+        return []
+
+
+def _client_faults(certificate: "x509.Certificate", hosts: Iterable[str]) -> set[str]:
+    """Why clients would refuse a certificate even if they trust its CA."""
+    from cryptography import x509
+
+    faults, now = set[str](), datetime.now(UTC)
+    if now > certificate.not_valid_after_utc:
+        faults.add("it has expired")
+    if now < certificate.not_valid_before_utc:
+        faults.add("it is not yet valid")
+    with suppress(x509.ExtensionNotFound, ValueError):  # OpenSSL reads some extensions that cryptography refuses
+        faults.update(f"it does not name {host}" for host in hosts if not is_for_host(certificate, host))
+        usages = certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
+        if x509.OID_SERVER_AUTH not in usages:
+            faults.add("it lacks the key usage serverAuth")
+    return faults
+
+
+def _refusal_by_clients(file: str, faults: Iterable[str]) -> str:
+    return f"clients would refuse {file}: {'; '.join(sorted(faults))}"
 
 
 def certificate_files(config: NodeConfig) -> dict[str, str]:
