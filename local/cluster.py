@@ -383,15 +383,15 @@ def environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith("QUORUMLOG_")}
 
 
-def unreadiness(address: str) -> str:
-    """Why the node behind an HTTP address (host:port) is not ready yet; empty if it is."""
+def unreadiness(address: str, on_warning: Callable[[str], None] = lambda _: None) -> str:
+    """Why the node behind an HTTP address (host:port) is not ready yet; empty if it is. A ready node can have a warning."""
     import http.client
     import ssl
 
     host, _, port = address.rpartition(":")
     plain = http.client.HTTPConnection(host, int(port), timeout=PROBE_TIMEOUT_S)
     try:
-        return _requested(plain)
+        return _requested(plain, on_warning)
     except (ConnectionRefusedError, TimeoutError) as error:
         return f"{address} does not answer: {error}"
     except (OSError, http.client.HTTPException):
@@ -400,19 +400,28 @@ def unreadiness(address: str) -> str:
         no_trust.check_hostname, no_trust.verify_mode = False, ssl.CERT_NONE
         secure = http.client.HTTPSConnection(host, int(port), timeout=PROBE_TIMEOUT_S, context=no_trust)
     try:
-        return _requested(secure)
+        return _requested(secure, on_warning)
     except (OSError, http.client.HTTPException) as error:
         return f"{address} does not answer: {error}"
 
 
-def _requested(connection: "HTTPConnection") -> str:
+def _requested(connection: "HTTPConnection", on_warning: Callable[[str], None]) -> str:
     try:
         connection.request("GET", "/readyz")
         response = connection.getresponse()
         body = response.read(4096).decode(errors="replace")
+        if warning := _warning_in(body):
+            on_warning(warning)
         return "" if response.status == 200 else _reason_in(body) or f"/readyz answered {response.status}"
     finally:
         connection.close()
+
+
+def _warning_in(body: str) -> str:
+    try:
+        return str(json.loads(body)["warning"])
+    except (ValueError, KeyError, TypeError):
+        return ""
 
 
 def _reason_in(body: str) -> str:

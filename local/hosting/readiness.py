@@ -47,6 +47,7 @@ class Readiness:
         self._nodes = nodes
         self._say = say
         self._reasons: Mapping[int, str] = {node.node_id: "starting" for node in nodes}
+        self._warning = ""
         self._closed = threading.Event()
         try:
             self._server = Server(address, self._handler())
@@ -74,14 +75,17 @@ class Readiness:
             return 404, {"status": "unknown path; known are /healthz and /readyz"}
         reasons = self._reasons
         nodes = {str(node_id): reason or "ready" for node_id, reason in reasons.items()}
+        warning = {"warning": text} if (text := self._warning) else {}
         if reason := "; ".join(f"node {node_id}: {reason}" for node_id, reason in reasons.items() if reason):
-            return 503, {"status": "not ready", "reason": reason, "nodes": nodes}
-        return 200, {"status": "ready", "nodes": nodes}
+            return 503, {"status": "not ready", "reason": reason, "nodes": nodes, **warning}
+        return 200, {"status": "ready", "nodes": nodes, **warning}
 
     def _watch(self) -> None:
         was_ready = False
         while not self._closed.wait(CHECK_S):
-            self._reasons = {node.node_id: self._reason(node) for node in self._nodes}
+            warnings: list[str] = []
+            self._reasons = {node.node_id: self._reason(node, warnings.append) for node in self._nodes}
+            self._warning = "; ".join(warnings)
             if self._waiting and not self._reasons[self._nodes[0].node_id]:
                 self._waiting = set()
             is_ready = not any(self._reasons.values())
@@ -89,8 +93,10 @@ class Readiness:
                 self._say(f"ready: {', '.join(f'node {node.node_id}' for node in self._nodes)}")
             was_ready = is_ready
 
-    def _reason(self, node: HostedNode) -> str:
-        return unreadiness(node.http) if self.may_start(node) else f"starts when node {self._nodes[0].node_id} is ready"
+    def _reason(self, node: HostedNode, warn: Callable[[str], None]) -> str:
+        if not self.may_start(node):
+            return f"starts when node {self._nodes[0].node_id} is ready"
+        return unreadiness(node.http, lambda text: warn(f"node {node.node_id}: {text}"))
 
     def _handler(self) -> type[BaseHTTPRequestHandler]:
         respond = self.response

@@ -132,7 +132,7 @@ def test_one_certificate_is_enough_and_others_are_preferred(values, tmp_path):
 
 def test_only_new_nodes_wait_for_the_first(values, tmp_path, monkeypatch):
     monkeypatch.setattr(readiness_module, "CHECK_S", 0.001)
-    monkeypatch.setattr(readiness_module, "unreadiness", lambda _: "")
+    monkeypatch.setattr(readiness_module, "unreadiness", lambda *_: "")
     (tmp_path / "data" / "node-202" / "store").mkdir(parents=True)
     nodes, ready = started(values, cores=4), threading.Event()
     readiness = Readiness(nodes, ("127.0.0.1", 0), lambda _: ready.set(), new_nodes_wait=True)
@@ -147,3 +147,17 @@ def test_a_longer_list_does_not_add_voters_to_a_cluster(values):
     with pytest.raises(LocalClusterError, match=r'Set voters = "101@127.0.0.1:19192"'):
         started(values, cores=2)
     started(values | {"voters": "101@127.0.0.1:19192"}, cores=2)
+
+
+def test_the_host_repeats_the_warnings_of_its_nodes(values, monkeypatch):
+    monkeypatch.setattr(readiness_module, "CHECK_S", 0.001)
+    monkeypatch.setattr(readiness_module, "unreadiness", lambda _, warn: warn("it expires") or "")
+    ready = threading.Event()
+    readiness = Readiness(started(values, cores=2), ("127.0.0.1", 0), lambda _: ready.set())
+    readiness.start()
+    assert ready.wait(60)
+    readiness.close()
+    assert readiness.response("/readyz") == (
+        200,
+        {"status": "ready", "nodes": {"201": "ready"}, "warning": "node 201: it expires"},
+    )
