@@ -19,7 +19,7 @@ from quorumlog.cli.options import (
     will_ask,
 )
 from quorumlog.cli.output import output_option, print_rows, say, watch_option
-from quorumlog.cli.progress import TERMINAL
+from quorumlog.cli.progress import TERMINAL, notify
 from quorumlog.cli.stopping import patience
 
 BAR_WIDTH = 20
@@ -64,6 +64,7 @@ def move(
     wanted = spread(nodes, topic.places(target[1]))
     lines = [f"{place}: {_ids(topic.partitions[place.partition].replicas)} -> {_ids(new)}" for place, new in wanted.items()]
     action = f"reassign {counted(len(wanted), 'partition')} of {topic.name} to {_ids(nodes)}"
+    _warn_of_shared_hosts(admin, nodes)
     if may(action, dry_run=dry_run, yes=yes, check=partial(admin.moves.start, wanted, validate_only=True)):
         admin.moves.start(wanted, bytes_per_s=throttle)
     say(*lines)
@@ -75,6 +76,16 @@ def move(
         say(f"{place}: on {_ids(one.replicas)}, in sync {_ids(sorted(one.in_sync))}, leader {one.leader}")
     if others := astray(wanted, found):
         raise AdminError(f"{others[0]} did not reach its new replicas: the move was changed or cancelled")
+
+
+def _warn_of_shared_hosts(admin: Admin, nodes: Sequence[int]) -> None:
+    try:
+        hosts = {node: service.host for node, service in admin.nodes.services().items() if node in nodes and service.host}
+    except AdminError:  # a reassignment needs no permission to read the settings of nodes
+        return
+    for host in sorted(set(hosts.values())):
+        if len(shared := [node for node in hosts if hosts[node] == host]) > 1:
+            notify(f"warning: the nodes {_ids(shared)} share the host {host}, so their replicas can fail together")
 
 
 def _cancel(admin: Admin, places: Sequence[TopicPartition], *, dry_run: bool, yes: bool) -> None:

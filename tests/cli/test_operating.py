@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 
+from quorumlog.admin.nodes import Nodes, Service
 from quorumlog.local.demo.orders import made_up_orders
 from quorumlog.testing import Cluster
 from tests.cli.conftest import Run
@@ -301,3 +302,12 @@ def wait_for_status(run: Run, at: tuple[str, str], is_expected: Callable[[dict[s
                 return status
         assert time.monotonic() < deadline, result.output
         time.sleep(0.1)
+
+
+def test_a_reassignment_warns_of_a_shared_host(run: Run, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Nodes, "services", lambda _: {1: Service(host="a"), 2: Service(host="b"), 3: Service(host="b")})
+    cluster.create_topic("together", partitions=1, replicas=1)
+    words = ("topics", "reassign", "together:0", "--dry-run", "--bootstrap-server", cluster.bootstrap_servers, "--to")
+    result = run(*words, "2,3,1")
+    assert result.exit_code == 0 and "warning: the nodes 2,3 share the host b" in result.stderr
+    assert "warning" not in run(*words, "1,2").stderr
