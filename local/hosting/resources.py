@@ -34,8 +34,14 @@ def read_resources(process: Path = PROCESS) -> Resources:
         with suppress(ValueError):  # no quota
             quota, period = _numbers(group, "cpu.max") or _numbers(group, "cpu.cfs_quota_us", "cpu.cfs_period_us")
             cores = min(cores, max(1, quota // period))
-    limits = [limit for group in _groups(process, "memory") for limit in _numbers(group, *MEMORY_LIMITS)]
+    limits = [limit for group in _groups(process, "memory") for limit in _memory_limits(group)]
     return Resources(cores, min([psutil.virtual_memory().total, *limits]))
+
+
+def _memory_limits(group: Path) -> list[int]:
+    """With cgroup v1, memory.stat also has the limit of ancestors that a container cannot see."""
+    inherited = re.findall(r"^hierarchical_memory_limit ([0-9]+)$", _text(group / "memory.stat"), re.MULTILINE)
+    return [*_numbers(group, *MEMORY_LIMITS), *map(int, inherited)]
 
 
 def _groups(process: Path, controller: str) -> Iterator[Path]:

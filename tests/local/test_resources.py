@@ -24,6 +24,7 @@ PERIOD = {"cpu/cpu.cfs_period_us": 100_000}
         (V2, "0::/", {"cpu.max": "50000 100000", "memory.max": 2 * GIB}, 1, 2),
         (V2, "0::/", {"cpu.max": "3200000 100000"}, 16, 64),
         (V2, "0::/a/b:c", {"a/cpu.max": "450000 100000", "a/b:c/cpu.max": "800000 100000", "a/b:c/memory.high": GIB}, 4, 1),
+        (V1, IN_V1, {"memory/a/memory.stat": f"rss 5\nhierarchical_memory_limit {2 * GIB}\ntotal_rss 5"}, 16, 2),
         (V1, IN_V1, PERIOD | {"cpu/cpu.cfs_quota_us": 300_000, "memory/a/memory.limit_in_bytes": 4 * GIB}, 3, 4),
         (V1, IN_V1, PERIOD | {"cpu/cpu.cfs_quota_us": -1, "memory/a/memory.limit_in_bytes": 9223372036854771712}, 16, 64),
     ],
