@@ -9,6 +9,7 @@ client-NAME.pem and .key        that proves a client's name: common name NAME, n
 
 import datetime
 import ipaddress
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,7 +19,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from quorumlog.host.peer_identity import host_name, node_name, nodes_of_host
+from quorumlog.host.peer_identity import host_name, host_number_of, node_name, nodes_of_host
 from quorumlog.local.layout import write_new
 from quorumlog.node.kafka.tls.certificates import is_for_host
 
@@ -63,6 +64,17 @@ def host_pair(cluster_id: str, number: int, hosts: Sequence[str]) -> Certificate
     name = host_name(number)
     usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
     return CertificateSpec(name, _name(name, cluster_id), [*hosts, *map(node_name, nodes_of_host(number))], usages)
+
+
+def check_host_names(number: int, names: Sequence[str]) -> None:
+    """Raises CertificateError for the name of another host's node. Nodes refuse a certificate that has one."""
+    for name in names:
+        found = re.fullmatch(r"node-([1-9][0-9]{0,9})", name.lower())
+        if found and host_number_of(int(found[1])) not in (None, number):
+            raise CertificateError(
+                f"host {number} cannot have the name {name}, which identifies a node of another host. Use the machine's full "
+                f"domain name or its address. For the certificate of one node, use `quorumlog certs --nodes {found[1]}`"
+            )
 
 
 def check_host_pair(directory: Path, number: int, host: str) -> None:

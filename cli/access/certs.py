@@ -9,6 +9,7 @@ from quorumlog.cli.options import node_ids
 from quorumlog.cli.paths import UserPath
 from quorumlog.local.certificates import (
     CertificateError,
+    check_host_names,
     check_host_pair,
     client_pair,
     host_pair,
@@ -66,6 +67,7 @@ def certs(
     life = datetime.timedelta(days=days)
     try:
         for number, name in numbered.items():
+            check_host_names(number, [name, *hosts])
             check_host_pair(directory, number, name)
         pairs = make_certificates(directory, cluster_id=cluster_id, specs=specs, life=life)
     except (CertificateError, OSError, ValueError) as error:  # ValueError: a name that no certificate can hold

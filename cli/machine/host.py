@@ -164,9 +164,10 @@ def check_host_certificate(file: HostFile, nodes: Sequence[HostedNode]) -> None:
     """Raises LocalClusterError if the certificate with the host's number is that of another machine."""
     if file.number is None or host_name(file.number) not in certificate_names(file, nodes):
         return
-    from quorumlog.local.certificates import CertificateError, check_host_pair
+    from quorumlog.local.certificates import CertificateError, check_host_names, check_host_pair
 
     try:
+        check_host_names(file.number, [file.host])
         check_host_pair(Path(file.certs_dir), file.number, file.host)
     except CertificateError as error:
         raise LocalClusterError(str(error)) from error

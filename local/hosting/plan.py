@@ -181,6 +181,8 @@ def _check_listed(file: HostFile) -> None:
 def _check(file: HostFile) -> None:
     if not 0 < file.base_port < 65_536 - HTTP_PORT_OFFSET - NODES_MAX:
         raise LocalClusterError(f"base_port is {file.base_port}; the most allowed is {65_535 - HTTP_PORT_OFFSET - NODES_MAX}")
+    if ":" in file.host and is_loopback(file.host.strip("[]")):
+        raise LocalClusterError(f'host is {file.host!r}, but the service listens on IPv4; use "127.0.0.1" or "localhost"')
     if not is_loopback(file.host) and not file.certs_dir:
         raise LocalClusterError(f"certs_dir is not set: nodes that others reach at {file.host} need certificates")
 

@@ -96,3 +96,10 @@ def test_the_request_of_the_manual_works_with_another_ca(tmp_path):
     subprocess.run(["bash", "-euc", script], cwd=tmp_path, check=True, capture_output=True, timeout=60)
     assert accepted((tmp_path / "host-1.pem").read_bytes()) == list(range(101, 200))
     loop.run(exchange(tmp_path, 101, 199))
+
+
+def test_a_host_cannot_have_the_name_of_a_node_of_another(certs, tmp_path):
+    for words in (["node-101,node-102"], ["a,b", "--host", "Node-201"]):
+        result = certs("--hosts", *words)
+        assert result.exit_code == 1 and "full domain name" in result.output and not list(tmp_path.glob("*.pem"))
+    assert certs("--hosts", "node-1,node-102.example").exit_code == 0

@@ -161,3 +161,8 @@ def test_the_host_repeats_the_warnings_of_its_nodes(values, monkeypatch):
         200,
         {"status": "ready", "nodes": {"201": "ready"}, "warning": "node 201: it expires"},
     )
+
+
+@pytest.mark.parametrize("address", ["::1", "[::1]"])
+def test_the_loopback_address_of_ipv6_is_refused(host, address):
+    assert "listens on IPv4" in str(host("--check", host=address, hosts=[address]).exception)
