@@ -76,7 +76,7 @@ def downgrade(level: int, unsafe: bool, dry_run: bool, yes: bool, admin: Admin) 
 def _change(admin: Admin, held: int, wanted: int, direction: Direction, *, dry_run: bool, yes: bool) -> None:
     """Change the level if the controller agrees and the operator confirms."""
     admin.features.update(wanted, direction, validate_only=True)
-    click.echo(f"{FEATURE}: level {held} now, {wanted} then", err=True)
+    click.echo(f"{FEATURE}: from level {held} to level {wanted}", err=True)
     if dry_run:
         click.echo("the controller agrees; nothing was changed")
         return

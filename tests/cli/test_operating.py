@@ -161,7 +161,7 @@ def test_the_level_goes_down_and_up(run: Run, cluster: Cluster) -> None:
     refused = run("features", "upgrade", 99, "--yes", *at)
     assert refused.exit_code == 1 and "not 99" in refused.output and refused.output.count("\n") == 1
     preview = run("features", "downgrade", 1, "--dry-run", *at)
-    assert preview.exit_code == 0 and f"level {newest} now, 1 then" in preview.output and level() == newest
+    assert preview.exit_code == 0 and f"from level {newest} to level 1" in preview.output and level() == newest
     assert run("features", "downgrade", 1, "--yes", *at).exit_code == 0
     assert level() == 1
     assert f"all nodes support level {newest}" in run("features", "describe", *at).stdout
