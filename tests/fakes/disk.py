@@ -3,7 +3,7 @@
 import errno
 import os
 import random
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
@@ -57,6 +57,8 @@ class SimDisk:
         self.cold_below: dict[str, int] = {}  # the first bytes of these files are not in the page cache
         self.cold_read_count = 0  # reads that would have waited for the medium
         self.sync_count = 0
+        self.atomic_bytes = (PAGE_BYTES, PAGE_BYTES, SECTOR_BYTES)  # a power cut draws the unit in which it tears overwrites
+        self.on_write_at: Callable[[str, _Content, Buffer], None] = lambda path, content, data: None
 
     # Disk
 
@@ -214,6 +216,10 @@ class SimDisk:
         content = self._files[_normal(path)]
         return len(content.live) - content.synced_size
 
+    def is_being_overwritten(self, path: str) -> bool:
+        """Whether a power cut could tear a write in place."""
+        return path in self._files and bool(self._files[path].overwritten)
+
     # Used by SimFile
 
     def append(self, path: str, content: _Content, buffers: Sequence[Buffer]) -> None:
@@ -239,6 +245,7 @@ class SimDisk:
                 content.overwritten.setdefault(at, bytes(content.live[at : min(at + SECTOR_BYTES, content.synced_size)]))
             content.live[position : position + len(data)] = data
         content.unsynced_writes.append(bytes(data))
+        self.on_write_at(path, content, data)
 
     def read(self, path: str, content: _Content, offset: int, size: int) -> bytes:
         self._fail_if_told("read", path)
@@ -311,7 +318,7 @@ class SimDisk:
         """Each page is old or new. On some disks that holds only for each sector."""
         lost = content.never_written
         if content.overwritten:
-            unit = self._rng.choice((PAGE_BYTES, PAGE_BYTES, SECTOR_BYTES))
+            unit = self._rng.choice(self.atomic_bytes)
             old = {one for one in sorted({at // unit for at in content.overwritten}) if self._rng.random() < 0.5}
             lost = {at: sector for at, sector in content.overwritten.items() if at // unit in old} | lost
         for at, sector in lost.items():

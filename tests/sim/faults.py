@@ -8,8 +8,11 @@ from typing import TYPE_CHECKING
 
 from quorumlog.metadata.configs.maintenance import DECOMMISSIONED_NODES, DRAINED_NODES
 from quorumlog.metadata.levels import SUPPORTED
+from quorumlog.partitions.journal.blocks import BLOCK_BYTES
+from quorumlog.partitions.journal.file import JOURNAL
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY
 from quorumlog.wire.batches import HEADER, HEADER_SIZE, BatchHeader
+from tests.fakes.disk import SECTOR_BYTES
 from tests.sim.machine import Machine
 from tests.sim.pipe import Direction
 from tests.sim.plan import (
@@ -21,6 +24,9 @@ from tests.sim.plan import (
     DRAIN,
     HANDOVER,
     HUNG_DISK,
+    JOURNAL_FULL,
+    JOURNAL_ROT,
+    JOURNAL_TORN,
     MOVE_NODE,
     NEW_VERSION,
     OLD_ROT,
@@ -55,6 +61,7 @@ UPGRADE, SAFE_DOWNGRADE = 1, 2
 ROTTEN_PLACES_MAX = 3
 GOLDEN_RATIO = 0.618  # its multiples lie far from each other
 BUSY_EVERY_S, BUSY_STEPS_MAX = 0.0003, 4
+TORN_POLL_S = 0.001
 PASSED_MAX = 5  # of the same step, until a trap strikes
 
 
@@ -461,6 +468,51 @@ def _segments(victim: Machine, *, newest: bool) -> list[str]:
     return list({path.rpartition("/")[0]: path for path in sorted(paths)}.values()) if newest else paths
 
 
+def _journal_rot(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """The node crashes. Its next process finds no journal, or changed bytes in it, mostly in the blocks that it needs."""
+    rng, disk, entries = random.Random(fault.chance), victim.disk, victim.journal.entries
+    victim.kill(power=rng.random() < 0.8)
+    if disk.exists(JOURNAL) and world.may_lose_records(victim):
+        for name in disk.list(LOGS_DIRECTORY):
+            world.watch.on_rot(victim.node_id, f"{LOGS_DIRECTORY}/{name}")
+        size, needed = disk.size(JOURNAL), range(entries.start * BLOCK_BYTES, entries.end * BLOCK_BYTES)
+        for _ in range(rng.randint(1, ROTTEN_PLACES_MAX)):
+            disk.corrupt(JOURNAL, rng.choice(needed if needed and rng.random() < 0.8 else range(size)) % size)
+        if rng.random() < 0.25:
+            disk.delete(JOURNAL)
+            disk.sync_directory("")
+    return lambda: world.ensure_up(victim)
+
+
+def _torn_journal(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
+    """The power fails between a write to the journal and its sync, on a disk that writes each sector by itself."""
+
+    def poll() -> None:
+        nonlocal timer
+        if victim.disk.is_being_overwritten(JOURNAL):
+            victim.disk.atomic_bytes = (SECTOR_BYTES,)
+            victim.kill(power=True)
+        else:
+            timer = world.loop.call_later(TORN_POLL_S, poll)
+
+    def end() -> None:
+        timer.cancel()
+        world.ensure_up(victim)
+
+    timer = world.loop.call_later(0, poll)
+    return end
+
+
+def _no_space_for_journal(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
+    """For a write in place, as on a file system that copies on write; or after a power cut, for the replay or the new file."""
+    step = random.Random(fault.chance).choice(("write", "replay", "creation"))
+    if step != "write":
+        victim.kill(power=True)
+    victim.is_damaged = True
+    victim.disk.fail_next("append", errno.ENOSPC, LOGS_DIRECTORY if step == "replay" else JOURNAL)
+    return lambda: world.ensure_up(victim)
+
+
 def _wipe(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:
     """The disk is replaced by an empty one."""
     victim.kill()
@@ -542,6 +594,9 @@ STRIKES: dict[str, Callable[["World", Machine, Machine, Fault], End]] = {
     "store error": _failing_store,
     "rot": _rot,
     OLD_ROT: _old_rot,
+    JOURNAL_ROT: _journal_rot,
+    JOURNAL_TORN: _torn_journal,
+    JOURNAL_FULL: _no_space_for_journal,
     "read error": _unreadable,
     WIPE: _wipe,
     DRAIN: _drain,

@@ -13,11 +13,13 @@ from quorumlog.node.config import NodeConfig, load_config
 from quorumlog.node.machine import Host
 from quorumlog.node.node import Node
 from quorumlog.raft.errors import SetBack
-from quorumlog.raft.identity import format_quorum
+from quorumlog.raft.identity import format_quorum, needs_journal
 from quorumlog.raft.quorum import Quorum
 from tests.fakes.disk import SimDisk
 from tests.fakes.loop import Process
 from tests.fakes.store import SimStore
+from tests.sim.invariants.journals import JournalWatch
+from tests.sim.invariants.sight import Violation
 from tests.sim.runners import NodeClock, QuorumOnLoop, SlowWorker
 
 if TYPE_CHECKING:
@@ -54,9 +56,19 @@ class Machine:
     def is_up(self) -> bool:
         return self.process is not None and not self.process.is_dead
 
+    @property
+    def journal(self) -> JournalWatch:
+        """The disk owns it, so that a copy of the disk has its own."""
+        return self.disk.on_write_at
+
+    @property
+    def has_journal(self) -> bool:
+        return self.disk.exists("journal") or needs_journal(self.store)
+
     def format(self) -> None:
         """A new, empty disk, made this node's storage."""
         self.disk, self.store = SimDisk(self._rng), SimStore(self._rng)
+        self.disk.on_write_at = JournalWatch(self.disk)
         self.storage_id = storage_id = str(UUID(int=self._rng.getrandbits(128), version=4))
         world = self._world
         format_quorum(self.store, cluster_id=world.cluster_id, node_id=self.node_id, storage_id=storage_id, voters=world.voters)
@@ -176,6 +188,8 @@ class Machine:
             raise TimeoutError(f"{process.name} has not stopped within {timeout_s} s")
         error = stopping.exception()
         if error is None:
+            if self.has_journal:
+                raise Violation("no-journal-remains", f"{process.name} has stopped cleanly, and left its journal")
             self.kill()
         elif self.is_damaged and _is_about_storage(error):
             self._on_fatal(process, error)

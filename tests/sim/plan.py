@@ -148,6 +148,7 @@ FLEETING = (
 RARE = ("power", "power of all", "bridge", "isolate from clients", "wall clock", "kill at start")
 DAMAGE = ("read error", "write error", "sync error", "store error", "rot", "no space")
 OLD_ROT = "old rot"
+JOURNAL_ROT, JOURNAL_TORN, JOURNAL_FULL = "rot of the journal", "torn journal", "no space for the journal"
 WIPE = "wipe"
 REPLACE_VOTER_DISK = "replace disk of voter"
 OLDER_COPY = "older copy"
@@ -215,17 +216,17 @@ def draw_faults(rng: random.Random, options: Options, heal_at_s: float) -> tuple
     """
     kinds = rng.sample(FLEETING, rng.randint(1, 4)) + rng.sample(RARE, rng.randint(0, 2))
     is_calm = rng.random() < 0.3
-    faults = [_draw_fault(rng, rng.choice(kinds), heal_at_s) for _ in range(rng.randint(0, 2 if is_calm else 6))]
+    faults = [draw_fault(rng, rng.choice(kinds), heal_at_s) for _ in range(rng.randint(0, 2 if is_calm else 6))]
     for _ in range(0 if is_calm else rng.randint(0, 3)):
         faults += _placed(rng, rng.choice(SCENES)(rng, options.nodes), heal_at_s)
     if rng.random() < 0.3:
         faults += _placed(rng, _damage_and_fell(rng), heal_at_s)
     elif options.nodes > options.voters and rng.random() < 0.5:
-        faults.append(_draw_fault(rng, WIPE, heal_at_s))
+        faults.append(draw_fault(rng, WIPE, heal_at_s))
     return tuple(sorted(faults, key=lambda fault: fault.at_s))
 
 
-def _draw_fault(rng: random.Random, kind: str, heal_at_s: float) -> Fault:
+def draw_fault(rng: random.Random, kind: str, heal_at_s: float) -> Fault:
     at_s = rng.uniform(FAULTS_BEGIN_S, heal_at_s - 0.5)
     lasts_s = min(_draw_time(rng), heal_at_s - at_s)
     return Fault(round(at_s, 4), kind, rng.choice(ROLES), round(lasts_s, 4), round(rng.random(), 6))
@@ -243,10 +244,17 @@ def draw_lost_disks(rng: random.Random, faults: tuple[Fault, ...], heal_at_s: fl
     Where a disk is damaged, too, no complete replica of a partition might be left.
     """
     if not faults:
-        return (_draw_fault(rng, OLDER_COPY, heal_at_s),) if rng.random() < 0.5 else ()
+        return (draw_fault(rng, OLDER_COPY, heal_at_s),) if rng.random() < 0.5 else ()
     if rng.random() < 0.8 or any(fault.kind in (*DAMAGE, WIPE) for fault in faults):
         return ()
-    return tuple(_draw_fault(rng, REPLACE_VOTER_DISK, heal_at_s) for _ in range(rng.randint(1, 2)))
+    return tuple(draw_fault(rng, REPLACE_VOTER_DISK, heal_at_s) for _ in range(rng.randint(1, 2)))
+
+
+def draw_journal_faults(rng: random.Random, faults: tuple[Fault, ...], heal_at_s: float) -> tuple[Fault, ...]:
+    """In one of four runs that have faults, but no damaged or lost disk."""
+    if not faults or rng.random() >= 1 / 4 or any(one.kind in (*DAMAGE, WIPE, REPLACE_VOTER_DISK, OLDER_COPY) for one in faults):
+        return ()
+    return (draw_fault(rng, rng.choice((JOURNAL_ROT, JOURNAL_ROT, JOURNAL_TORN, JOURNAL_FULL)), heal_at_s),)
 
 
 def draw_old_rot(rng: random.Random, nodes: int, heal_at_s: float) -> tuple[Fault, ...]:
@@ -256,7 +264,7 @@ def draw_old_rot(rng: random.Random, nodes: int, heal_at_s: float) -> tuple[Faul
         Fault(round(rng.uniform(2.5, heal_at_s - 0.2), 4), OLD_ROT, "any", 0.0, round((victim + rng.random()) / nodes, 6))
         for _ in range(rng.randint(2, 5))
     ]
-    faults += [_draw_fault(rng, rng.choice(("kill", "restart", "pause")), heal_at_s) for _ in range(rng.randint(0, 2))]
+    faults += [draw_fault(rng, rng.choice(("kill", "restart", "pause")), heal_at_s) for _ in range(rng.randint(0, 2))]
     return tuple(sorted(faults, key=lambda fault: fault.at_s))
 
 
@@ -264,14 +272,14 @@ def draw_maintenance(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     """In one run of six, an operator takes nodes out of service, for a while or until the end."""
     if rng.random() >= 1 / 6:
         return ()
-    return tuple(_draw_fault(rng, rng.choice((DRAIN, DRAIN, DECOMMISSION)), heal_at_s) for _ in range(rng.randint(1, 3)))
+    return tuple(draw_fault(rng, rng.choice((DRAIN, DRAIN, DECOMMISSION)), heal_at_s) for _ in range(rng.randint(1, 3)))
 
 
 def draw_handovers(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     """In one run of four, leaders leave and return before their clients receive a response."""
     if rng.random() >= 1 / 4:
         return ()
-    drawn = [_draw_fault(rng, HANDOVER, heal_at_s) for _ in range(rng.randint(2, 4))]
+    drawn = [draw_fault(rng, HANDOVER, heal_at_s) for _ in range(rng.randint(2, 4))]
     return tuple(replace(fault, victim="leader", lasts_s=round(min(1.2, heal_at_s - fault.at_s), 4)) for fault in drawn)
 
 
@@ -279,14 +287,14 @@ def draw_balance(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     """In one run of five, replicas move by themselves, for a while or until the end."""
     if rng.random() >= 1 / 5:
         return ()
-    return tuple(_draw_fault(rng, BALANCE, heal_at_s) for _ in range(rng.randint(1, 2)))
+    return tuple(draw_fault(rng, BALANCE, heal_at_s) for _ in range(rng.randint(1, 2)))
 
 
 def draw_busy_nodes(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     """In one run of three, machines have too much to do for a while. Each second of it takes much time to simulate."""
     if rng.random() >= 1 / 3:
         return ()
-    drawn = [_draw_fault(rng, BUSY, heal_at_s) for _ in range(rng.randint(1, 4))]
+    drawn = [draw_fault(rng, BUSY, heal_at_s) for _ in range(rng.randint(1, 4))]
     return tuple(replace(fault, lasts_s=min(fault.lasts_s, BUSY_MAX_S)) for fault in drawn)
 
 
@@ -294,18 +302,18 @@ def draw_sick_nodes(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     """In one run of four, nodes are slow enough for a probation."""
     if rng.random() >= 1 / 4:
         return ()
-    return tuple(_draw_fault(rng, rng.choice((*SICKNESSES, HUNG_DISK)), heal_at_s) for _ in range(rng.randint(1, 3)))
+    return tuple(draw_fault(rng, rng.choice((*SICKNESSES, HUNG_DISK)), heal_at_s) for _ in range(rng.randint(1, 3)))
 
 
 def draw_object_faults(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     """The object store misbehaves, in most runs."""
-    return tuple(_draw_fault(rng, rng.choice(OBJECT_FAULTS), heal_at_s) for _ in range(rng.choice((0, 1, 2, 3, 5))))
+    return tuple(draw_fault(rng, rng.choice(OBJECT_FAULTS), heal_at_s) for _ in range(rng.choice((0, 1, 2, 3, 5))))
 
 
 def draw_voter_changes(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:
     """An operator adds and removes voters, often several in a row, and often the controller. Some nodes change their address."""
-    changes = [_draw_fault(rng, CHANGE_VOTERS, heal_at_s) for _ in range(rng.randint(2, 8))]
-    return (*changes, *(_draw_fault(rng, MOVE_NODE, heal_at_s) for _ in range(rng.choice((0, 1, 1, 2, 4)))))
+    changes = [draw_fault(rng, CHANGE_VOTERS, heal_at_s) for _ in range(rng.randint(2, 8))]
+    return (*changes, *(draw_fault(rng, MOVE_NODE, heal_at_s) for _ in range(rng.choice((0, 1, 1, 2, 4)))))
 
 
 def draw_falls(rng: random.Random, heal_at_s: float) -> tuple[Fault, ...]:

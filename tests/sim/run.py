@@ -44,6 +44,7 @@ from tests.sim.plan import (
     draw_falls,
     draw_faults,
     draw_handovers,
+    draw_journal_faults,
     draw_lost_disks,
     draw_maintenance,
     draw_object_faults,
@@ -103,6 +104,8 @@ def _draw_faults(rng: random.Random, seed: int, kind: str, options: Options, hea
     busy = draw_busy_nodes(random.Random(f"{seed} busy nodes with {kind}"), heal_at_s)
     handovers = draw_handovers(random.Random(f"{seed} handovers with {kind}"), heal_at_s) if kind != "access" else ()
     sick = draw_sick_nodes(random.Random(f"{seed} sick nodes with {kind}"), heal_at_s) if faults else ()
+    if kind in ("records", "compaction", "transactions"):
+        faults += draw_journal_faults(random.Random(f"{seed} journal with {kind}"), (*faults, *lost), heal_at_s)
     return tuple(sorted((*faults, *lost, *maintenance, *balance, *busy, *handovers, *sick), key=lambda fault: fault.at_s))
 
 

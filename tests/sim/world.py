@@ -24,6 +24,7 @@ from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
 from quorumlog.metadata.growth import steps_of
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
+from quorumlog.metadata.levels import JOURNAL
 from quorumlog.raft.admitted import Admitted
 from quorumlog.wire.batches import BatchError, check_crc, iterate_headers
 from tests.fakes.loop import Process, SimLoop
@@ -301,6 +302,7 @@ class World:
         if self._tiers is not None:
             await self.loop.create_task(self._finish_tiering(self._tiers), context=clients.main.context.copy())
         await asyncio.sleep(1.0)
+        await self._until(self._no_needless_journal, STOP_WITHIN_S, "a journal was not removed")
         self.watch.finish(self._sight())
         self._judge()
         await asyncio.gather(*(machine.stop(STOP_WITHIN_S) for machine in self.machines.values()))
@@ -380,6 +382,10 @@ class World:
         voters = Admitted.of({voter: self.machines[voter].storage_id for voter in self.voters})
         if self.watch.committed_voters() != voters:
             return False
+        return self.may_lose_records(machine)
+
+    def may_lose_records(self, machine: Machine) -> bool:
+        """Whether each of its partitions has another complete replica."""
         model = self.watch.model
         return all(
             {*state.isr, *state.elr} - {machine.node_id, *model.wiped}
@@ -443,6 +449,11 @@ class World:
             if not any(copy.is_leading and copy.stand.high_watermark == copy.stand.log_end for copy in copies):
                 return f"{model.newest.topic_names[key[0]]}-{key[1]}"
         return None
+
+    def _no_needless_journal(self) -> str | None:
+        level = self.watch.model.newest.level
+        holders = [one.node_id for one in self.machines.values() if level < JOURNAL and one.is_up and one.has_journal]
+        return f"nodes {holders} have one at level {level}" if holders else None
 
     def _all_scrubbed(self) -> str | None:
         """Read from the disks of the logs that rotted: no client reads them on all nodes."""
@@ -587,6 +598,8 @@ class World:
             process = machine.process
             if process is not None and process.ran:
                 process.ran = False
+                if machine.journal.violation is not None:
+                    raise Violation(machine.journal.name, f"node {machine.node_id}: {machine.journal.violation}")
                 if machine.node is not None:
                     moved.append(machine.node_id)
         if moved:

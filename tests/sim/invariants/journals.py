@@ -1,46 +1,99 @@
-"""What the synced blocks of a node's journal promise, read from its simulated disk without production code."""
+"""What the blocks of a node's journal promise, read from its simulated disk without production code."""
 
 import struct
+from collections import Counter
 from weakref import WeakKeyDictionary
 
 from tests.fakes.disk import SimDisk
 
 BLOCK = struct.Struct(">68xqq12xHH3996s")  # number, start, index, count, payload
 WRITE = struct.Struct(">HqI")  # path length, position, size
+RESERVED_BLOCKS = 6
 
 
-class _Promises:
-    """Of one journal file."""
+class _Entries:
+    """Reads the blocks of one journal file, in the order in which they were written."""
 
     def __init__(self, content):
         self.content = content
-        self.start = 0
-        self.writes = {}  # by path: number of the entry, first byte, end
+        self.start = self.end = 0  # numbers of the blocks that are needed
         self._payload = b""
 
-    def catch_up(self):
-        blocks = bytearray().join(self.content.synced_writes)
+    def read(self, data):
+        """Of each write: the number of its entry, its path, its position and its size."""
+        blocks = bytearray(data)
         for end in range(512, len(blocks) + 1, 512):
             block, sector = divmod(end // 512 - 1, 8)
             at = block * BLOCK.size + 8 * sector
             blocks[end - 8 : end] = blocks[at : at + 8]
         for number, start, index, count, payload in BLOCK.iter_unpack(blocks):
-            self.start = start
+            self.start, self.end = start, number + 1
             self._payload = self._payload + payload if index else payload
             if index == count - 1:
-                self._learn(number - index, self._payload + bytes(WRITE.size))
-        self.content.synced_writes.clear()
+                yield from self._writes(number - index, self._payload + bytes(WRITE.size))
 
-    def _learn(self, number, entry):
+    @staticmethod
+    def _writes(number, entry):
         at = 0
         while (write := WRITE.unpack_from(entry, at))[0]:
             length, position, size = write
-            path = entry[at + WRITE.size : at + WRITE.size + length].decode()
+            yield number, entry[at + WRITE.size : at + WRITE.size + length].decode(), position, size
+            at += WRITE.size + length + size
+
+
+class JournalWatch:
+    """A new start or a revocation is written only when the segments have synced the writes that it releases.
+
+    The disk calls it at each write, because a block may reach the medium before any sync.
+    """
+
+    name = "released-is-synced"
+
+    def __init__(self, disk: SimDisk):
+        self.violation = None
+        self.seen = Counter()
+        self.entries = _Entries(None)
+        self._disk = disk
+        self._held = []  # number of the entry, path, content, end
+
+    def __call__(self, path, content, data):
+        if path != "journal":
+            self.seen["replayed writes"] += 1
+            return
+        if self.entries.content is not content:
+            self.entries, self._held = _Entries(content), []
+        entries, start = self.entries, self.entries.start
+        for number, target, position, size in entries.read(data):
+            if size:
+                self._held.append((number, target, self._disk._files[target], position + size))
+            else:
+                self._release("revocations", {one for one in self._held if one[1].startswith(f"{target}/")})
+        if entries.start > start:
+            self._release("new starts", {one for one in self._held if one[0] < entries.start})
+        self.seen["full rings"] += entries.end - entries.start + RESERVED_BLOCKS >= len(content.live) // BLOCK.size
+
+    def _release(self, kind, released):
+        self.seen[kind] += bool(released)
+        for _, path, content, end in filter(released.__contains__, self._held):
+            if content.synced_size < end:
+                self.violation = f"the journal has released {path} up to byte {end}, and {content.synced_size} are synced"
+        self._held = [one for one in self._held if one not in released]
+
+
+class _Promises(_Entries):
+    """Of the synced blocks."""
+
+    def __init__(self, content):
+        super().__init__(content)
+        self.writes = {}  # by path: number of the entry, first byte, end
+
+    def catch_up(self):
+        for number, path, position, size in self.read(b"".join(self.content.synced_writes)):
             if size:
                 self.writes.setdefault(path, []).append((number, position, position + size))
             else:
                 self.writes = {one: held for one, held in self.writes.items() if not one.startswith(f"{path}/")}
-            at += WRITE.size + length + size
+        self.content.synced_writes.clear()
 
 
 _of_disks = WeakKeyDictionary()

@@ -67,7 +67,7 @@ class StoredIsSound(Invariant):
 
 class DamageHasACause(Invariant):
     """A replica takes its log for damaged only where the simulator damaged its disk: else synced bytes were lost, or a leader
-    lacks what was committed. It may be in doubt after a power failure, too.
+    lacks what was committed. It may be in doubt after a power failure, too, but not because of a torn journal.
     """
 
     name = "damage-has-a-cause"
@@ -80,7 +80,7 @@ class DamageHasACause(Invariant):
             damage = copy.stand.damage
             if damage is None or copy.ledger.excuse is not None or self._model.is_rotten(copy.node_id, copy.key):
                 continue
-            if not damage.is_certain and self._model.may_doubt(copy.node_id):
+            if not damage.is_certain and self._model.may_doubt(copy.node_id) and "journal" not in damage.reason:
                 continue
             raise self.broken(f"{copy} is damaged at offset {damage.offset}, and nobody did it: {damage.reason}")
 

@@ -1,6 +1,6 @@
 """Who may find a mutant: each judge runs one case, a seed or a unit test, and says what broke, or None.
 
-`sim`, the other workloads, `balance`, `schemas` and `levels` are the judges that count: they run whole clusters.
+`sim`, the other workloads, `balance`, `schemas`, `levels` and `journal` are the judges that count: they run whole clusters.
 
 `trio` and `raft` search one part each. They judge what the whole cluster cannot reach with the sizes that a node has (entries of
 the quorum that are split over several messages, followers behind a thousand entries), or reaches in hundreds of seeds only. Where
@@ -55,6 +55,14 @@ def levels(seed: int) -> str | None:
     return _raised(world_of(seed).run)
 
 
+def journal(seed: int) -> str | None:
+    """The whole cluster, with many faults of the journals."""
+    from tests.sim.test_journal import plan_of
+    from tests.sim.world import World
+
+    return _raised(World(plan_of(seed)).run)
+
+
 def trio(seed: int) -> str | None:
     """Three replicas of one partition."""
     from tests.partitions.trio import run
@@ -83,6 +91,7 @@ JUDGES: dict[str, Judge] = {
     "balance": balance,
     "schemas": schemas,
     "levels": levels,
+    "journal": journal,
     "trio": trio,
     "raft": raft,
     "unit": unit,
