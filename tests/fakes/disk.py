@@ -238,7 +238,8 @@ class SimDisk:
         try:
             self._fail_if_told("append", path)
         except StorageError:
-            data = data[: self._rng.randint(0, len(data))]
+            end = position + self._rng.randint(0, len(data))  # the kernel copies whole blocks of the file system
+            data = data[: max(0, end - end % SECTOR_BYTES - position)]
             raise
         finally:
             for at in range(position - position % SECTOR_BYTES, min(position + len(data), content.synced_size), SECTOR_BYTES):
