@@ -1,6 +1,6 @@
 """The format of the journal: a ring of blocks, each of which can be checked by itself. No I/O.
 
-    byte 0  displaced    64 bytes what belongs into the last 8 bytes of each sector, where the block's number stands instead
+    byte 0  displaced    64 bytes what belongs into the last 8 bytes of each sector, where the block's stamp stands instead
         64  CRC-32C      uint32   of the rest of the block, with the displaced bytes in their places
         68  number       int64    counts all blocks ever written; the block is at `number % ring size`
         76  start        int64    the number of the first block that is still needed
@@ -18,7 +18,8 @@ The payload of an entry is a sequence of writes, followed by zeros:
         14  path, data
 
 A new ring is full of valid, empty entries. A write that a power failure has interrupted therefore leaves blocks or sectors with
-the numbers of the previous lap, and can be told from damage. XFS stamps the sectors of its log in the same way.
+the stamps of the previous lap, and can be told from damage. XFS stamps the sectors of its log in the same way. A stamp is the
+block's number plus 2**62, so that a sector of zeros belongs to no lap.
 """
 
 import struct
@@ -33,6 +34,7 @@ from quorumlog.wire.values import Value
 BLOCK_BYTES = 4096
 _CRC = struct.Struct(">64xI")
 _STAMP = struct.Struct(">q")
+_STAMP_BASE = 1 << 62
 _DISPLACED, _STAMPS = slice(8), slice(63, None, 64)  # of the 8-byte words of a block
 _HEADER = struct.Struct(">qqqIHH")
 _WRITE = struct.Struct(">HqI")
@@ -84,7 +86,7 @@ def encode_entry(writes: Iterable[Write], *, number: int, start: int, synced: in
         block = bytearray().join((_CRC.pack(crc32c(piece, crc32c(header))), header, piece))
         words = memoryview(block).cast("Q")
         words[_DISPLACED] = words[_STAMPS]
-        words[_STAMPS] = memoryview(_STAMP.pack(number + index) * 8).cast("Q")
+        words[_STAMPS] = memoryview(_STAMP.pack(_STAMP_BASE + number + index) * 8).cast("Q")
         parts.append(block)
     return b"".join(parts)
 
@@ -134,7 +136,7 @@ def _damage(ring: memoryview, slots: Sequence[_Block | None], newest: _Block) ->
 
 
 def _stamps(block: memoryview) -> set[int]:
-    return {number for (number,) in _STAMP.iter_unpack(block.cast("Q")[_STAMPS].tobytes())}
+    return {stamp - _STAMP_BASE for (stamp,) in _STAMP.iter_unpack(block.cast("Q")[_STAMPS].tobytes())}
 
 
 def _payload_at(number: int, blocks: dict[int, _Block]) -> bytes:
