@@ -42,6 +42,8 @@ def create_journal(disk: Disk, store: KVStore, ring_size: int) -> None:
 def remove_journal(disk: Disk, store: KVStore, *, is_damaged: bool = False) -> None:
     """The segments must have all its writes durably."""
     if disk.exists(JOURNAL):
-        disk.rename(JOURNAL, DAMAGED if is_damaged else UNUSED)
+        disk.rename(JOURNAL, UNUSED)
     set_needs_journal(store, is_needed=False)
+    if is_damaged and disk.exists(UNUSED):
+        disk.rename(UNUSED, DAMAGED)
     disk.delete(UNUSED)
