@@ -3,7 +3,10 @@ import os
 import random
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from typing import Any, cast
 
@@ -14,6 +17,7 @@ from hypothesis import strategies as st
 from quorumlog.host import page_cache
 from quorumlog.host.disk import LOCK_NAME, RealDisk, RealFile
 from quorumlog.host.ports import Disk, StorageError
+from quorumlog.local.memory.storage import Medium, MemoryDisk
 from tests.fakes.disk import SimDisk
 
 
@@ -361,3 +365,55 @@ def test_a_short_range_is_cold_only_if_the_kernel_says_so(disk: RealDisk, monkey
     monkeypatch.setattr(os, "RWF_NOWAIT", 8, raising=False)  # conda-forge's Python is built without it
     assert file.is_cached(0, 1) is is_cached
     file.close()
+
+
+@pytest.mark.parametrize("kind", ["real", "simulated", "in memory"])
+def test_a_write_in_place_replaces_and_extends(disk: RealDisk, kind: str) -> None:
+    """Only a file that exists can be opened for it, also twice."""
+    chosen = {"real": disk, "simulated": SimDisk(random.Random(0)), "in memory": MemoryDisk(Medium())}[kind]
+    chosen.make_directory("d")
+    for path in ("a", "d", "none/a"):
+        with pytest.raises(StorageError):
+            chosen.open_in_place(path)
+    assert not chosen.exists("a")
+    chosen.write_atomic("a", b"12345")
+    with closing(chosen.open_in_place("a")) as file, closing(chosen.open_in_place("a")) as other:
+        other.write_at(1, b"x")
+        assert (other.size(), file.read(0, 9)) == (5, b"1x345")
+        file.write_at(4, memoryview(b"yz"))
+        file.write_at(6, bytearray(b"!"))
+        file.sync()
+        assert (file.size(), chosen.read_file("a")) == (7, b"1x34yz!")
+
+
+def test_a_short_write_in_place_is_continued(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
+    disk.write_atomic("a", b"12")
+    pwrite = os.pwrite
+    monkeypatch.setattr(os, "pwrite", lambda fd, data, at: pwrite(fd, data[:2], at))
+    with closing(disk.open_in_place("a")) as file:
+        file.write_at(1, b"abcde")
+        assert (file.size(), file.read(0, 9)) == (6, b"1abcde")
+
+
+@pytest.mark.parametrize("file_count", [1, 3])
+def test_two_threads_both_get_the_error_of_a_sync(disk: RealDisk, monkeypatch: pytest.MonkeyPatch, file_count: int) -> None:
+    """The kernel reports it once. The second thread must not succeed while the first is still returning."""
+    errors, is_failing, second_is_over = [OSError(errno.EIO, "lost")], threading.Event(), threading.Event()
+
+    def sync(*_: int) -> None:
+        if errors:
+            error = errors.pop()
+            is_failing.set()
+            second_is_over.wait(0.05)
+            raise error
+
+    monkeypatch.setattr("quorumlog.host.disk.sync_data", sync)
+    monkeypatch.setattr(disk._file_system, "sync", sync)
+    with closing(disk.open("a")) as file, ThreadPoolExecutor(1) as thread:
+        first = thread.submit(disk.sync_all, [file] * file_count, [])
+        assert is_failing.wait(30)
+        with pytest.raises(StorageError, match="EIO"):
+            disk.sync_all([file] * file_count, [])
+        second_is_over.set()
+        assert isinstance(first.exception(), StorageError)
+    assert disk.has_failed_sync()
