@@ -15,6 +15,7 @@ from quorumlog.partitions.log.segment import Segment, base_offset_of
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.records.record import iterate_records
 
+from .journaled import find_incomplete
 from .opening import refuse
 from .shown import batch_fields, batch_line, damage_fields, output_option, print_data, record_fields, record_line
 
@@ -49,8 +50,9 @@ def dump(path: str, records: bool, output: str) -> None:
     quorumlog log dump 00000000000000000000.log --records --output json | jq .
 
     With --output json, each line is the JSON object of one batch; with yaml, each batch is a document. The exit status is 1 if
-    a batch is not valid.
+    a batch is not valid, or if the node's journal has records that the files lack, as after a power failure.
     """
+    incomplete = find_incomplete([path])
     is_valid = True
     file = ""
     for segment, found in _read(path):
@@ -75,7 +77,9 @@ def dump(path: str, records: bool, output: str) -> None:
             click.echo(record_line(record))
         if "error" in fields:
             click.echo(f"  NOT VALID: {fields['error']}")
-    sys.exit(0 if is_valid else 1)
+    if incomplete:
+        click.echo(f"INCOMPLETE: {incomplete[path]}", err=True)
+    sys.exit(0 if is_valid and not incomplete else 1)
 
 
 @log.command()
@@ -87,20 +91,22 @@ def verify(paths: Sequence[str], output: str) -> None:
     \b
     quorumlog log verify DATA_DIR/logs/*
 
-    The exit status is 1 if a batch is not valid. The last batch may be incomplete if the node runs, or was killed: the node
-    removes such a batch when it starts.
+    The exit status is 1 if a batch is not valid, or if the node's journal has records that the files lack, as after a power
+    failure. The last batch may be incomplete if the node runs, or was killed: the node removes such a batch when it starts.
     """
-    results = []
+    results, incomplete = [], find_incomplete(paths)
     for path in paths:
-        result = _verified(path)
+        result = _verified(path) | {"incomplete": incomplete.get(path)}
         results.append(result)
         if output == "text":
             for error in result["errors"]:
                 click.echo(f"NOT VALID: {error['error']}")
+            if path in incomplete:
+                click.echo(f"INCOMPLETE: {incomplete[path]}")
             click.echo(_summary(result))
     if output != "text":
         print_data(output, results)
-    sys.exit(1 if any(result["errors"] for result in results) else 0)
+    sys.exit(1 if incomplete or any(result["errors"] for result in results) else 0)
 
 
 def _read(path: str) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
@@ -156,7 +162,7 @@ def _verified(path: str) -> dict[str, Any]:
 def _summary(result: dict[str, Any]) -> str:
     files, batches, errors = result["files"], result["batches"], len(result["errors"])
     range_text = f", offsets {result['first_offset']} to {result['next_offset'] - 1}" if batches else ""
-    verdict = f"{errors} places are not valid" if errors else "valid"
+    verdict = f"{errors} places are not valid" if errors else "incomplete" if result["incomplete"] else "valid"
     line = f"{result['path']}: {batches} batches in {files} files{range_text}: {verdict}"
     if result["missing_offsets"] and not errors:
         line += f" ({result['missing_offsets']} offsets are missing between batches, as in a compacted topic)"

@@ -1,0 +1,52 @@
+"""Finds out whether segment files lack records that the journal of their node has. It only reads, and takes no lock."""
+
+import os
+import shlex
+from collections.abc import Iterable
+from functools import cache
+from pathlib import Path
+
+from quorumlog.partitions.journal.blocks import Contents, Write, decode_ring
+from quorumlog.partitions.journal.file import JOURNAL
+from quorumlog.partitions.log.directory import LOGS_DIRECTORY
+
+
+def find_incomplete(paths: Iterable[str]) -> dict[str, str]:
+    """Of these segment files and directories of logs, those that may lack records: why, and what to do."""
+    read, found = cache(_read), {}
+    for given in paths:
+        path = Path(os.path.abspath(given))
+        directory = path if os.path.isdir(path) else path.parent
+        if directory.parent.name != LOGS_DIRECTORY:
+            continue
+        root = directory.parent.parent
+        contents = read(root / JOURNAL)
+        writes = contents.writes.get(f"{LOGS_DIRECTORY}/{directory.name}", ())
+        problems = [] if contents.damage is None else [f"{root / JOURNAL} may have had later records, but {contents.damage}."]
+        if any(_lacks(root / write.path, write) for write in writes if path in (directory, root / write.path)):
+            problems.append(
+                f"{root / JOURNAL} has records that {given} lacks. To write them to the segments, start the node. "
+                f"If it must not start, run `quorumlog rebuild --data-dir {shlex.quote(str(root))}`."
+            )
+        if problems:
+            found[given] = " ".join(problems)
+    return found
+
+
+def _read(journal: Path) -> Contents:
+    try:
+        contents = decode_ring(data := journal.read_bytes())
+        is_being_written = contents.damage is not None and journal.read_bytes() != data
+    except FileNotFoundError:
+        return Contents()
+    except OSError as error:
+        return Contents(damage=f"it cannot be read: {error.strerror}")
+    return Contents() if is_being_written else contents  # the segments of a running node lack nothing
+
+
+def _lacks(segment: Path, write: Write) -> bool:
+    try:
+        with segment.open("rb") as file:
+            return os.pread(file.fileno(), len(write.data), write.position) != write.data
+    except OSError:
+        return False  # retention has deleted it, or the command reports the error when it reads the file

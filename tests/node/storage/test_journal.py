@@ -1,0 +1,71 @@
+"""The commands for a stopped node, after a power cut that has left records only in the journal."""
+
+import json
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from quorumlog.host.ports import WriteBatch
+from quorumlog.node.__main__ import main as node_program
+from quorumlog.node.storage.opening import open_storage
+from tests.partitions.journal.stage import Storage
+
+from .test_doctor import examined, segments
+
+
+@pytest.fixture
+def data_dir(tmp_path: Path) -> Path:
+    """The first of two logs lacks two of its three records."""
+    storage = Storage(logs=2)
+    storage.commit(b"a", b"b")
+    storage.logs[1].log.active.file.sync()
+    storage.store.sync()
+    storage.cut_power()
+    for path in storage.disk.files(""):
+        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / path).write_bytes(storage.disk.read_file(path))
+    with open_storage(str(tmp_path)) as (_, store):
+        batch = WriteBatch()
+        for key, value in storage.store.scan(b"", b"\xff"):
+            batch.put(key, value)
+        store.write(batch)
+    return tmp_path
+
+
+def run(*words: object) -> Result:
+    return CliRunner().invoke(node_program, list(map(str, words)))
+
+
+def test_the_doctor_names_the_journal_and_a_rebuild_applies_it(data_dir: Path) -> None:
+    [finding] = examined(data_dir)["findings"]
+    assert finding["severity"] == "note" and "only in the journal" in finding["problem"]
+    assert run("rebuild", "--data-dir", data_dir).exit_code == 0
+    verdict = examined(data_dir)
+    assert (verdict["findings"], verdict["batches"]) == ([], 6)
+    assert run("log", "verify", *data_dir.glob("logs/*")).exit_code == 0
+
+
+@pytest.mark.parametrize("command", ["dump", "verify"])
+def test_files_that_lack_records_are_named_with_what_to_do(data_dir: Path, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    short, whole = segments(data_dir)
+    before = short.read_bytes()
+    monkeypatch.chdir(short.parent)
+    for path in (short, f"{short.parent}/", short.name, "."):
+        result = run("log", command, path)
+        assert result.exit_code == 1
+        assert f"quorumlog rebuild --data-dir {data_dir}" in result.output
+    assert json.loads(run("log", command, short, "--output", "json").stdout)
+    assert run("log", command, whole).exit_code == 0
+    assert short.read_bytes() == before
+
+
+def test_a_damaged_or_missing_journal_is_an_error(data_dir: Path) -> None:
+    with (data_dir / "journal").open("r+b") as file:
+        file.write(b"damage")
+    result = run("log", "verify", segments(data_dir)[1], "--output", "json")
+    assert result.exit_code == 1
+    assert "the block at byte 0 is not valid" in json.loads(result.stdout)[0]["incomplete"]
+    assert "the block at byte 0 is not valid" in examined(data_dir)["findings"][0]["problem"]
+    (data_dir / "journal").unlink()
+    assert "its file is gone" in examined(data_dir)["findings"][0]["problem"]
