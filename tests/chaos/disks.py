@@ -23,7 +23,7 @@ class LocalDisks:
         """Allocates without writing, so that it takes no time and no room outside the image."""
         descriptor = os.open(self._filler(node), os.O_CREAT | os.O_WRONLY, 0o600)
         try:
-            _allocate_all(descriptor, self._points[node])
+            allocate_all(descriptor, self._points[node])
         finally:
             os.close(descriptor)
 
@@ -43,7 +43,7 @@ class LocalDisks:
         return self._points[node] / "lost+found" / "filler"
 
 
-def _allocate_all(descriptor: int, point: Path) -> None:
+def allocate_all(descriptor: int, point: Path) -> None:
     piece = IMAGE_BYTES
     while piece >= SMALLEST_PIECE_BYTES:
         end = os.fstat(descriptor).st_size

@@ -47,7 +47,7 @@ def test_only_what_was_asked_for() -> None:
     ("abilities", "missing"),
     [
         (set(Ability), set()),
-        (set(Ability) - {Ability.DISKS}, {"disk-full", "power-loss"}),
+        (set(Ability) - {Ability.DISKS}, {"disk-full", "power-loss", "damage-journal"}),
         (set(Ability) - {Ability.DELAYS}, {"slow-disk", "slow-link"}),
         (set(Ability) - {Ability.OBJECTS}, {"kill-object-store"}),
         (set(Ability) - {Ability.ISOLATE}, {"isolate"}),

@@ -12,11 +12,17 @@ import psutil
 import pytest
 
 from quorumlog.host.disk import RealDisk
+from quorumlog.host.ports import StorageError
+from quorumlog.local.memory.storage import Medium, MemoryStore
+from quorumlog.node.storage.journaled import find_incomplete
+from quorumlog.partitions.journal.replay import replay_journal
 from quorumlog.testing import LocalCluster, LocalClusterError
+from tests.chaos.disks import allocate_all
+from tests.chaos.faults.damage import damage_journal
 from tests.cluster.images import Images
 from tests.cluster.leaders import active_controller, busiest_leader, in_sync_of, wait_in_sync
 from tests.cluster.production import ConfluentClient, produce_through
-from tests.events import Event, create_topic, judge, made_up, numbered, read_all
+from tests.events import Event, EventProducer, create_topic, judge, made_up, numbered, read_all
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.needs("mounts")]
 
@@ -114,7 +120,53 @@ def test_all_nodes_lose_power_at_once(images: Images, tmp_path: Path, cuts: int)
         client = ConfluentClient(cluster.bootstrap_servers, TOPIC, batch_num_messages=50)
         produce_through(client, numbered(made_up(count)), count, [power_cut] * cuts)
         check(cluster, client, count)
+        assert not any("the journal is damaged" in cluster.log(node) for node in NODES)
         assert all(isr == list(NODES) for isr in in_sync_of(cluster.bootstrap_servers, TOPIC).values())
+
+
+@pytest.mark.timeout(180)
+def test_records_that_only_the_journals_have_survive(images: Images, tmp_path: Path) -> None:
+    """No segment has the last records. The leader's journal is damaged, and another node has no space for the replay at first."""
+    with LocalCluster(nodes=3, directory=tmp_path / "cluster", settings={"journal_bytes": 1 << 20}) as cluster:
+        create_topic(cluster.bootstrap_servers, TOPIC, partitions=1)
+        producer, events = EventProducer(cluster.bootstrap_servers, TOPIC), numbered(made_up(1000, size=5000))
+
+        def produce(count: int) -> None:
+            for event in itertools.islice(events, count):
+                producer.send(*event)
+                assert producer.flush() == 0
+
+        while not all((data_dir(cluster, node) / "journal").exists() for node in NODES):
+            produce(1)
+        wait_in_sync(cluster.bootstrap_servers, TOPIC)
+        damaged = busiest_leader(cluster.bootstrap_servers, TOPIC)
+        full, healthy = (node for node in NODES if node != damaged)
+        produce(20)
+        for node in NODES:
+            cluster.pause(node)
+        images.cut_power()
+        for node in NODES:
+            cluster.kill(node)
+        images.mount_again()
+        assert all(find_incomplete(map(str, data_dir(cluster, node).glob(f"logs/{TOPIC}-*"))) for node in NODES)
+
+        damage_journal(data_dir(cluster, damaged) / "journal", 0.0)
+        filler = data_dir(cluster, full) / "lost+found" / "filler"
+        with filler.open("wb") as file:
+            allocate_all(file.fileno(), filler.parent)
+        with contextlib.closing(RealDisk(data_dir(cluster, full))) as disk, pytest.raises(StorageError, match="ENOSPC"):
+            replay_journal(disk, MemoryStore(Medium()))  # a node would fail earlier, when it opens its store
+        filler.unlink()
+        for node in NODES:
+            cluster.start(node, wait=False)
+        cluster.wait_ready()
+        wait_in_sync(cluster.bootstrap_servers, TOPIC)
+        assert all("bytes of records from the journal" in cluster.log(node) for node in (full, healthy))
+        assert [node for node in NODES if "the journal is damaged" in cluster.log(node)] == [damaged]
+        verdict = judge(producer.promises, read_all(cluster.bootstrap_servers, TOPIC))
+        assert verdict.is_clean and not producer.promises.failed, verdict
+        copies = [path.read_bytes() for path in tmp_path.glob(f"cluster/*/logs/{TOPIC}-*/*.log")]
+        assert (len(copies), len(set(copies))) == (3, 1)
 
 
 @pytest.mark.parametrize("kind", ["leader", "controller"])

@@ -1,7 +1,7 @@
 """The faults that chaos makes, by name: one class each."""
 
 from tests.chaos.faults.damage import DamagedSegment, DamagedSnapshot, DamagedStore
-from tests.chaos.faults.disks import DiskFull, PowerLoss, ReplaceDiskOfVoter
+from tests.chaos.faults.disks import DamagedJournal, DiskFull, PowerLoss, ReplaceDiskOfVoter
 from tests.chaos.faults.fault import Fault, Struck
 from tests.chaos.faults.links import Bridge, CutBothWays, CutOneWay, Deaf, Isolate, LeaderAlone, Mute
 from tests.chaos.faults.maintenance import Drain, Reassign
@@ -21,7 +21,7 @@ FAULTS: dict[str, type[Fault]] = {
         *(CutOneWay, CutBothWays, Bridge, Mute, Deaf, LeaderAlone, Isolate),
         *(Stutter, SlowDisk, SlowLink),
         *(DiskFull, PowerLoss, ReplaceDiskOfVoter),
-        *(DamagedSegment, DamagedStore, DamagedSnapshot),
+        *(DamagedJournal, DamagedSegment, DamagedStore, DamagedSnapshot),
         KillObjectStore,
     )
 }

@@ -18,6 +18,7 @@ from typing import Any, ClassVar, Self, TypeVar
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
 
+from quorumlog.partitions.journal.blocks import BLOCK_BYTES
 from quorumlog.wire.batches import BatchError, iterate_headers
 from tests.chaos.faults.fault import Fault, Struck
 from tests.chaos.stage import Disorder, Place, Stage
@@ -27,6 +28,8 @@ from tests.cluster.segments import segment_files
 T = TypeVar("T")
 
 LEADER_EPOCH_BYTES = range(12, 16)  # of a batch: its CRC does not cover them, and nothing else tells them from others
+BLOCK_NUMBER = slice(68, 76)
+CHECKED_BYTES = 504  # at the beginning of a block of the journal, before the first stamp
 PARTS = ("store", "raft")  # what lies in a data directory besides the logs; the second comes with the first snapshot
 LEAD_TIMEOUT_S = 30.0
 MENDED_TIMEOUT_S = 30.0
@@ -263,6 +266,16 @@ def fresh_lines(before: str, after: str) -> str:
     """What the end of a log says that it did not say before."""
     last = before.splitlines()[-1:]
     return after.rsplit(last[0], 1)[-1] if last else after
+
+
+def damage_journal(path: Path, share: float) -> bool:
+    """Flip one bit of the newest block. False if the journal has no entry yet."""
+    ring = path.read_bytes()
+    newest = max(int.from_bytes(ring[at : at + BLOCK_BYTES][BLOCK_NUMBER]) for at in range(0, len(ring), BLOCK_BYTES))
+    lap, position = divmod(newest * BLOCK_BYTES, len(ring))
+    if lap:
+        harm(path, position + int(share * CHECKED_BYTES), cut=False)
+    return lap > 0
 
 
 def harm(path: Path, position: int, *, cut: bool) -> None:

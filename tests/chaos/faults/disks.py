@@ -4,8 +4,11 @@ import random
 from dataclasses import dataclass
 from typing import ClassVar, Self
 
+from quorumlog.node.storage.journaled import find_incomplete
+from quorumlog.partitions.journal.file import DAMAGED, JOURNAL
+from tests.chaos.faults.damage import damage_journal
 from tests.chaos.faults.fault import Fault, Struck
-from tests.chaos.stage import Stage, Victim
+from tests.chaos.stage import Disorder, Stage, Victim
 from tests.chaos.targets import Ability, Disks, TargetError
 
 IN_SYNC_TIMEOUT_S = 30.0  # of a node that fetches everything
@@ -86,10 +89,10 @@ class PowerLoss(Fault):
         if not self.stand_still:
             self._expect_exits(stage)
         stage.target.kill(*self._nodes)
-        return Struck(self._nodes, f"{self.victim}{' and others' if self.count > 1 else ''}")
+        disks_of(stage).mount_again(*self._nodes)
+        return Struck(self._nodes, f"{self.victim}{' and others' if self.count > 1 else ''}; {_replays(stage, self._nodes)}")
 
     def end(self, stage: Stage) -> None:
-        disks_of(stage).mount_again(*self._nodes)
         for node in self._nodes:
             stage.target.start_node(node, wait=False)
 
@@ -100,6 +103,43 @@ class PowerLoss(Fault):
             lambda: any(not stage.target.is_running(node) for node in self._nodes),
             timeout_s=10.0,
         )
+
+
+@dataclass
+class DamagedJournal(Fault):
+    """A node loses power, and a bit of the newest block of its journal changes. It must notice, and fetch what it lacks."""
+
+    name: ClassVar[str] = "damage-journal"
+    needs: ClassVar[frozenset[Ability]] = frozenset({Ability.DISKS})
+    victim: Victim
+    place: float
+
+    @classmethod
+    def draw(cls, rng: random.Random) -> Self:
+        return cls(hold_s=rng.uniform(0.0, 1.0), victim=Victim.draw(rng), place=rng.random())
+
+    def begin(self, stage: Stage) -> Struck:
+        stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
+        self._node = stage.node_of(self.victim)
+        stage.target.pause(self._node)
+        disks_of(stage).cut_power(self._node)
+        stage.target.kill(self._node)
+        disks_of(stage).mount_again(self._node)
+        directory, replays = stage.target.data_dirs()[self._node], _replays(stage, (self._node,))
+        (directory / DAMAGED).unlink(missing_ok=True)
+        self._is_damaged = (directory / JOURNAL).exists() and damage_journal(directory / JOURNAL, self.place)
+        return Struck((self._node,), f"{self.victim}; {replays if self._is_damaged else 'no entry: nothing damaged'}")
+
+    def end(self, stage: Stage) -> None:
+        stage.target.start_node(self._node)
+        if self._is_damaged and not (stage.target.data_dirs()[self._node] / DAMAGED).exists():
+            raise Disorder(f"node {self._node} has not noticed the damage of its journal")
+        stage.wait_in_sync(IN_SYNC_TIMEOUT_S)
+
+
+def _replays(stage: Stage, nodes: tuple[int, ...]) -> str:
+    logs = [str(log) for node in nodes for log in stage.target.data_dirs()[node].glob("logs/*")]
+    return f"{len(find_incomplete(logs))} of {len(logs)} logs need the journal"
 
 
 def disks_of(stage: Stage) -> Disks:
