@@ -3,6 +3,7 @@
 import json
 import signal
 import time
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -10,8 +11,10 @@ from confluent_kafka import Producer
 
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import LocalClusterError
+from tests.events import EventProducer, create_topic, judge, made_up, numbered, read_all
 
 from .released import RELEASES, WORKING_TREE, Program, install, running
+from .test_upgrade import features
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -48,6 +51,36 @@ def test_a_new_directory_is_refused_with_that_setting(tmp_path: Path) -> None:
         listen_everywhere(cluster)
         with pytest.raises(LocalClusterError, match="set kafka_advertised"):
             cluster.start(1, timeout_s=180)
+
+
+def test_a_version_without_the_journal_refuses_a_directory_that_needs_it(tmp_path: Path) -> None:
+    """It opens the directory after a clean stop at its own level."""
+    [release] = (one for one in RELEASES if one.version == "0.2.0.post1")
+    released, new = install(release, tmp_path / "released"), LocalProcesses(tmp_path / "cluster", die_with_parent=True)
+    with running(released, tmp_path / "cluster") as old, ExitStack() as stack:
+        stack.callback(new.kill_all)
+        bootstrap, journal = old.bootstrap_servers, old.nodes[0].data_dir / "journal"
+        create_topic(bootstrap, "orders", partitions=1, replicas=1, config={"min.insync.replicas": "1"})
+        old.signal(1, signal.SIGTERM)
+        new.start(1, timeout_s=180)
+        features(bootstrap, "upgrade")
+        producer = EventProducer(bootstrap, "orders")
+        for key, value in numbered(made_up(1000)):
+            producer.send(key, value)
+            assert producer.flush() == 0
+            if journal.exists() and value in journal.read_bytes():
+                break
+        new.signal(1, signal.SIGKILL)
+        with pytest.raises(
+            LocalClusterError, match="the journal has records: start and stop the newer version of quorumlog once"
+        ):
+            old.start(1, timeout_s=180)
+        new.start(1, timeout_s=180)
+        features(bootstrap, "downgrade", "3")
+        new.signal(1, signal.SIGTERM)
+        assert not journal.exists()
+        old.start(1, timeout_s=180)
+        assert judge(producer.promises, read_all(bootstrap, "orders")).is_clean
 
 
 @pytest.mark.parametrize("release", RELEASES[1:], ids=lambda release: release.version)  # the first one has no backups
