@@ -468,10 +468,13 @@ def _segments(victim: Machine, *, newest: bool) -> list[str]:
     return list({path.rpartition("/")[0]: path for path in sorted(paths)}.values()) if newest else paths
 
 
-def _journal_rot(world: "World", victim: Machine, _other: Machine, fault: Fault) -> End:
-    """The node crashes. Its next process finds no journal, or changed bytes in it, mostly in the blocks that it needs."""
+def _journal_rot(world: "World", victim: Machine, other: Machine, fault: Fault) -> End:
+    """The node crashes. Its next process finds no journal, or changed bytes in it, mostly in the blocks that it needs.
+
+    If all nodes lose power, its replicas stay eligible, and only their doubts prevent their election.
+    """
     rng, disk, entries = random.Random(fault.chance), victim.disk, victim.journal.entries
-    victim.kill(power=rng.random() < 0.8)
+    end = rng.choice((_kill, _power, _power_of_all, _power_of_all))(world, victim, other, fault)
     if disk.exists(JOURNAL) and world.may_lose_records(victim):
         for name in disk.list(LOGS_DIRECTORY):
             world.watch.on_rot(victim.node_id, f"{LOGS_DIRECTORY}/{name}")
@@ -481,7 +484,7 @@ def _journal_rot(world: "World", victim: Machine, _other: Machine, fault: Fault)
         if rng.random() < 0.25:
             disk.delete(JOURNAL)
             disk.sync_directory("")
-    return lambda: world.ensure_up(victim)
+    return end
 
 
 def _torn_journal(world: "World", victim: Machine, _other: Machine, _fault: Fault) -> End:

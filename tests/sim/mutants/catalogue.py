@@ -20,6 +20,7 @@ from .dedup import DEDUP
 from .delays import DELAYS
 from .groups import GROUPS
 from .growth import GROWTH
+from .journal import JOURNAL
 from .journeys import JOURNEYS
 from .mirroring import MIRRORING
 from .mutant import Mutant
@@ -38,6 +39,7 @@ from .transactions import TRANSACTIONS
 CATALOGUE: tuple[Mutant, ...] = (
     *REPLICATION,
     *STORAGE,
+    *JOURNAL,
     *REQUESTS,
     *CONTROLLER,
     *RAFT,

@@ -185,4 +185,19 @@ UNIT_TESTS = {
         "node/features/test_tenant_storage.py::"
         "test_nothing_is_taken_before_the_first_round_and_nothing_is_forgotten_during_a_later_one"
     ),
+    "replays-without-a-sync": "partitions/journal/test_replay.py::test_restored_records_are_durable_without_the_journal",
+    "trusts-a-failed-write-back": "partitions/journal/test_replay.py::test_a_file_whose_write_back_has_failed_is_copied",
+    "compacts-without-a-revocation": (
+        "partitions/journal/test_journal.py::test_a_replay_does_not_write_into_a_replaced_file[compaction]"
+    ),
+    "revokes-only-once": "partitions/journal/test_replay.py::test_one_damaged_block_does_not_undo_a_revocation[1]",
+    "replays-a-part-of-an-entry": "partitions/journal/test_blocks.py::test_every_mix_of_old_and_new_sectors_is_no_damage[3-0]",
+    "overlooks-a-damaged-newest-block": (
+        "partitions/journal/test_blocks.py::test_every_damaged_byte_is_reported_or_harmless[the newest block]"
+    ),
+    "overlooks-a-missing-journal": "partitions/journal/test_replay.py::test_a_missing_journal_puts_all_logs_in_doubt",
+    "overwrites-a-full-ring": "partitions/journal/test_journal.py::test_a_full_ring_is_not_overwritten",
+    "removes-the-journal-too-early": (
+        "node/replication/test_write_back.py::test_a_round_during_a_write_back_is_synced_before_the_removal"
+    ),
 }

@@ -1,0 +1,164 @@
+"""Bugs in the journal of small batches: its replay, its revocations, its format, its write-back, and the life of its file."""
+
+from .mutant import Mutant, edit
+
+BLOCKS = "quorumlog.partitions.journal.blocks"
+FILE = "quorumlog.partitions.journal.file"
+REPLAY = "quorumlog.partitions.journal.replay"
+RING = "quorumlog.partitions.journal.journal:Journal"
+LOG = "quorumlog.partitions.log.log:Log"
+WRITE_BACK = "quorumlog.node.replication.write_back:WriteBack"
+
+JOURNAL: tuple[Mutant, ...] = (
+    Mutant(
+        name="replays-only-the-first-write",
+        breaks="A start restores all records that only the journal has.",
+        needs="A power cut after two rounds of one log.",
+        edits=(edit(f"{REPLAY}:_restore", "58ec6c9b8db4", ("in writes:", "in writes[:1]:")),),
+        seeds=40,
+        judge="journal",
+    ),
+    Mutant(
+        name="replays-without-a-sync",
+        breaks="The journal is removed only when the segments are durable.",
+        needs="A power cut between the replay and the recovery of a log.",
+        edits=(edit(f"{REPLAY}:replay_journal", "73135a5578a6", ("sync_all(files,", "sync_all([],")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="trusts-a-failed-write-back",
+        breaks="A segment whose sync has failed is copied before the journal is removed.",
+        needs="A failed write-back, a restart, and then a power cut.",
+        edits=(edit(f"{REPLAY}:replay_journal", "73135a5578a6", ("if disk.has_failed_sync():", "if False:")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="truncates-without-a-revocation",
+        breaks="A replay does not bring truncated records back.",
+        needs="A deposed leader that truncates records of the journal; for clients, a crash then.",
+        edits=(edit(f"{LOG}.truncate", "12dec376198a", ("    self._files.before_rewrite()\n", "")),),
+        seeds=40,
+        judge="journal",
+    ),
+    Mutant(
+        name="compacts-without-a-revocation",
+        breaks="A replay does not write into a compacted segment.",
+        needs="A compaction of records that the journal has, and a crash.",
+        edits=(edit(f"{LOG}.swap_in", "cda49323b363", ("self._files.before_rewrite()", "pass")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="revokes-without-a-sync",
+        breaks="A revocation follows the sync of the records that the log keeps.",
+        needs="A truncation; for clients, a power cut during it.",
+        edits=(
+            edit(f"{RING}.revoke", "971d8a94145e", ("return\n    self._disk.sync_all(self._files_in(revoked), [])", "return")),
+        ),
+        seeds=40,
+        judge="journal",
+    ),
+    Mutant(
+        name="revokes-only-once",
+        breaks="One damaged block does not undo a revocation.",
+        needs="Damage in the block of a revocation.",
+        edits=(edit(f"{RING}._note", "68c37ba7dcb0", ("first + self._encode(revocations,", "first + self._encode([],")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="takes-a-torn-block-for-damage",
+        breaks="An interrupted write to the journal puts no log in doubt.",
+        needs="A power cut that tears a block into old and new sectors.",
+        edits=(edit(f"{BLOCKS}:_damage", "4a4605e7cecb", ("{number - len(slots), number}", "set()")),),
+        seeds=40,
+        judge="journal",
+    ),
+    Mutant(
+        name="replays-a-part-of-an-entry",
+        breaks="An entry counts only if all its blocks are there.",
+        needs="A power cut during a round of several blocks.",
+        edits=(edit(f"{BLOCKS}:_payload_at", "82dc3864a456", ("len(payloads) == first.count", "payloads")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="ignores-a-damaged-journal",
+        breaks="A replica whose journal is damaged does not count as complete.",
+        needs="A power cut, and damage in records that only the journal has, behind the last checkpoint.",
+        edits=(edit(f"{REPLAY}:replay_journal", "73135a5578a6", ("if contents.damage is not None:", "if False:")),),
+        seeds=40,
+        judge="journal",
+    ),
+    Mutant(
+        name="overlooks-a-damaged-newest-block",
+        breaks="An invalid block behind the newest valid one is damage.",
+        needs="Damage in the last entry.",
+        edits=(edit(f"{BLOCKS}:_damage", "4a4605e7cecb", ("newest.number + 2", "newest.number + 1")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="overlooks-a-missing-journal",
+        breaks="A node notices that its journal is gone.",
+        needs="A crash, and the deletion of the file.",
+        edits=(edit(f"{FILE}:create_journal", "b646699ef181", ("is_needed=True", "is_needed=False")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="writes-back-one-segment",
+        breaks="The journal releases only what the segments have synced.",
+        needs="A write-back of several logs; for clients, a power cut then.",
+        edits=(edit(f"{WRITE_BACK}._write_back", "41c852562d5a", ("sync_all, files,", "sync_all, files[:1],")),),
+        seeds=40,
+        judge="journal",
+    ),
+    Mutant(
+        name="releases-rounds-during-a-write-back",
+        breaks="A write-back releases only the blocks from before its beginning.",
+        needs="A round during a write-back; for clients, a power cut then.",
+        edits=(edit(f"{RING}.note_start", "3cdd83718d8c", ("self._start = start", "self._start = self._next")),),
+        seeds=40,
+        judge="journal",
+    ),
+    Mutant(
+        name="overwrites-a-full-ring",
+        breaks="A block is reused only after it was released.",
+        needs="A write-back that takes longer than half a lap, and a power cut.",
+        edits=(
+            edit(f"{RING}._write", "90d8d661109c", ("if end + reserved > self._durable_start + self._ring_size:", "if False:")),
+        ),
+        judge="unit",
+    ),
+    Mutant(
+        name="gives-up-a-replay-without-space",
+        breaks="A full disk loses no record of the journal.",
+        needs="A power cut, and no space for the replay.",
+        edits=(edit(f"{REPLAY}:_restore", "58ec6c9b8db4", ("if present is not None:", "if False:")),),
+        seeds=40,
+        judge="journal",
+    ),
+    Mutant(
+        name="keeps-the-journal-after-a-downgrade",
+        breaks="Below level 4, a node has no journal.",
+        needs="A downgrade of the level.",
+        edits=(
+            edit(
+                f"{WRITE_BACK}.on_image",
+                "6c442bbce145",
+                ("image.level >= JOURNAL", "(image.level >= JOURNAL or self._journal.is_wanted)"),
+            ),
+        ),
+        seeds=40,
+        judge="journal",
+    ),
+    Mutant(
+        name="removes-the-journal-too-early",
+        breaks="The journal is removed after a last write-back.",
+        needs="A round during a write-back, a downgrade or a stop before that has ended, and a power cut.",
+        edits=(
+            edit(
+                f"{WRITE_BACK}._keep_room",
+                "40b4d2de34e5",
+                ("await self._write_back()\n        await self._round_over()", "await self._round_over()"),
+            ),
+        ),
+        judge="unit",
+    ),
+)
