@@ -147,7 +147,7 @@ def test_damage_that_no_client_meets() -> None:
 
 def test_damage_of_a_stopped_replica() -> None:
     """It rots while its node is down. In what a crash makes the node scan it is found at the start, else when it is read."""
-    with LocalCluster(nodes=3, settings=SETTINGS) as cluster:
+    with LocalCluster(nodes=3, settings=SETTINGS | {"journal_bytes": 0}) as cluster:  # a replay would repair the newest batches
         promises = fill(cluster)
         damaged = next_leader(cluster)
         time.sleep(5 * CHECKPOINT_INTERVAL_S)  # what no checkpoint tells of yet would count as torn by the crash

@@ -59,6 +59,7 @@ def test_the_cut_drops_what_was_not_synced(images: Images, tmp_path: Path) -> No
     directory = tmp_path / "cluster" / "node-1"
     with (directory / "synced").open("wb") as file:
         file.write(b"x" * 5000)
+        file.flush()
         os.fsync(file.fileno())
     (directory / "unsynced").write_bytes(b"x" * 5000)
     images.cut_power(directory)

@@ -72,6 +72,16 @@ def test_a_file_whose_write_back_has_failed_is_copied() -> None:
     assert storage.values() == ALL
 
 
+def test_a_replay_repairs_the_bytes_that_the_journal_has() -> None:
+    storage = Storage()
+    storage.commit(b"a", b"b")
+    segment = storage.logs[0].log.active
+    storage.crash(power=False)
+    storage.disk.corrupt(segment.path, segment.size - 1)
+    storage.start()
+    assert (storage.logs[0].damage, storage.values()) == (None, ALL)
+
+
 def test_a_torn_entry_causes_no_doubt() -> None:
     for seed in range(10):
         storage = Storage(seed)
