@@ -84,7 +84,7 @@ JOURNAL: tuple[Mutant, ...] = (
         breaks="A replica whose journal is damaged does not count as complete.",
         needs="A power cut, and damage in records that only the journal has, behind the last checkpoint.",
         edits=(edit(f"{REPLAY}:replay_journal", "73135a5578a6", ("if contents.damage is not None:", "if False:")),),
-        seeds=40,
+        seeds=80,
         judge="journal",
     ),
     Mutant(
