@@ -173,10 +173,10 @@ def test_each_run_keeps_its_own_date_commit_and_failures(tmp_path) -> None:
         data = Data.load(tmp_path / "data.json")
     assert [data.median(workload, "case", "day") for workload in ("kit", "writes", "lone")] == [1, 2, 3]
     assert [run["failures"] for run in data.runs] == [["kit, round 1"], [], []]
-    ordinary, lone, basic = (line for line in rows.machine(data).splitlines() if "measured on" in line)
-    assert ordinary.endswith("`writes`, measured on day 2 at commit `abc2`:")
-    assert lone == "`lone`, measured on day 3 at commit `abc3`:"
-    assert basic == "The part `basic`, measured on day 1 at commit `abc1`:"
+    assert [run["date"] for run in data.runs] == ["day 1", "day 2", "day 3"]
+    ordinary, lone, basic = (line for line in rows.machine(data).splitlines() if line.endswith("`:"))
+    assert ordinary.endswith("`writes`:")
+    assert (lone, basic) == ("`lone`:", "The part `basic`:")
 
 
 @pytest.mark.parametrize("values", [[], [2]])

@@ -50,7 +50,7 @@ TARGETS = (
     Target("neighbour", "", ordinary.SLOWDOWN, 1.3),
     ratio("batches", "", batches.PER_BATCH, 1.0),
     Target("lone", "", batches.TO_FLOOR, 2.5),
-    Target("writes", "", batches.DEVICE_WRITES, 3.0),
+    Target("writes", batches.FULL_CASE, batches.DEVICE_WRITES, 3.0),
     ratio("throughput", "1 KiB, one producer", "rate", 2.5, at_least=True),
     ratio("throughput", "1 KiB, four producers", "rate", 2.0, at_least=True),
     ratio("throughput", "100 B", "rate", 1.7, at_least=True),

@@ -44,6 +44,7 @@ ROWS = {
     ("lone", batches.LONE_CASE, batches.NET): "CPU time for a lone record, without idling",
     ("lone", batches.LONE_CASE, batches.TO_FLOOR): "That time, divided by that of a minimal Python program",
     ("writes", batches.FULL_CASE, batches.DEVICE_WRITES): "Device writes per batch of {case}",
+    ("writes", batches.SMALL_CASE, batches.DEVICE_WRITES): "Device writes per batch of {case}, 20 in a request",
     ("neighbour", ordinary.BESIDE, ordinary.SLOWDOWN): "Ordinary load: p99 {case}, divided by p99 alone",
     ("neighbour", ordinary.BESIDE_SYNCS, ordinary.SLOWDOWN): "The same if that writer syncs each second",
     PRODUCE: "Produce 1 KiB, one producer",
@@ -159,9 +160,9 @@ def _conditions(data: Data, conditions: dict[str, Any]) -> str:
     subject = next(parts, ", ".join(f"`{workload}`" for workload in workloads))
     machine, versions = conditions["machine"], {name: each["version"] for name, each in conditions["contestants"].items()}
     kafka = re.sub(r" \d{4}-\d\d-\d\d", "", versions[KAFKA])  # without the date of Java's release
-    release, _, commit = versions[OURS].partition(" ")
+    release = versions[OURS].partition(" ")[0]  # the data file has the commit and the date
     lines = [
-        f"{subject}, measured on {conditions['date']}" + (f" at commit `{commit}`:" if commit else ":"),
+        f"{subject}:",
         "",
         f"- Hardware: {machine['processor']}, {machine['memory']}, {machine['disk']}; {conditions['cores']}.",
         f"- System: {machine['system']}, Python {machine['Python']}.",

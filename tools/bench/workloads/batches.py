@@ -37,17 +37,22 @@ def measure_lone(contestant: Contestant, bench: Bench) -> list[Figure]:
 
 
 def measure_writes(contestant: Contestant, bench: Bench) -> list[Figure]:
-    """The device's writes for a batch of 16 KiB: 150 a second over 99 partitions. Those of other programs count too."""
-    with _producers(contestant, bench, FULL) as load:
-        load.offer(FULL_RATE, bench.scale.seconds, is_warm_up=True)
+    """The device's writes for 150 batches of 16 KiB a second, and for the load of `batches`. Other programs' count too."""
+    full = _writes(contestant, bench, FULL_CASE, FULL, FULL_RATE, bench.scale.steady_s)
+    return full + _writes(contestant, bench, SMALL_CASE, SMALL, SMALL_RATE, bench.scale.steady_s / 3)
+
+
+def _writes(contestant: Contestant, bench: Bench, case: str, batches: Batches, rate: float, seconds: float) -> list[Figure]:
+    with _producers(contestant, bench, batches) as load:
+        load.offer(rate, bench.scale.seconds, is_warm_up=True)
         os.sync()
         before = device_writes(bench.site.directory)
-        outcome = load.offer(FULL_RATE, bench.scale.steady_s)
+        outcome = load.offer(rate, seconds)
         os.sync()  # writes that a broker leaves to a later checkpoint, or to the kernel, count too
         after = device_writes(bench.site.directory)
     writes, size = ((new - old) / len(outcome.waits) for old, new in zip(before, after, strict=True))
-    figures = [Figure(FULL_CASE, DEVICE_WRITES, WRITES, writes), Figure(FULL_CASE, "written per batch", BYTES, size)]
-    return figures + outcome.latencies(FULL_CASE, "acknowledged")
+    figures = [Figure(case, DEVICE_WRITES, WRITES, writes), Figure(case, "written per batch", BYTES, size)]
+    return figures + outcome.latencies(case, "acknowledged")
 
 
 def _costs(contestant: Contestant, bench: Bench, case: str, batches: Batches, rate: float, seconds: float) -> list[Figure]:
