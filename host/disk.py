@@ -12,17 +12,21 @@ import errno
 import os
 import shutil
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 from quorumlog.host import page_cache
-from quorumlog.host.file_system import FileSystem
+from quorumlog.host.file_system import FileSystem, begin_writing, dirty_bytes
 from quorumlog.host.files import sync_data, sync_directory, sync_file, try_lock
 from quorumlog.host.ports import Buffer, DiskFile, InPlaceFile, StorageError, Volume
 from quorumlog.host.reclaimer import Reclaimer
 
 LOCK_NAME = "lock"
 SYNCED_TOGETHER_MIN = 3  # files and directories: for fewer, one sync each is as quick, and leaves alone what others write
+DIRTY_BYTES_MAX = 64 << 20  # of the machine: to save more at once would delay the other syncs on the device
+FEW_FILES = 16  # as for a new segment or log: they are then synced one by one
+PAUSE_MAX_S = 0.01  # between two files of a write-back
 
 _BUFFERS_PER_CALL = 1024  # IOV_MAX on Linux
 _SYNC_FAILED = "a sync failed"
@@ -127,7 +131,8 @@ class RealDisk:
         return self._file_system.can_sync
 
     def sync_all(self, files: Sequence[DiskFile], directories: Sequence[str]) -> None:
-        if len(files) + len(directories) >= SYNCED_TOGETHER_MIN and self.can_sync_together:
+        count = len(files) + len(directories)
+        if count >= SYNCED_TOGETHER_MIN and self.can_sync_together and (count > FEW_FILES or dirty_bytes() <= DIRTY_BYTES_MAX):
             self._syncs.run(self._file_system.sync)
             files = [file for file in files if not (isinstance(file, RealFile) and file.device == self._file_system.device)]
             directories = [path for path in directories if self._device_of(path) != self._file_system.device]
@@ -135,6 +140,17 @@ class RealDisk:
             file.sync()
         for path in directories:
             self.sync_directory(path)
+
+    def write_back(self, files: Sequence[DiskFile], spread_s: float) -> None:
+        for file in files:
+            if isinstance(file, RealFile):
+                file.begin_writing()
+                time.sleep(min(PAUSE_MAX_S, spread_s / len(files)))
+        if dirty_bytes() <= DIRTY_BYTES_MAX:
+            self.sync_all(files, [])
+            return
+        for file in files:
+            file.sync()
 
     def prefetch(self, path: str, offset: int, size: int) -> None:
         page_cache.prefetch(self._resolve(path), offset, size)
@@ -236,6 +252,9 @@ class RealFile:
 
     def sync(self) -> None:
         self._syncs.run(sync_data, self._fd)
+
+    def begin_writing(self) -> None:
+        begin_writing(self._fd)
 
     def is_cached(self, offset: int, size: int) -> bool:
         return not self._has_page_cache or page_cache.is_cached(self._fd, offset, size)

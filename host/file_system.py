@@ -8,12 +8,14 @@ have dirty there: give a data directory a file system of its own.
 import ctypes
 import os
 import re
+from contextlib import suppress
 
 # What syncfs writes is on the medium here, and a failed write is its error too (Linux 5.8, `errseq_t` of the super block).
 # Elsewhere it may do nothing (FUSE), or not say what went wrong.
 _SUITABLE = {0xEF53: "ext4", 0x58465342: "xfs", 0x9123683E: "btrfs"}
 _LINUX_MIN = (5, 8)
 _LIBC = ctypes.CDLL(None, use_errno=True)
+_SYNC_FILE_RANGE_WRITE = 2
 _STATFS_WORDS = 32  # more than any `struct statfs`, whose first word is the type
 
 
@@ -35,6 +37,19 @@ class FileSystem:
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
+
+
+def dirty_bytes() -> int:
+    """What all programs of this machine have written, and the kernel has not saved yet; 0 if it does not tell."""
+    with suppress(OSError), open("/proc/meminfo", "rb") as file:
+        return 1024 * sum(map(int, re.findall(rb"^(?:Dirty|Writeback): +(\d+) kB", file.read(), re.MULTILINE)))
+    return 0
+
+
+def begin_writing(fd: int) -> None:
+    """Let the kernel begin to save a file, so that the syncs of many files share a commit. Only a sync reports errors."""
+    if hasattr(_LIBC, "sync_file_range"):
+        _LIBC.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(0), _SYNC_FILE_RANGE_WRITE)
 
 
 def _can_sync(fd: int) -> bool:

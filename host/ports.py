@@ -135,6 +135,10 @@ class Disk(Protocol):
         """What `DiskFile.sync` and `sync_directory` do, for many at once. Blocking; may be called from another thread."""
         ...
 
+    def write_back(self, files: Sequence[DiskFile], spread_s: float) -> None:
+        """As `sync_all`, without delaying other syncs much: the writes are spread over up to so many seconds."""
+        ...
+
     def prefetch(self, path: str, offset: int, size: int) -> None:
         """Bring a part of a file into memory, if that is possible. Blocking; may be called from another thread."""
         ...

@@ -101,6 +101,9 @@ class MemoryDisk(_Access):
         for path in directories:
             self.sync_directory(path)
 
+    def write_back(self, files: Sequence[DiskFile], spread_s: float) -> None:
+        self.sync_all(files, [])
+
     def prefetch(self, path: str, offset: int, size: int) -> None:
         """All files are in memory."""
 

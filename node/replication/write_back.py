@@ -24,6 +24,7 @@ from .wakeup import Wakeup
 logger = logging.getLogger(__name__)
 
 CREATED_AGAIN_AFTER_S = 60.0
+SPREAD_SHARE, SPREAD_MAX_S = 0.125, 1.0  # of the time since the last write-back: its writes at once would delay the rounds
 SHARE_OF_SPACE = 8  # it takes at most an eighth of the space that records could use
 
 
@@ -91,19 +92,20 @@ class WriteBack:
 
     async def _keep_room(self) -> None:
         """Until the journal is no longer wanted, and empty."""
-        journal = self._journal
+        journal, now = self._journal, asyncio.get_running_loop().time
         journal.open()
         while journal.is_wanted:
+            began = now()
             await self._wakeup.wait()
-            await self._write_back()
+            await self._write_back(min(SPREAD_MAX_S, SPREAD_SHARE * (now() - began)) if journal.is_wanted else 0.0)
         with closing(journal.take_file()):
             await self._write_back()
             await self._round_over()
 
-    async def _write_back(self) -> None:
+    async def _write_back(self, spread_s: float = 0.0) -> None:
         self._wakeup.clear_deadline()
         files, start = self._journal.begin_write_back()
-        await self._worker.run(partial(self._disk.sync_all, files, []))
+        await self._worker.run(partial(self._disk.write_back, files, spread_s))
         with closing(self._journal.open_for_notes()) as file:
             self._journal.note_start(file, start)
             await self._worker.run(file.sync)

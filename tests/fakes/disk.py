@@ -137,6 +137,9 @@ class SimDisk:
     def is_cached(self, path: str, offset: int) -> bool:
         return offset >= self.cold_below.get(path, 0)
 
+    def write_back(self, files: Sequence[DiskFile], spread_s: float) -> None:
+        self.sync_all(files, [])
+
     def prefetch(self, path: str, offset: int, size: int) -> None:
         self.cold_below[path] = min(offset, self.cold_below.get(path, 0))
 

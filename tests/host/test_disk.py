@@ -22,7 +22,8 @@ from tests.fakes.disk import SimDisk
 
 
 @pytest.fixture
-def disk(tmp_path: Path) -> Iterator[RealDisk]:
+def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[RealDisk]:
+    monkeypatch.setattr("quorumlog.host.disk.dirty_bytes", lambda: 0)
     disk = RealDisk(tmp_path)
     yield disk
     disk.close()
@@ -272,6 +273,22 @@ def test_a_child_does_not_inherit_the_lock(disk: RealDisk) -> None:
         disk.close()
         RealDisk(disk.root).close()
         child.kill()
+
+
+@pytest.mark.parametrize(("dirty", "expected"), [(0, ["all"] * 3), (1 << 30, ["one"] * 20 + ["one"] * 3 + ["all"])])
+def test_only_a_large_round_saves_much_of_other_programs(disk: RealDisk, monkeypatch, dirty, expected) -> None:
+    synced = []
+    disk._file_system.can_sync = True
+    monkeypatch.setattr(disk._file_system, "sync", lambda: synced.append("all"))
+    monkeypatch.setattr(os, "fdatasync", lambda _: synced.append("one"))
+    monkeypatch.setattr("quorumlog.host.disk.dirty_bytes", lambda: dirty)
+    files = [disk.open(str(number)) for number in range(20)]
+    disk.write_back(files, 0.0)
+    disk.sync_all(files[:3], [])
+    disk.sync_all(files, [])
+    assert synced == expected
+    for file in files:
+        file.close()
 
 
 def test_many_are_synced_together(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:

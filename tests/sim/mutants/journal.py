@@ -105,7 +105,7 @@ JOURNAL: tuple[Mutant, ...] = (
         name="writes-back-one-segment",
         breaks="The journal releases only what the segments have synced.",
         needs="A write-back of several logs; for clients, a power cut then.",
-        edits=(edit(f"{WRITE_BACK}._write_back", "41c852562d5a", ("sync_all, files,", "sync_all, files[:1],")),),
+        edits=(edit(f"{WRITE_BACK}._write_back", "910e79b1e44d", ("write_back, files,", "write_back, files[:1],")),),
         seeds=40,
         judge="journal",
     ),
@@ -155,7 +155,7 @@ JOURNAL: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{WRITE_BACK}._keep_room",
-                "40b4d2de34e5",
+                "be53af7872d4",
                 ("await self._write_back()\n        await self._round_over()", "await self._round_over()"),
             ),
         ),
