@@ -22,7 +22,8 @@ def test_traffic_of_twice_as_many_nodes_with_twice_as_many_partitions() -> None:
     assert large[IDLE].services["raft"].messages.total() < 1.1 * small[IDLE].services["raft"].messages.total()
     assert large[IDLE].services["call RequestController"].bytes[8] < 50  # a report of load without partitions
     for event in IDLE, CREATION, FAILOVER, CONTROLLER_FAILOVER:
-        assert max(large[event].traffic.messages.values()) < 2 * max(small[event].traffic.messages.values()), event
+        growth = 7 / 3 if event == CONTROLLER_FAILOVER else 2  # each remaining node begins a session with the new controller
+        assert max(large[event].traffic.messages.values()) < growth * max(small[event].traffic.messages.values()), event
         assert large[event].traffic.bytes.total() / 8 < small[event].traffic.bytes.total() / 4, event
     resumed = large[CONTROLLER_FAILOVER].services["ResumeMetadata"]
     assert resumed.bytes[8] < 1.3 * small[CONTROLLER_FAILOVER].services["ResumeMetadata"].bytes[4]  # no snapshot
