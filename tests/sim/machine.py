@@ -65,10 +65,13 @@ class Machine:
     def has_journal(self) -> bool:
         return self.disk.exists("journal") or needs_journal(self.store)
 
+    def replace_disk(self, rng: random.Random) -> None:
+        self.disk, self.store = SimDisk(rng), SimStore(rng)
+        self.disk.on_write_at = JournalWatch(self.disk)
+
     def format(self) -> None:
         """A new, empty disk, made this node's storage."""
-        self.disk, self.store = SimDisk(self._rng), SimStore(self._rng)
-        self.disk.on_write_at = JournalWatch(self.disk)
+        self.replace_disk(self._rng)
         self.storage_id = storage_id = str(UUID(int=self._rng.getrandbits(128), version=4))
         world = self._world
         format_quorum(self.store, cluster_id=world.cluster_id, node_id=self.node_id, storage_id=storage_id, voters=world.voters)

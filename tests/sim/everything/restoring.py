@@ -4,8 +4,6 @@ from quorumlog.local.memory.objects import MemoryObjects
 from quorumlog.metadata.image import Image
 from quorumlog.node.recovery.report import Report
 from quorumlog.node.recovery.restoration import Choice, Restoration
-from tests.fakes.disk import SimDisk
-from tests.fakes.store import SimStore
 from tests.sim.everything.ledger import Ledger, Place
 from tests.sim.everything.site import Site
 from tests.sim.everything.topics import COMPACTION, TIERS
@@ -37,7 +35,7 @@ async def _fill_disks(site: Site, objects: dict[str, bytes]) -> Report:
     bucket = MemoryObjects("memory://old")
     bucket.objects = objects
     for machine in site.machines.values():
-        machine.disk, machine.store = SimDisk(site.rng), SimStore(site.rng)
+        machine.replace_disk(site.rng)
         restoration = Restoration(machine._config(), Choice(allow_deletion=True), old=bucket, new=site.objects)
         await restoration.prepare(machine.store, machine.clock.wall_ms())
         await restoration.run(machine.disk, machine.store, lambda *_: lambda _: None)
