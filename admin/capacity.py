@@ -14,8 +14,12 @@ MEASURED_REPLICAS = 3
 
 # Each measured figure names the workload of `make bench` that measures it again, and the case of that workload.
 WRITE_MS = measured.WRITE_MS  # CPU time of three nodes per MB in large batches. throughput: 1 KiB, four producers
-BATCH_MS = measured.BATCH_MS  # the same per batch, in addition to its bytes. many: 100 producers, 10 records of 100 B at a time
+BATCH_MS = measured.BATCH_MS  # the same per batch, in addition to its bytes. batches, or many: 100 producers
 READ_MS = measured.READ_MS  # CPU time of the nodes per MB that consumers read. consuming: 4 consumers and a producer
+IDLE_MS = measured.IDLE_MS  # CPU time of a node per second. idling: no client
+POLL_US = measured.POLL_US  # CPU time per second for a partition that a group reads, without records. idling: idle clients
+DELIVERY_MS = measured.DELIVERY_MS  # CPU time to pass a batch to a group in a fetch of its own. ordinary
+DELIVERY_INTERVAL_S = measured.DELIVERY_INTERVAL_S  # between two batches of a partition in that workload
 NODE_MIB = measured.NODE_MIB  # peak memory of a node that receives records. throughput: 1 KiB, four producers
 REPLICA_KIB = measured.REPLICA_KIB  # memory of a replica. start: 1,000 partitions, after a restart
 REPLICAS_MAX = 5_000  # of a node. Chosen: a failover takes longer with more, as the workload `partitions` shows
@@ -37,10 +41,12 @@ class Load:
 
 
 def processor_ms(load: Load) -> float:
-    """Per second. The cost of a record grows with its replicas."""
+    """Per second. The cost of a record grows with its replicas, and that of a group with its partitions."""
     batches, megabytes = load.bytes_per_s / load.batch_bytes, load.bytes_per_s / MB
     producing = (batches * BATCH_MS + megabytes * WRITE_MS) * load.replicas / MEASURED_REPLICAS
-    return producing + megabytes * load.reads * READ_MS
+    deliveries = min(batches, load.partitions / DELIVERY_INTERVAL_S)  # further batches are assumed to share these fetches
+    consuming = megabytes * READ_MS + deliveries * DELIVERY_MS + load.partitions * POLL_US / 1000
+    return load.hosts * IDLE_MS + producing + load.reads * consuming
 
 
 def node_count(load: Load, cores: float) -> int:

@@ -50,6 +50,18 @@ def test_it_predicts_a_load_from_which_no_cost_is_derived() -> None:
     assert 0.6 < 3 * node_mib / peak_mib < 1.7
 
 
+def test_it_gives_the_measured_cost_of_the_ordinary_load() -> None:
+    load = replace(SMALL, bytes_per_s=50 * 300, partitions=300, batch_bytes=300, reads=3)
+    cores = Data.load(ROOT / DATA).median("ordinary", "50 records/s", "brokers' CPU time")
+    assert processor_ms(load) / 1000 == pytest.approx(cores, rel=0.2)
+
+
+def test_each_group_pays_for_its_partitions() -> None:
+    few, many = (replace(SMALL, batch_bytes=1000, partitions=count) for count in (10, 3000))
+    none, one, three = (processor_ms(replace(many, reads=n)) - processor_ms(replace(few, reads=n)) for n in (0, 1, 3))
+    assert none == 0 < one and three == pytest.approx(3 * one)
+
+
 @given(loads)
 def test_no_node_has_more_than_it_can_do(load: Load) -> None:
     """And no machine has more nodes than another one."""

@@ -18,7 +18,7 @@ from tools.bench.published import costs, pages, plan, rows
 from tools.bench.published.data import Data, MissingFigureError
 from tools.bench.run import WORKLOADS, Run
 from tools.bench.targets import KAFKA
-from tools.bench.workloads import FULL, warming
+from tools.bench.workloads import FULL, batches, ordinary, warming
 
 PUBLISHED = Data.load(pages.ROOT / pages.DATA)
 CONTESTANTS = [Contestant(name, "1", "", fresh=None, networked=None) for name in (OURS, KAFKA)]
@@ -83,7 +83,13 @@ def test_generated_order_lines_are_not_called_real() -> None:
     assert "generated order lines" in rows.table(replace(data, runs=[{"workloads": ["throughput"], "order lines": "made up"}]))
 
 
-def test_costs_are_derived_from_the_figures() -> None:
+def test_each_row_is_published_with_enough_values() -> None:
+    for row in rows.ROWS:
+        assert len(PUBLISHED.figures.values(PUBLISHED.key(*row), OURS)) >= rows.VALUES_MIN, row
+
+
+@pytest.mark.parametrize(("spread_us", "batch_ms", "delivery_ms"), [(300, 0.5, 1), (820, 0.8, 0.9), (9020, 9, 0)])
+def test_costs_are_derived_from_the_figures(spread_us, batch_ms, delivery_ms) -> None:
     figures = Figures()
     for workload, case, what, value in [
         ("throughput", "1 KiB, four producers", costs.PER_MB, 20),
@@ -92,10 +98,17 @@ def test_costs_are_derived_from_the_figures() -> None:
         ("consuming", "4 consumers and a producer", f"{costs.PER_MB} read", 2),
         ("start", "empty cluster", "resident memory", 100),
         ("start", "0.6 GB in 1,024 partitions, after a clean stop", "resident memory", 130),
+        ("batches", batches.SMALL_CASE, batches.NET, spread_us),
+        ("ordinary", "50 records/s", ordinary.CPU, 0.214),
+        ("idling", ordinary.NO_CLIENT, ordinary.CPU, 0.03),
+        ("idling", ordinary.IDLE_CLIENTS, ordinary.CPU, 0.039),
+        ("idling", ordinary.IDLE_CLIENTS, ordinary.PER_PARTITION, 10),
     ]:
         figures.add(workload, OURS, 1, [Figure(case, what, MS, value)])
-    found = costs.costs_of(Data([{"workloads": ["start"], "scale": {"partitions": 1024}}], figures))
-    assert found == {"WRITE_MS": 20, "BATCH_MS": 0.5, "READ_MS": 2, "NODE_MIB": 100, "REPLICA_KIB": 10}
+    scale = {"partitions": 1024, "ordinary_rate": 50, "ordinary_topics": 30}
+    found = costs.costs_of(Data([{"workloads": ["start", "ordinary"], "scale": scale}], figures))
+    basic = {"WRITE_MS": 20, "BATCH_MS": batch_ms, "READ_MS": 2, "NODE_MIB": 100, "REPLICA_KIB": 10}
+    assert found == basic | {"IDLE_MS": 10, "POLL_US": 10, "DELIVERY_MS": delivery_ms, "DELIVERY_INTERVAL_S": 6}
     with pytest.raises(MissingFigureError, match="--only throughput"):
         costs.costs_of(Data([], Figures()))
 

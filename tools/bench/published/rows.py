@@ -201,6 +201,8 @@ def _compilers(data: Data, workloads: list[str]) -> Iterator[str]:
 def costs(data: Data) -> str:
     text = (
         "For `quorumlog capacity`, three nodes need {WRITE_MS} ms of CPU time per written MB, {BATCH_MS} ms per batch,\n"
-        "and {READ_MS} ms per MB that is read. A node needs {NODE_MIB} MiB of memory, and {REPLICA_KIB} KiB per replica."
+        "and {READ_MS} ms per MB that is read. A node needs {NODE_MIB} MiB of memory, and {REPLICA_KIB} KiB per replica.\n"
+        "Each second, an idle node needs {IDLE_MS} ms, and each partition of each group {POLL_US} µs.\n"
+        "A delivery to a group needs {DELIVERY_MS} ms."
     )
     return text.format(**costs_of(data))
