@@ -108,6 +108,12 @@ def node_name(node_id: NodeId) -> str:
     return f"node-{node_id}"
 
 
+def node_id_in(name: str) -> NodeId | None:
+    """The node that a DNS name identifies."""
+    found = re.fullmatch(r"node-([1-9][0-9]{0,9})", name.lower())
+    return int(found[1]) if found else None
+
+
 def host_name(number: int) -> str:
     """The name of a host in its certificate."""
     return f"host-{number}"
@@ -212,6 +218,5 @@ def _named_nodes(pem: bytes) -> tuple[frozenset[NodeId], frozenset[int]]:
         names = x509.load_pem_x509_certificate(pem).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except (x509.ExtensionNotFound, ValueError):
         return frozenset(), frozenset()
-    matches = (re.fullmatch(r"node-([1-9][0-9]{0,9})", name.lower()) for name in names.get_values_for_type(x509.DNSName))
-    nodes = frozenset(int(found[1]) for found in matches if found)
+    nodes = frozenset(filter(None, map(node_id_in, names.get_values_for_type(x509.DNSName))))
     return nodes, frozenset(filter(None, map(host_number_of, nodes)))

@@ -9,7 +9,6 @@ client-NAME.pem and .key        that proves a client's name: common name NAME, n
 
 import datetime
 import ipaddress
-import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,7 +18,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from quorumlog.host.peer_identity import host_name, host_number_of, node_name, nodes_of_host
+from quorumlog.host.peer_identity import host_name, host_number_of, node_id_in, node_name, nodes_of_host
 from quorumlog.local.layout import write_new
 from quorumlog.node.kafka.tls.certificates import is_for_host
 
@@ -69,11 +68,10 @@ def host_pair(cluster_id: str, number: int, hosts: Sequence[str]) -> Certificate
 def check_host_names(number: int, names: Sequence[str]) -> None:
     """Raises CertificateError for the name of another host's node. Nodes refuse a certificate that has one."""
     for name in names:
-        found = re.fullmatch(r"node-([1-9][0-9]{0,9})", name.lower())
-        if found and host_number_of(int(found[1])) not in (None, number):
+        if (node_id := node_id_in(name)) and host_number_of(node_id) not in (None, number):
             raise CertificateError(
                 f"host {number} cannot have the name {name}, which identifies a node of another host. Use the machine's full "
-                f"domain name or its address. For the certificate of one node, use `quorumlog certs --nodes {found[1]}`"
+                f"domain name or its address. For the certificate of one node, use `quorumlog certs --nodes {node_id}`"
             )
 
 
