@@ -110,6 +110,7 @@ PROBES: Mapping[str, Probe] = {
     "networks": lambda: _privilege("networks", make_a_network),
     "node": _programs("node", source="Debian package nodejs"),
     "loopbacks": _loopbacks,
+    "openssl": _programs("openssl", source="Debian package openssl"),
     "postgres": _postgres,
     "promtool": _programs("promtool", source="Debian package prometheus"),
     "redis": _programs("redis-server", source="Debian package redis-server"),

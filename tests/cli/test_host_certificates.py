@@ -2,7 +2,6 @@
 
 import datetime
 import re
-import shutil
 import subprocess
 from contextlib import suppress
 from pathlib import Path
@@ -87,7 +86,7 @@ def test_a_running_node_changes_to_it_and_renews_it(certs, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")
+@pytest.mark.needs("openssl")
 def test_the_request_of_the_manual_works_with_another_ca(tmp_path):
     [request] = re.findall(r"openssl req .*?\n\n", PAGE.read_text(encoding="utf-8"), re.DOTALL)
     script = f"""{request.replace("O=prod", f"O={CLUSTER}")}

@@ -114,7 +114,7 @@ NEEDS: Mapping[str, Need] = {
     "actionlint": CondaForge("actionlint", "actionlint"),
     "cc": Debian({"cc": "gcc", "/usr/include/stdio.h": "libc6-dev"}),
     "chromium": Debian({"chromium": "chromium"}),
-    "deployment": Debian({"kubectl": "kubernetes-client", "systemd-analyze": "systemd"}),
+    "deployment": Debian({"kubectl": "kubernetes-client", "systemd-analyze": "systemd", "openssl": "openssl"}),
     "disks": Debian({"mkfs.ext4": "e2fsprogs"}),
     "docker": ContainerEngine(),
     "events": RealEvents(),
