@@ -23,10 +23,10 @@ from quorumlog.host.ports import Buffer, DiskFile, InPlaceFile, StorageError, Vo
 from quorumlog.host.reclaimer import Reclaimer
 
 LOCK_NAME = "lock"
-SYNCED_TOGETHER_MIN = 3  # files and directories: for fewer, one sync each is as quick, and leaves alone what others write
+SYNCED_TOGETHER_MIN = 3  # files: for fewer, one sync each is as quick, and leaves alone what waits for a write-back
 DIRTY_BYTES_MAX = 64 << 20  # of the machine: to save more at once would delay the other syncs on the device
 FEW_FILES = 16  # as for a new segment or log: they are then synced one by one
-PAUSE_MAX_S = 0.01  # between two files of a write-back
+PIECE_BYTES, PIECES_MAX, PAUSE_MAX_S = 128 << 10, 128, 0.01  # a write-back saves each file in pieces, with pauses between them
 
 _BUFFERS_PER_CALL = 1024  # IOV_MAX on Linux
 _SYNC_FAILED = "a sync failed"
@@ -131,8 +131,8 @@ class RealDisk:
         return self._file_system.can_sync
 
     def sync_all(self, files: Sequence[DiskFile], directories: Sequence[str]) -> None:
-        count = len(files) + len(directories)
-        if count >= SYNCED_TOGETHER_MIN and self.can_sync_together and (count > FEW_FILES or dirty_bytes() <= DIRTY_BYTES_MAX):
+        are_many = len(files) + len(directories) > FEW_FILES
+        if self.can_sync_together and (are_many or (len(files) >= SYNCED_TOGETHER_MIN and dirty_bytes() <= DIRTY_BYTES_MAX)):
             self._syncs.run(self._file_system.sync)
             files = [file for file in files if not (isinstance(file, RealFile) and file.device == self._file_system.device)]
             directories = [path for path in directories if self._device_of(path) != self._file_system.device]
@@ -142,10 +142,10 @@ class RealDisk:
             self.sync_directory(path)
 
     def write_back(self, files: Sequence[DiskFile], spread_s: float) -> None:
-        for file in files:
-            if isinstance(file, RealFile):
-                file.begin_writing()
-                time.sleep(min(PAUSE_MAX_S, spread_s / len(files)))
+        pieces = [(file, start) for file in files if isinstance(file, RealFile) for start in file.take_new_pieces()]
+        for file, start in pieces:
+            file.begin_writing(start)
+            time.sleep(min(PAUSE_MAX_S, spread_s / len(pieces)))
         if dirty_bytes() <= DIRTY_BYTES_MAX:
             self.sync_all(files, [])
             return
@@ -220,7 +220,7 @@ class RealFile:
         with _storage_errors("open", path):
             self._fd = os.open(full_path, flags | os.O_CLOEXEC, 0o600)
             status = os.fstat(self._fd)
-        self._size = status.st_size
+        self._size = self._written_back = status.st_size
         self.device = status.st_dev
 
     def size(self) -> int:
@@ -253,8 +253,13 @@ class RealFile:
     def sync(self) -> None:
         self._syncs.run(sync_data, self._fd)
 
-    def begin_writing(self) -> None:
-        begin_writing(self._fd)
+    def take_new_pieces(self) -> range:
+        """Where the pieces begin that were appended since the last call. A sync may have saved some of them meanwhile."""
+        start, self._written_back = self._written_back, self._size
+        return range(start, self._written_back, PIECE_BYTES)[-PIECES_MAX:]
+
+    def begin_writing(self, start: int) -> None:
+        begin_writing(self._fd, start, PIECE_BYTES)
 
     def is_cached(self, offset: int, size: int) -> bool:
         return not self._has_page_cache or page_cache.is_cached(self._fd, offset, size)

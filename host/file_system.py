@@ -46,10 +46,10 @@ def dirty_bytes() -> int:
     return 0
 
 
-def begin_writing(fd: int) -> None:
-    """Let the kernel begin to save a file, so that the syncs of many files share a commit. Only a sync reports errors."""
+def begin_writing(fd: int, start: int, size: int) -> None:
+    """Let the kernel begin to save these bytes, so that the syncs of many files share a commit. Only a sync reports errors."""
     if hasattr(_LIBC, "sync_file_range"):
-        _LIBC.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(0), _SYNC_FILE_RANGE_WRITE)
+        _LIBC.sync_file_range(fd, ctypes.c_int64(start), ctypes.c_int64(size), _SYNC_FILE_RANGE_WRITE)
 
 
 def _can_sync(fd: int) -> bool:

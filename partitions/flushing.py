@@ -15,6 +15,8 @@ from .replication.replica import ReplicaCore
 from .settings import PartitionSettings
 from .status import Status
 
+FEW_TAILS, FEW_TAILS_BYTES_MAX = 2, 18 << 10  # to write more bytes twice costs more CPU than the one sync that it can save
+
 
 class Flush(Struct, eq=False):
     """One flush of one partition, from `Flushes.begin` to `Flushes.end`.
@@ -105,6 +107,8 @@ class Flushes:
 def write_to_journal(flushes: Sequence[Flush], journal: Journal) -> None:
     """Let the flushes with few bytes sync the journal instead of their segments, unless most of the round is large."""
     tails = [flush.tail for flush in flushes if flush.tail is not None]
+    if len(tails) <= FEW_TAILS and sum([len(tail.write.data) for tail in tails]) > FEW_TAILS_BYTES_MAX:
+        return
     if 2 * len(tails) > len(flushes) and (file := journal.add(tails)) is not None:
         for flush in flushes:
             if flush.tail is not None:
