@@ -143,8 +143,8 @@ class RealDisk:
 
     def write_back(self, files: Sequence[DiskFile], spread_s: float) -> None:
         pieces = [(file, start) for file in files if isinstance(file, RealFile) for start in file.take_new_pieces()]
-        for file, start in pieces:
-            file.begin_writing(start)
+        for written, start in pieces:
+            written.begin_writing(start)
             time.sleep(min(PAUSE_MAX_S, spread_s / len(pieces)))
         if dirty_bytes() <= DIRTY_BYTES_MAX:
             self.sync_all(files, [])

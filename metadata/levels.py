@@ -35,5 +35,6 @@ SERVICES = PROBATIONS = 3  # of version 0.3: nodes use the methods of proto/peer
 JOURNEYS = 4  # also of version 0.3: topics have lineages, and mirrors and buckets carry the state of all features
 ONLY_CHANGES = 4  # reports of load leave out idle partitions, and an observer that reconnects needs no snapshot
 JOURNAL = 4  # small batches are synced in one file of the node
+QUEUES = 4  # positions of share groups are stored as changes, and have locks, backlogs of keys and replays
 SUPPORTED = Levels(FIRST, JOURNEYS)
 OF_UNSTATED = Levels(FIRST, FIRST)

@@ -285,12 +285,15 @@ class Deliveries(TypedDict):
     lag: int
     expired: NotRequired[int]
     failed: NotRequired[int]
+    accepted: NotRequired[int]
+    deleted: NotRequired[int]
     archiving: NotRequired[int]
     end_offset: NotRequired[int]
     acquired: NotRequired[int]
     backing_off: NotRequired[int]
     waiting_for_key: NotRequired[int]
     oldest_lock: NotRequired[Lock | None]
+    locks: NotRequired[list[Lock]]  # the oldest ones
     limit_reached: NotRequired[str | None]
     dead_letters_problem: NotRequired[str | None]
     blocking_keys: NotRequired[list[BlockingKey]]

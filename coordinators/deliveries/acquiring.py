@@ -1,16 +1,17 @@
 """Chooses the records that a member gets. The shell reads the batch at `Walk.offset` and offers it, until that is None.
 
-A walk visits the available records in the order of their offsets, and then reads on. It never passes an available record,
-because a later one could then overtake it.
+A walk visits the available records and the due backlogs in the order of their offsets, and then reads on.
 """
 
 from dataclasses import dataclass
 
+from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.wire.ids import Offset
 
 from .contents import Contents
-from .deliveries import Cause, Deliveries, Failure, Lock
+from .deliveries import Deliveries
 from .ranges import Span, spans_of
+from .states import Cause, Failure, Lock
 
 # A batch is read in slices. This bounds by how much it can exceed the limits of the group, and of a member.
 SLICE_RECORDS, ORDERED_SLICE_RECORDS = 10_000, 64
@@ -35,107 +36,90 @@ class Walk:
         self.acquired: list[tuple[Offset, Offset, int]] = []  # first, end, delivery count
         self._deliveries = deliveries
         self._now, self._wall_ms = now, wall_ms
+        self._until = now + deliveries.config.share_record_lock_duration_ms / 1000
         self._free = self._blocked = 0  # of the records that this walk has read first
         self.offset = self._next_offset(0)
 
-    def skip(self, end: Offset) -> None:
-        """The log has nothing to deliver from `offset` to `end`: markers, aborted or deleted records."""
+    def skip(self, end: Offset, *, is_deleted: bool = False) -> None:
+        """The log has nothing to deliver from `offset` to `end`: markers, or aborted, compacted or deleted records."""
         assert self.offset is not None and self.offset < end, (self.offset, end)
-        self._deliveries.skip(self.offset, end)
+        self._deliveries.skip(self.offset, end, self._wall_ms, is_deleted=is_deleted)
         self.offset = self._next_offset(end)
 
-    def offer(self, first: Offset, end: Offset, contents: Contents | None) -> bool:
-        """Acquire records of the batch that contains `offset`. False if the member does not need the batch."""
-        deliveries, before = self._deliveries, len(self.acquired)
-        while (offset := self.offset) is not None and offset < end:
-            assert first <= offset, (first, offset)
-            is_new, blocked, records = offset == deliveries.end_offset, deliveries.blocked.size, self.demand.records
-            if is_new:
-                deliveries.read_to(min(end, offset + (SLICE_RECORDS if deliveries.order is None else ORDERED_SLICE_RECORDS)))
+    def offer(self, first: Offset, end: Offset, contents: Contents | None) -> list[Span]:
+        """Acquire records of the batch that contains `offset`, and return them."""
+        deliveries, taken = self._deliveries, list[Span]()
+        while (offset := self.offset) is not None and first <= offset < end:
+            if offset == deliveries.end_offset:
+                self._read(end, contents)
+            elif deliveries.backlogs.due:
+                deliveries.refill(offset, end, contents, self._wall_ms)
             slice_end = min(end, deliveries.end_offset)
-            if contents is not None:
-                self._sift(offset, slice_end, first, contents)
-            is_whole = self._acquire(deliveries.available.within(offset, slice_end), (first, end), contents)
-            if is_new:
-                self._count(records - self.demand.records, deliveries.blocked.size - blocked)
+            if contents is not None and (contents.holes or contents.first_expiry_ms <= self._wall_ms):
+                self._sift(offset, slice_end, contents)
+            is_whole = self._acquire(offset, slice_end, end - first, taken)
             self.offset = self._next_offset(slice_end) if is_whole else None
-        return len(self.acquired) > before
+        return taken
 
     def _next_offset(self, least: Offset) -> Offset | None:
-        deliveries = self._deliveries
-        if self._room() <= 0:
-            return None
-        if (offset := deliveries.available.first_from(least)) is not None:
-            return offset
-        return deliveries.end_offset if deliveries.may_read else None
+        """The offsets of a response must rise."""
+        return self._deliveries.next_offset(least if self.acquired else 0) if self.demand.records > 0 else None
 
-    def _room(self) -> int:
-        return min(self.demand.records, self._deliveries.config.share_partition_max_record_locks - self._deliveries.locked.size)
-
-    def _count(self, free: int, blocked: int) -> None:
-        self._free += free
-        self._blocked += blocked
-        if self._blocked >= max(CONGESTED_FROM, self._free // FREE_PER_BLOCKED):
-            self._deliveries.on_congested(self._now)
-
-    def _sift(self, offset: Offset, end: Offset, base: Offset, contents: Contents) -> None:
-        """Finish the available offsets that have no record, or an expired one."""
-        deliveries = self._deliveries
-        if not contents.holes and contents.first_expiry_ms > self._wall_ms:
+    def _read(self, end: Offset, contents: Contents | None) -> None:
+        deliveries, order = self._deliveries, self._deliveries.order
+        if order is None:
+            deliveries.read_to(min(end, deliveries.end_offset + SLICE_RECORDS), contents, self._wall_ms)
             return
+        free, blocked = deliveries.available.size, order.size
+        deliveries.read_to(min(end, deliveries.end_offset + ORDERED_SLICE_RECORDS), contents, self._wall_ms)
+        self._free += deliveries.available.size - free
+        self._blocked += order.size - blocked
+        if self._blocked >= max(CONGESTED_FROM, self._free // FREE_PER_BLOCKED):
+            deliveries.on_congested(self._now)
+
+    def _sift(self, offset: Offset, end: Offset, contents: Contents) -> None:
+        """Finish the available offsets that have no record, or an expired one. A replayed record does not expire."""
+        deliveries = self._deliveries
         # If a record is finished, the next one of its key becomes available, and may have expired, too.
         while (first := deliveries.available.first_from(offset)) is not None and first < end:
             count, offset = deliveries.available.range_at(first)
             offsets = range(first, offset := min(offset, end))
             for span in spans_of([one for one in offsets if one in contents.holes]):
-                deliveries.skip(*span)
-            if contents.first_expiry_ms <= self._wall_ms:
-                for span in spans_of([one for one in offsets if contents.expiries_ms[one - base] <= self._wall_ms]):
-                    deliveries.available.take(*span)
-                    deliveries.fail(*span, Failure(count, Cause.EXPIRED))
+                deliveries.skip(*span, self._wall_ms)
+            for span in spans_of([one for one in contents.expired(offsets, self._wall_ms) if not deliveries.replays_of(one)]):
+                deliveries.available.take(*span)
+                deliveries.fail(*span, Failure(count, Cause.EXPIRED))
 
-    def _acquire(self, ranges: list[tuple[Offset, Offset, int]], batch: Span, contents: Contents | None) -> bool:
-        """False if it has stopped before the end of the ranges."""
+    def _acquire(self, offset: Offset, end: Offset, batch_records: int, taken: list[Span]) -> bool:
+        """Lock the available records of a slice. False if the walk must stop before its end."""
         deliveries, demand, config = self._deliveries, self.demand, self._deliveries.config
-        room, limit = self._room() if demand.is_exact else SLICE_RECORDS, config.share_delivery_count_limit
-        until = self._now + config.share_record_lock_duration_ms / 1000
-        for first, end, delivered in ranges:
-            count = min(delivered, limit - 1)  # a failover alone does not end a record
-            isolated = _isolated(count, limit, batch[1] - batch[0]) if count > 1 else None
+        while (run := deliveries.available.run_from(offset, end)) is not None:
+            delivered, run_end = run
+            count = min(delivered, config.share_delivery_count_limit - 1)  # a failover alone does not end a record
+            isolated = _isolated(count, config, batch_records) if count else None
+            room = min(demand.records, deliveries.lock_room) if demand.is_exact else SLICE_RECORDS
             if room <= 0 or (isolated is not None and demand.has_records):
                 return False
-            spans, reached = self._take_free(first, end, delivered, min(room, isolated or room), batch[0], contents)
-            if spans:
-                taken = deliveries.lock(spans, Lock(count + 1, demand.member_id, self._now, until))
-                self.acquired += [(low, high, count + 1) for low, high in spans]
-                room, demand.records = (room - taken, demand.records - taken) if isolated is None else (0, 0)
-                demand.has_records = True
-            if reached < end:
+            before = deliveries.available.size
+            spans = deliveries.available.take_first(offset, run_end, min(room, isolated or room))
+            deliveries.lock(spans, Lock(count + 1, demand.member_id, self._now, self._until))
+            self.acquired += [(low, high, count + 1) for low, high in spans]
+            taken += spans
+            demand.has_records = True
+            demand.records = demand.records - (before - deliveries.available.size) if isolated is None else 0
+            if isolated is not None or spans[-1][1] < run_end:
                 return False
         return True
 
-    def _take_free(
-        self, first: Offset, end: Offset, count: int, room: int, base: Offset, contents: Contents | None
-    ) -> tuple[list[Span], Offset]:
-        """Take up to `room` available records whose keys are free. Also returns the offset up to which it has looked."""
-        deliveries = self._deliveries
-        if deliveries.order is None or contents is None:
-            end = min(end, first + room)
-            deliveries.available.take(first, end)
-            return [(first, end)], end
-        free, waiting = deliveries.order.divide(first, contents.keys[first - base : end - base], room)
-        end = first + len(free) + len(waiting)
-        deliveries.available.take(first, end)
-        for low, high in spans_of(waiting):
-            deliveries.blocked.add(low, high, count)
-        return spans_of(free), end
 
-
-def _isolated(deliveries: int, limit: int, batch_records: int) -> int | None:
+def _isolated(deliveries: int, config: ShareConfig, batch_records: int) -> int | None:
     """How many records with so many failed deliveries go out together, apart from all others; None if they are not suspect.
 
-    A record that crashes its consumer must not use up the deliveries of its neighbours. The rule is Kafka's.
+    A record that crashes its consumer must not use up the deliveries of its neighbours. Outside a queue, the rule is Kafka's.
     """
+    if config.limits_members:
+        return 1
+    limit = config.share_delivery_count_limit
     suspect_from = max(2, (limit + 1) // 2)
     if deliveries < suspect_from:
         return None

@@ -1,88 +1,81 @@
 """What deliveries need to know of the records inside a batch. Most groups need nothing, and their batches stay opaque."""
 
-import logging
+from bisect import bisect_left
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 
+from crc32c import crc32c
+
 from quorumlog.metadata.configs.share import ShareConfig
-from quorumlog.wire.batches import HEADER_SIZE, BatchError, BatchHeader, Buffer
+from quorumlog.wire.batches import CRC_START, HEADER_SIZE, BatchError, BatchHeader, Buffer
+from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.compression import decompress
 from quorumlog.wire.records.record import Record, iterate_records, record_slices
-from quorumlog.wire.values import Value
+from quorumlog.wire.records.rewriting import excerpt
 
 from .keys import KEY_BYTES_MAX, shortened
-from .ranges import INFINITY
+from .ranges import INFINITY, Span
 
-logger = logging.getLogger(__name__)
-
-CACHED_RECORDS_MAX = 40_000
-BATCH_WEIGHT = 8  # the memory of a batch itself, in records
+BATCH_MEMORY_BYTES, RECORD_MEMORY_BYTES = 1_000, 120
 TIME_CHARACTERS_MAX = 40
 
 
-class Contents(Value, frozen=True):
-    """`keys` and `expiries_ms` have an item for each offset of the batch."""
+@dataclass(slots=True, eq=False)
+class Contents:
+    """`keys`, `starts` and `expiries_ms` have an item for each offset from `base` to `end`."""
 
-    keys: list[bytes | None]
-    holes: frozenset[int]  # offsets without a record, as compaction leaves them
+    header: BatchHeader
+    batch: bytes
+    base: Offset
+    end: Offset
+    records: Buffer  # decompressed
+    starts: Sequence[int]  # in `records`, with their end as the last; empty if the offsets do not rise
+    keys: Sequence[bytes | None]
+    holes: frozenset[Offset]  # without a record, as compaction leaves them
     expiries_ms: list[int]
-    first_expiry_ms: int = INFINITY
-    size: int = 0  # about the bytes that were decompressed
+    first_expiry_ms: int
 
+    @property
+    def memory_bytes(self) -> int:
+        decompressed = len(self.records) if self.header.compression else 0
+        return BATCH_MEMORY_BYTES + len(self.batch) + decompressed + RECORD_MEMORY_BYTES * len(self.keys)
 
-class ContentsCache:
-    """Owned by one share partition. A batch that is delivered in parts is parsed once."""
+    def expired(self, offsets: Iterable[Offset], wall_ms: int) -> list[Offset]:
+        return [one for one in offsets if self.expiries_ms[one - self.base] <= wall_ms] if self.first_expiry_ms <= wall_ms else []
 
-    def __init__(self, config: ShareConfig, decompressed_bytes_max: int) -> None:
-        self._config = config
-        self._bytes_max = decompressed_bytes_max
-        self._is_needed = config.share_ordering == "key" or config.has_expiry
-        self._cached: dict[tuple[int, int], Contents] = {}
-        self._weight = 0
-
-    def get(self, batch: Buffer, header: BatchHeader) -> Contents | None:
-        """None if the header says all that is needed, or if the records cannot be read."""
-        if not self._is_needed and header.record_count == header.last_offset_delta + 1:
-            return None
-        name = header.base_offset, header.crc
-        if (contents := self._cached.get(name)) is None:
-            try:
-                contents = contents_of(batch, header, self._config, self._bytes_max)
-            except BatchError as error:
-                logger.warning("a batch is delivered without order and expiry, because it cannot be read: %s", error)
-                return None
-            while self._cached and self._weight + len(contents.keys) > CACHED_RECORDS_MAX:
-                self._drop_oldest()
-            self._cached[name] = contents
-            self._weight += len(contents.keys) + BATCH_WEIGHT
-        return contents
-
-    def drop_below(self, offset: int) -> None:
-        while self._cached and (oldest := next(iter(self._cached)))[0] + len(self._cached[oldest].keys) <= offset:
-            self._drop_oldest()
-
-    def _drop_oldest(self) -> None:
-        self._weight -= len(self._cached.pop(next(iter(self._cached))).keys) + BATCH_WEIGHT
+    def only(self, spans: Sequence[Span]) -> bytes:
+        """A batch with these records, which are no holes. It has no others, unless their compression makes it smaller."""
+        base, starts, records = self.base, self.starts, self.records
+        count = sum([end - first for first, end in spans])
+        if not starts or count == self.header.record_count:
+            return self.batch
+        chosen = b"".join([records[starts[first - base] : starts[end - base]] for first, end in spans])
+        return excerpt(self.header, chosen, count) if HEADER_SIZE + len(chosen) < len(self.batch) else self.batch
 
 
 def contents_of(batch: Buffer, header: BatchHeader, config: ShareConfig, decompressed_bytes_max: int) -> Contents:
-    """Raises BatchError."""
-    base, size = header.base_offset, header.last_offset_delta + 1
-    expiries_ms = []
-    if config.has_expiry:
-        records = list(iterate_records(batch, header, decompressed_bytes_max=decompressed_bytes_max))
-        found = {record.offset - base: record.key for record in records}
-        expiries_ms, data_size = [INFINITY] * size, sum(len(record.value or b"") for record in records)
-        for record in records:
-            expiries_ms[record.offset - base] = _expiry_ms(record, config)
-    else:
-        payload = memoryview(batch)[HEADER_SIZE : header.size]
-        data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
-        found, data_size = {delta: key for delta, key, _, _, _ in record_slices(data, header)}, len(data)
-    keys = list(map(found.get, range(size)))
+    """Of a batch with records. Raises BatchError."""
+    whole, base, size = bytes(batch[: header.size]), header.base_offset, header.last_offset_delta + 1
+    if crc32c(memoryview(whole)[CRC_START:]) != header.crc:  # an excerpt gets a new one, which would hide the damage
+        raise BatchError(f"the batch at offset {base} does not match its CRC")
+    payload = memoryview(whole)[HEADER_SIZE:]
+    data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
+    deltas, keys, _, starts, _ = zip(*record_slices(data, header), strict=True)
+    starts, holes = (*starts, len(data)), frozenset[Offset]()
+    if deltas != tuple(range(size)):
+        found = dict(zip(deltas, keys, strict=True))
+        keys, holes = tuple(map(found.get, range(size))), frozenset(base + one for one in range(size) if one not in found)
+        starts = tuple([starts[bisect_left(deltas, one)] for one in range(size + 1)]) if tuple(sorted(found)) == deltas else ()
     if max(map(len, filter(None, keys)), default=0) >= KEY_BYTES_MAX:
-        keys = [key if key is None or len(key) < KEY_BYTES_MAX else shortened(key) for key in keys]
-    holes = frozenset(() if len(found) == size else (base + delta for delta in range(size) if delta not in found))
-    return Contents(keys, holes, expiries_ms, min(expiries_ms, default=INFINITY), data_size)
+        keys = tuple([key if key is None or len(key) < KEY_BYTES_MAX else shortened(key) for key in keys])
+    expiries_ms = [INFINITY] * size if config.has_expiry else []
+    for record in iterate_records(whole, header, decompressed_bytes_max=decompressed_bytes_max) if config.has_expiry else ():
+        expiries_ms[record.offset - base] = _expiry_ms(record, config)
+    records = data if header.compression else payload
+    return Contents(
+        header, whole, base, base + size, records, starts, keys, holes, expiries_ms, min(expiries_ms, default=INFINITY)
+    )
 
 
 def _expiry_ms(record: Record, config: ShareConfig) -> int:

@@ -1,7 +1,7 @@
 """The state of each record of one partition for one share group (KIP-932).
 
-                     +--> blocked (its key is busy)
-                     |       |
+             +--> waiting for its key
+             |            |
     not read yet --> available <-- backing off <--+
                          |  ^                     | release
                          v  +---- expiry, end of the session, release
@@ -10,16 +10,17 @@
                          v              v
                       finished <---- archiving (its dead letter is being written)
 
-An unfinished offset below `end_offset` is in exactly one of five sets of ranges. A finished one is in none, so memory depends on
+An unfinished offset below `end_offset` is in exactly one of these states. A finished one is listed nowhere, so memory depends on
 the records in progress, and not on the distance between them. The start offset is derived.
 
-Each change raises `version`. The shell lets no response leave before the version that it saw is stored.
+Each change raises `version`, and is noted in `steps`. The shell lets no response leave before the version that it saw is stored.
 """
 
 from collections import Counter
-from collections.abc import Sequence
-from enum import IntEnum
-from typing import Any, NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from heapq import heappop, heappush
+from itertools import repeat
+from typing import Any
 
 from quorumlog.host.ports import NEVER
 from quorumlog.metadata.configs.share import LOCKS_MAX, WAITING_MAX, ShareConfig
@@ -27,159 +28,209 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
 from .acknowledgments import Acknowledgment, Kind
+from .backlogs import Backlogs
 from .contents import Contents
 from .keys import KeyOrder
+from .locks import Held, Locks
 from .ranges import INFINITY, Ranges, Span, spans_of
+from .states import Cause, Failure, Lock, Pause, State
 
 PATIENCE_S = 0.1
 DOUBLINGS_MAX = 31
+QUEUE_MIN, FULL_QUEUES = 10, 100  # so many keys with a backlog reach the limit of waiting records
 
-
-class Cause(IntEnum):
-    """Why a record becomes a dead letter. The numbers are stored."""
-
-    REJECTED = 0
-    EXHAUSTED = 1
-    EXPIRED = 2
-
-
-class Lock(NamedTuple):
-    deliveries: int
-    member_id: str
-    since: float
-    until: float
-
-
-class Pause(NamedTuple):
-    deliveries: int
-    until: float
-
-
-class Failure(NamedTuple):
-    deliveries: int
-    cause: Cause
+Step = tuple[State | None, list[Span]]  # None: finished, or part of a backlog
 
 
 class Deliveries:
-    """Lives on the leader of the partition. The five sets are for reading only; the values of the first two are counts."""
+    """Lives on the leader of the partition. Only this package changes it."""
 
     def __init__(self, config: ShareConfig, end_offset: Offset) -> None:
         self.config = config
         self.end_offset = end_offset
         self.available: Ranges[int] = Ranges()
-        self.blocked: Ranges[int] = Ranges()
-        self.locked: Ranges[Lock] = Ranges()
+        self.locked = Locks()
         self.backing_off: Ranges[Pause] = Ranges()
         self.archiving: Ranges[Failure] = Ranges()
-        self.order = KeyOrder() if config.share_ordering == "key" else None
+        self.backlogs = Backlogs()  # they remain if the order is switched off
+        self.order = KeyOrder(self.backlogs) if config.share_ordering == "key" else None
+        self.replays: Ranges[int] = Ranges()  # the number of a record's last replay
+        self.inherited: set[str] = set()  # members with locks from an earlier leader
         self.version = 1
-        self.expired = self.failed = 0  # records, since the last reset
+        self.steps: list[Step] | None = None  # since the last state that was sent; None if the next must be whole
+        self.accepted = self.expired = self.failed = self.deleted = 0  # since the last reset
+        self.deleted_at_ms = 0
         self.outcomes: Counter[str] = Counter()  # records, for metrics
         self.next_deadline = NEVER  # `tick` has nothing to do before
+        self._pauses: list[tuple[float, Offset, Offset]] = []  # a heap
         self._acknowledged_at = -NEVER
         self._congested_until: float | None = None
 
+    def __iter__(self) -> Iterator[tuple[Offset, Offset, State]]:
+        """The unfinished ranges, without the backlogs."""
+        for ranges in self.sets:
+            yield from ranges
+        if self.order is not None:
+            yield from [(first, end, 0) for first, end in spans_of(self.order.waiting())]
+            yield from [(offset, offset + 1, count) for offset, count in self.order.irregular.items()]
+
     @property
     def sets(self) -> tuple[Ranges[Any], ...]:
-        return self.available, self.blocked, self.locked, self.backing_off, self.archiving
+        return self.available, self.backing_off, self.archiving, *self.locked.by_member.values()
 
     @property
     def start_offset(self) -> Offset:
-        return min([ranges.firsts[0] for ranges in self.sets if ranges.size], default=self.end_offset)
+        firsts = [ranges.firsts[0] for ranges in self.sets if ranges.size] + [one.first for one in self.backlogs.by_key.values()]
+        return min([*firsts, *(self.order.irregular if self.order else ())], default=self.end_offset)
+
+    @property
+    def queued(self) -> int:
+        return 0 if self.order is None else self.order.size
+
+    @property
+    def waiting_for_key(self) -> int:
+        return self.queued + self.backlogs.size
 
     @property
     def unfinished(self) -> int:
         """Offsets below `end_offset`."""
-        return sum([ranges.size for ranges in self.sets])
+        return sum([ranges.size for ranges in self.sets]) + self.waiting_for_key
+
+    @property
+    def lock_room(self) -> int:
+        return self.config.share_partition_max_record_locks - self.locked.size
 
     @property
     def limit_reached(self) -> str | None:
         """The setting that keeps new records from being delivered."""
-        if self.locked.size >= self.config.share_partition_max_record_locks:
+        if self.lock_room <= 0:
             return LOCKS_MAX
-        waiting = self.blocked.size + self.backing_off.size + self.archiving.size
+        waiting = self.queued + self.backing_off.size + self.archiving.size
         return WAITING_MAX if waiting >= self.config.share_partition_max_waiting_records else None
 
+    def replays_of(self, offset: Offset) -> int:
+        return self.replays.value_of(offset, offset + 1) or 0
+
+    def _note(self, state: State | None, spans: Iterable[Span]) -> None:
+        self.version += 1
+        if self.steps and self.steps[-1][0] == state:
+            self.steps[-1][1].extend(spans)
+        elif self.steps is not None:
+            self.steps.append((state, list(spans)))
+
+    # --- for a walk (acquiring.py), which also takes records out of `available`
+
+    def next_offset(self, least: Offset = 0) -> Offset | None:
+        """Where a member may find a record."""
+        if self.lock_room <= 0:
+            return None
+        offset = self.available.first_from(least)
+        if self.backlogs.due:
+            starts = [one.first for one in self.backlogs.due.values() if one.first >= least]
+            return min(starts if offset is None else [offset, *starts], default=None)
+        may_read = offset is None and self._congested_until is None and self.limit_reached is None
+        return self.end_offset if may_read else offset
+
     @property
-    def may_read(self) -> bool:
-        return self._congested_until is None and self.limit_reached is None
+    def _queue_max(self) -> int:
+        return max(QUEUE_MIN, self.config.share_partition_max_waiting_records // FULL_QUEUES)
 
-    # --- for a walk (acquiring.py), which also takes records out of `available`, and blocks them
-
-    def read_to(self, end: Offset) -> None:
-        self.available.add(self.end_offset, end, 0)
-        self.end_offset = end
+    def read_to(self, end: Offset, contents: Contents | None, wall_ms: int) -> None:
+        first, self.end_offset = self.end_offset, end
         self.version += 1
+        if self.order is None or contents is None:
+            self.available.add(first, end, 0)
+            return
+        keys, expired = contents.keys[first - contents.base : end - contents.base], contents.expired(range(first, end), wall_ms)
+        free, deferred = self.order.divide(first, keys, set(expired), self._queue_max)
+        self.available.add_all(spans_of(free), 0)
+        if deferred:
+            self._note(None, spans_of(deferred))
 
-    def skip(self, first: Offset, end: Offset) -> None:
+    def refill(self, first: Offset, end: Offset, contents: Contents | None, wall_ms: int) -> None:
+        """Take the next records out of the due backlogs that begin in this part of a batch."""
+        for key in self.backlogs.due_in(first, end):
+            found = [] if contents is None else self.backlogs.search(key, contents.base, contents.keys, self._queue_max)
+            searched_to = found[-1] + 1 if len(found) == self._queue_max else end
+            self._count_deleted(self.backlogs.advance(key, searched_to, found=len(found)), wall_ms)
+            self._note(0, spans_of(found))
+            expired = set() if contents is None else set(contents.expired(found, wall_ms))
+            for offset in found:
+                self.admit(offset, None if offset in expired and not self.replays_of(offset) else key, 0)
+
+    def admit(self, offset: Offset, key: bytes | None, deliveries: int) -> None:
+        """A record below `end_offset` becomes available, or waits for its key."""
+        if self.order is None or self.order.admit(offset, key, deliveries):
+            self.available.add(offset, offset + 1, deliveries)
+
+    def skip(self, first: Offset, end: Offset, wall_ms: int, *, is_deleted: bool = False) -> None:
         """There are no records to deliver at these offsets."""
+        count = max(0, end - self.end_offset)
+        if count:
+            self._note(None, [(self.end_offset, end)])
+            self.end_offset = end
         while dropped := self.available.take(first, end):  # each may unblock the next of its key
-            for low, high, _ in dropped:
-                self._finish((low, high))
-        self.end_offset = max(self.end_offset, end)
-        self.version += 1
+            count += sum([high - low for low, high, _ in dropped])
+            self._finish([one[:2] for one in dropped])
+        if is_deleted:
+            self._count_deleted(count, wall_ms)
+            for key in self.backlogs.due_in(first, end):
+                self.backlogs.by_key[key].is_cut = True
+        self.refill(first, end, None, wall_ms)
 
-    def lock(self, spans: Sequence[Span], lock: Lock) -> int:
-        """Returns the number of records."""
-        before = self.locked.size
-        for first, end in spans:
-            self.locked.add(first, end, lock)
+    def _count_deleted(self, count: int, wall_ms: int) -> None:
+        if count:
+            self.deleted, self.deleted_at_ms = self.deleted + count, wall_ms
+            self.outcomes["deleted"] += count
+
+    def lock(self, spans: Sequence[Span], lock: Lock) -> None:
+        self.locked.add(spans, lock)
         if lock.until < self.next_deadline:
             self.next_deadline = lock.until
-        self.version += 1
-        return self.locked.size - before
+        self._note(lock, spans)
 
     def on_congested(self, now: float) -> None:
         """Many new records have busy keys. If members acknowledge quickly, their keys are soon free, and reading waits for that.
 
-        Otherwise the waiting records would spread over many batches, each of which is sent again for a few of them.
+        Otherwise the waiting records would spread over many batches, each of which is visited again for a few of them.
         """
         if now < (until := self._acknowledged_at + PATIENCE_S):
             self._congested_until, self.next_deadline = until, min(self.next_deadline, until)
-
-    def learn_keys(self, base: Offset, contents: Contents) -> None:
-        """After loading, before the first walk: a batch with records that back off or are archiving. They hold their keys."""
-        assert self.order is not None
-        end = base + len(contents.keys)
-        failed = [
-            one for one in self.archiving.within(base, end) if one[2].cause is not Cause.EXPIRED
-        ]  # that may never have held it
-        for first, high, _ in [*self.backing_off.within(base, end), *failed]:
-            for offset in range(first, high):
-                self.order.hold(offset, contents.keys[offset - base])
 
     # --- acknowledging
 
     def acknowledge(self, member_id: str, acknowledgments: Sequence[Acknowledgment], now: float) -> None:
         """All or none. Raises INVALID_REQUEST or INVALID_RECORD_STATE."""
-        start_offset = self.start_offset
-        for first, end, kind in acknowledgments:
-            self._check(member_id, max(first, start_offset), end, kind)
+        held = self.locked.of(member_id)
+        if acknowledgments == list(zip(held.firsts, held.ends, repeat(Kind.ACCEPT))):
+            acknowledgments = [(0, INFINITY, Kind.ACCEPT)]  # with order by key, there is a range for every few records
+        else:
+            start_offset = self.start_offset
+            for first, end, kind in acknowledgments:
+                self._check(held, max(first, start_offset), end, kind)
         self._acknowledged_at, self._congested_until = now, None
-        accepted = [(first, end) for first, end, kind in acknowledgments if kind is Kind.ACCEPT]
-        self._accept(accepted)  # together: with order by key, there is a range for every few records
-        for first, end, kind in acknowledgments if len(accepted) < len(acknowledgments) else ():
-            for low, high, lock in self.locked.take(first, end):
+        self._accept(member_id, [(first, end) for first, end, kind in acknowledgments if kind is Kind.ACCEPT])
+        for first, end, kind in acknowledgments:
+            for low, high, lock in () if kind is Kind.ACCEPT else self.locked.take(member_id, first, end):
                 self._end_lock(low, high, lock, kind, now)
 
-    def _accept(self, spans: Sequence[Span]) -> None:
+    def _accept(self, member_id: str, spans: Sequence[Span]) -> None:
         held = self.locked.size
-        finished = [one[:2] for span in spans for one in self.locked.take(*span)]
-        if finished:
-            self.version += 1
+        if finished := [one[:2] for span in spans for one in self.locked.take(member_id, *span)]:
+            self.accepted += held - self.locked.size
             self.outcomes["accepted"] += held - self.locked.size
-            self._finish(*finished)
+            self._finish(finished)
 
-    def _check(self, member_id: str, first: Offset, end: Offset, kind: Kind) -> None:
+    def _check(self, held: Ranges[Lock], first: Offset, end: Offset, kind: Kind) -> None:
         """Offsets below the start offset are not checked, as in Kafka: a client may repeat an acknowledgment."""
         if end > self.end_offset:
             raise ClusterError(ErrorCode.invalid_request, f"offset {end - 1} has not been delivered")
         if kind is Kind.RENEW and not self.config.share_renew_acknowledge_enable:
             raise ClusterError(ErrorCode.invalid_record_state, "share.renew.acknowledge.enable is false for this group")
-        if (whole := self.locked.value_of(first, end)) is not None and whole.member_id == member_id:
+        if held.value_of(first, end) is not None:
             return
-        for low, high, lock in self.locked.within(first, end):
-            if lock.member_id != member_id or (low > first and kind is not Kind.GAP):
+        for low, high, _ in sorted(self.locked.within(first, end)):
+            if held.value_of(low, high) is None or (low > first and kind is not Kind.GAP):
                 raise _not_held(first if low > first else low)
             first = high
         if first < end and kind is not Kind.GAP:
@@ -187,58 +238,71 @@ class Deliveries:
 
     def _end_lock(self, first: Offset, end: Offset, lock: Lock, kind: Kind, now: float) -> None:
         if kind is Kind.RENEW:
-            until = now + self.config.share_record_lock_duration_ms / 1000
-            self.locked.add(first, end, lock._replace(since=now, until=until))
-            self.next_deadline = min(self.next_deadline, until)
             self.outcomes["renewed"] += end - first
-            return
-        self.version += 1
-        if kind is Kind.RELEASE:
+            self._renew(first, end, lock._replace(since=now, until=now + self.config.share_record_lock_duration_ms / 1000))
+        elif kind is Kind.RELEASE:
             self.outcomes["released"] += end - first
-            self._return(first, end, lock.deliveries, now=now, pause_s=self._backoff_s(lock.deliveries))
+            self._return(first, end, lock.deliveries, now, backs_off=True)
         elif kind is Kind.REJECT:
             self.fail(first, end, Failure(lock.deliveries, Cause.REJECTED))
         else:
             self.outcomes["gap"] += end - first
-            self._finish((first, end))
+            self._finish([(first, end)])
 
-    def _backoff_s(self, deliveries: int) -> float:
-        config = self.config
-        most_ms = max(config.share_backoff_ms, config.share_backoff_max_ms)
-        return min(config.share_backoff_ms << min(deliveries - 1, DOUBLINGS_MAX), most_ms) / 1000
+    def _renew(self, first: Offset, end: Offset, lock: Lock) -> None:
+        self.inherited.discard(lock.member_id)
+        self.locked.add([(first, end)], lock)
+        self.next_deadline = min(self.next_deadline, lock.until)
+        if self.config.keeps_locks:
+            self._note(lock, [(first, end)])
+
+    # --- locks that end without their members
 
     def release_all(self, member_id: str, now: float) -> None:
-        """The session of the member has ended."""
-        self._unlock([one for one in self.locked if one[2].member_id == member_id], "abandoned", now)
+        """The member is gone, or can no longer acknowledge."""
+        self._unlock(list(self.locked.of(member_id)), "abandoned", now)
 
     def expire_locks(self, now: float, *, due_by: float) -> None:
         self._unlock([one for one in self.locked if one[2].until <= due_by], "timed_out", now)
 
-    def _unlock(self, locks: list[tuple[Offset, Offset, Lock]], outcome: str, now: float) -> None:
+    def _unlock(self, locks: list[Held], outcome: str, now: float) -> None:
         for first, end, lock in locks:
-            self.version += 1
             self.outcomes[outcome] += end - first
-            self.locked.take(first, end)
-            self._return(first, end, lock.deliveries, now=now, pause_s=0.0)
+            self.locked.take(lock.member_id, first, end)
+            self._return(first, end, lock.deliveries, now, backs_off=self.config.share_backoff_crashes_enable)
 
-    def _return(self, first: Offset, end: Offset, deliveries: int, *, now: float, pause_s: float) -> None:
-        if deliveries >= self.config.share_delivery_count_limit:
+    def take_back(self, member_id: str) -> None:
+        """A member with inherited locks requests more. Clients acknowledge nothing to a new leader, and that is no failure."""
+        self.inherited.remove(member_id)
+        for first, end, lock in self.locked.take(member_id, 0, INFINITY):
+            self.make_available(first, end, lock.deliveries)
+
+    def _return(self, first: Offset, end: Offset, deliveries: int, now: float, *, backs_off: bool) -> None:
+        config = self.config
+        if deliveries >= config.share_delivery_count_limit:
             self.fail(first, end, Failure(deliveries, Cause.EXHAUSTED))
-        elif pause_s > 0:
-            self.pause(first, end, Pause(deliveries, now + pause_s))
+        elif backs_off and config.share_backoff_ms:
+            most_ms = max(config.share_backoff_ms, config.share_backoff_max_ms)
+            pause_ms = min(config.share_backoff_ms << min(deliveries - 1, DOUBLINGS_MAX), most_ms)
+            self.pause(first, end, Pause(deliveries, now + pause_ms / 1000))
         else:
-            self.available.add(first, end, deliveries)
+            self.make_available(first, end, deliveries)
+
+    def make_available(self, first: Offset, end: Offset, deliveries: int) -> None:
+        self.available.add(first, end, deliveries)
+        self._note(deliveries, [(first, end)])
 
     def pause(self, first: Offset, end: Offset, pause: Pause) -> None:
         self.backing_off.add(first, end, pause)
+        heappush(self._pauses, (pause.until, first, end))
         self.next_deadline = min(self.next_deadline, pause.until)
+        self._note(pause, [(first, end)])
 
     # --- finishing
 
     def fail(self, first: Offset, end: Offset, failure: Failure) -> None:
         """These records, which are in none of the sets now, are not delivered again."""
         config, is_expired = self.config, failure.cause is Cause.EXPIRED
-        self.version += 1
         self.outcomes[failure.cause.name.lower()] += end - first
         if is_expired:
             self.expired += end - first
@@ -246,40 +310,35 @@ class Deliveries:
             self.failed += end - first
         if config.errors_deadletterqueue_topic_name and (not is_expired or config.errors_deadletterqueue_expired_enable):
             self.archiving.add(first, end, failure)
+            self._note(failure, [(first, end)])
         else:
-            self._finish((first, end))
+            self._finish([(first, end)])
 
     def on_archived(self, first: Offset, end: Offset) -> None:
         """The dead letters of these records are committed."""
-        self.version += 1
-        for low, high, _ in self.archiving.take(first, end):
-            self._finish((low, high))
+        self._finish([one[:2] for one in self.archiving.take(first, end)])
 
-    def _finish(self, *spans: Span) -> None:
-        if self.order is not None and (successors := self.order.finish(spans)):
-            successors.sort()
-            for span in spans_of(successors):
-                for low, high, count in self.blocked.take(*span):
-                    self.available.add(low, high, count)
+    def _finish(self, spans: Sequence[Span]) -> None:
+        self._note(None, spans)
+        if self.order is None:
+            return
+        successors, irregular = self.order.finish(spans), self.order.irregular
+        self.available.add_all(spans_of([one for one in successors if one not in irregular]), 0)
+        for offset in irregular.keys() & successors:
+            self.available.add(offset, offset + 1, irregular.pop(offset))
 
     # --- time
 
     def tick(self, now: float) -> None:
         """End the locks and the backoffs that are over."""
         self.expire_locks(now, due_by=now)
-        for first, end, pause in [one for one in self.backing_off if one[2].until <= now]:
-            self.backing_off.take(first, end)
-            self.available.add(first, end, pause.deliveries)
-        timed: list[Lock | Pause] = [*self.locked.values, *self.backing_off.values]
+        while self._pauses and self._pauses[0][0] <= now:
+            for first, end, pause in self.backing_off.take(*heappop(self._pauses)[1:]):
+                self.available.add(first, end, pause.deliveries)
         if self._congested_until is not None and self._congested_until <= now:
             self._congested_until = None
-        self.next_deadline = min([*(one.until for one in timed), self._congested_until or NEVER])
-
-    def cut(self, end_offset: Offset) -> None:
-        """After loading: the log has lost the records from here on, and others may have their offsets."""
-        for ranges in self.sets:
-            ranges.take(end_offset, INFINITY)
-        self.end_offset = min(self.end_offset, end_offset)
+        deadlines = [lock.until for _, _, lock in self.locked] + [one[0] for one in self._pauses[:1]]
+        self.next_deadline = min([*deadlines, self._congested_until or NEVER])
 
 
 def _not_held(offset: Offset) -> ClusterError:

@@ -1,13 +1,17 @@
-"""Order by key: of the unfinished records with one key, only the first may be delivered. The others wait in its queue."""
+"""Order by key: of the unfinished records with one key, only the first, its *head*, may be delivered.
 
-from collections import deque
-from collections.abc import Iterable, Sequence
+The next ones wait in the queue of the key. If that is full, all later ones form its backlog (`backlogs.py`).
+"""
+
+from bisect import insort
+from collections.abc import Container, Iterable
 from hashlib import blake2b
 from heapq import nlargest
 from itertools import chain, starmap
 
 from quorumlog.wire.ids import Offset
 
+from .backlogs import Backlogs
 from .ranges import Span
 
 KEY_BYTES_MAX, DIGEST_BYTES = 80, 16
@@ -21,52 +25,84 @@ def shortened(key: bytes) -> bytes:
 class KeyOrder:
     """Owned by `Deliveries`. It sees the records of a key in the order of their offsets. Records without a key have no order."""
 
-    def __init__(self) -> None:
-        self._heads: dict[bytes, Offset] = {}
+    def __init__(self, backlogs: Backlogs) -> None:
+        self.size = 0  # records in the queues, without the heads
+        self.irregular: dict[Offset, int] = {}  # those that precede their heads or were delivered before, with the count
+        self._queues: dict[bytes, list[Offset]] = {}  # each begins with its head
         self._keys_of_heads: dict[Offset, bytes] = {}
-        self._queues: dict[bytes, deque[Offset]] = {}
+        self._backlogs = backlogs
 
-    def divide(self, first: Offset, keys: Sequence[bytes | None], room: int) -> tuple[list[Offset], list[Offset]]:
-        """Of the records from `first` on: those that may be delivered, up to `room`, and those before them that now wait."""
-        free: list[Offset] = []
-        waiting: list[Offset] = []
+    def divide(
+        self, first: Offset, keys: Iterable[bytes | None], expired: Container[Offset], queue_max: int
+    ) -> tuple[list[Offset], list[Offset]]:
+        """Of the new records from `first` on: those that need not wait, and those that have joined a backlog."""
+        free, deferred = list[Offset](), list[Offset]()
+        queues, backlogs = self._queues, self._backlogs.by_key
         for offset, key in enumerate(keys, first):
-            if key is not None:
-                if self._heads.setdefault(key, offset) != offset:
-                    if (queue := self._queues.get(key)) is None:
-                        queue = self._queues[key] = deque()
-                    queue.append(offset)
-                    waiting.append(offset)
+            if key not in backlogs:
+                if key is None or offset in expired:
+                    free.append(offset)
                     continue
-                self._keys_of_heads[offset] = key
-            free.append(offset)
-            if len(free) == room:
-                break
-        return free, waiting
+                if (queue := queues.get(key)) is None:
+                    queues[key], self._keys_of_heads[offset] = [offset], key
+                    free.append(offset)
+                    continue
+                if len(queue) <= queue_max or len(backlogs) >= self._backlogs.room:
+                    queue.append(offset)
+                    self.size += 1
+                    continue
+            self._backlogs.add(key, offset)
+            deferred.append(offset)
+        return free, deferred
 
-    def hold(self, offset: Offset, key: bytes | None) -> None:
-        """This record is unfinished, and will not be offered before later ones."""
-        if key is not None and self._heads.setdefault(key, offset) == offset:
-            self._keys_of_heads[offset] = key
+    def hold(self, offset: Offset, key: bytes | None) -> bool:
+        """Make a record the head of its key. False if the key has one."""
+        if key in self._queues:
+            return False
+        if key is not None:
+            self._queues[key], self._keys_of_heads[offset] = [offset], key
+            self._backlogs.due.pop(key, None)
+        return True
+
+    def admit(self, offset: Offset, key: bytes | None, deliveries: int) -> bool:
+        """Add a record that is not new. False if it waits."""
+        if key is None or self.hold(offset, key):
+            return True
+        queue = self._queues[key]
+        if deliveries or offset < queue[0]:
+            self.irregular[offset] = deliveries
+        insort(queue, offset, lo=1)
+        self.size += 1
+        return False
 
     def finish(self, spans: Iterable[Span]) -> list[Offset]:
         """The records that need not wait any more, now that these are finished."""
-        successors = []
+        successors, queues, heads, backlogs = [], self._queues, self._keys_of_heads, self._backlogs.by_key
         for offset in chain.from_iterable(starmap(range, spans)):
-            if (key := self._keys_of_heads.pop(offset, None)) is None:
+            if (key := heads.pop(offset, None)) is None:
                 continue
-            if (queue := self._queues.get(key)) is None:
-                del self._heads[key]
+            queue = queues[key]
+            del queue[0]
+            if queue:
+                heads[queue[0]] = key
+                successors.append(queue[0])
                 continue
-            self._heads[key] = successor = queue.popleft()
-            self._keys_of_heads[successor] = key
-            successors.append(successor)
-            if not queue:
-                del self._queues[key]
-        return successors
+            del queues[key]
+            if key in backlogs:
+                self._backlogs.due[key] = backlogs[key]
+        self.size -= len(successors)
+        return sorted(successors)
+
+    def waiting(self) -> list[Offset]:
+        """The records in the queues, without the heads and the irregular ones."""
+        return sorted(set(chain.from_iterable(self._queues.values())).difference(self._keys_of_heads, self.irregular))
 
     def longest_queues(self, count: int) -> list[tuple[bytes, Offset, int]]:
-        """Key, offset of its first record, and the number of records that wait for that."""
-        longest = nlargest(count, self._queues, key=lambda key: len(self._queues[key]))
-        shown = KEY_BYTES_MAX - DIGEST_BYTES
-        return [(key if len(key) < KEY_BYTES_MAX else key[:shown], self._heads[key], len(self._queues[key])) for key in longest]
+        """Key, offset of its head, and the number of records that wait for that."""
+        deferred = {key: one.count for key, one in self._backlogs.by_key.items()}
+        queues = [(key, queue[0], len(queue) - 1 + deferred.get(key, 0)) for key, queue in self._queues.items()]
+        return [
+            (key if len(key) < KEY_BYTES_MAX else key[:-DIGEST_BYTES], head, waiting)
+            for key, head, waiting in nlargest(count, queues, key=lambda one: one[2])
+            if waiting
+        ]

@@ -1,4 +1,4 @@
-"""The dead letter of a record (KIP-1191). Its headers are Kafka's, and three more. All values are text."""
+"""The dead letter of a record (KIP-1191). Its headers are Kafka's, and some more. All values are text."""
 
 from uuid import UUID
 
@@ -6,7 +6,7 @@ from quorumlog.wire.ids import Offset, TopicPartition
 from quorumlog.wire.records.record import Record
 from quorumlog.wire.values import Value
 
-from .deliveries import Cause, Failure
+from .states import Cause, Failure
 
 PREFIX = "__dlq.errors."
 MESSAGES = {
@@ -24,7 +24,9 @@ class Origin(Value, frozen=True):
     copies_records: bool
 
 
-def letter(origin: Origin, offset: Offset, failure: Failure, record: Record | None, *, leader_epoch: int, wall_ms: int) -> Record:
+def letter(
+    origin: Origin, offset: Offset, failure: Failure, record: Record | None, *, leader_epoch: int, replays: int, wall_ms: int
+) -> Record:
     """`record` is None if it is not copied, or cannot be read. A letter that is written twice has the same `id`."""
     is_gone = origin.copies_records and record is None
     context = {
@@ -38,6 +40,8 @@ def letter(origin: Origin, offset: Offset, failure: Failure, record: Record | No
         "leader.epoch": leader_epoch,  # after a loss, another record can get the offset, and so the id
         "copied": "false" if record is None else "true",
     }
+    if replays:
+        context |= {"replays": replays, "id": f"{context['id']}#{replays}"}
     if record is not None:
         context["timestamp"] = record.timestamp
     headers = tuple((PREFIX + name, str(value).encode()) for name, value in context.items())

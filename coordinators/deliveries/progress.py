@@ -1,94 +1,230 @@
-"""Deliveries as the coordinator stores them, and as it shows them (`proto/shares.proto`).
+"""Deliveries as the coordinator stores them (`proto/shares.proto`): a whole progress, and the changes since.
 
-Locks are not stored, but their delivery counts are. After a failover, records that were locked are available at once.
+A lock is always stored as a deliverable record with its count. If the group keeps locks, its member and its times are added.
 """
 
-from collections.abc import Iterable, Iterator
-from itertools import repeat
-from operator import itemgetter, sub
-from typing import Any
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from operator import itemgetter
+from typing import NamedTuple
 
-from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
-from .deliveries import Cause, Deliveries, Failure, Pause
-from .ranges import Ranges
+from .backlogs import Backlog
+from .deliveries import Deliveries
+from .ranges import INFINITY, Ranges, Span
+from .states import Cause, Failure, Lock, Pause, State
 
-BLOCKING_KEYS_MAX = 5
-_deliveries = itemgetter(0)
+Row = tuple[Offset, Offset, int, int]  # first, end, count, detail
 
 
-def progress_of(deliveries: Deliveries, leader_epoch: LeaderEpoch, *, now: float, wall_ms: int) -> pb.Progress:
-    start = deliveries.start_offset
-    progress = pb.Progress(
-        start_offset=start,
-        end_offset=deliveries.end_offset,
-        unfinished=deliveries.unfinished,
-        leader_epoch=leader_epoch,
-        stored_at_ms=wall_ms,
-        expired=deliveries.expired,
-        failed=deliveries.failed,
-    )
-    for counted in (deliveries.available, deliveries.blocked):
-        _put(progress.deliverable, counted, start, counted.values)
-    _put(progress.deliverable, deliveries.locked, start, map(_deliveries, deliveries.locked.values))
-    if pauses := deliveries.backing_off.values:
-        _put(progress.backing_off, deliveries.backing_off, start, map(_deliveries, pauses))
-        progress.backing_off.details.extend([max(0, round((pause.until - now) * 1000)) for pause in pauses])
-    if failures := deliveries.archiving.values:
-        _put(progress.archiving, deliveries.archiving, start, map(_deliveries, failures))
-        progress.archiving.details.extend([failure.cause for failure in failures])
+class Moment(NamedTuple):
+    """One time by both clocks. Deliveries use the monotonic one, and store the other."""
+
+    now: float
+    wall_ms: int
+
+    def stored(self, time: float) -> int:
+        return self.wall_ms + round((time - self.now) * 1000)
+
+    def loaded(self, time_ms: int) -> float:
+        return self.now + (time_ms - self.wall_ms) / 1000
+
+
+# --- on the leader
+
+
+def progress_of(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, *, with_locks: bool) -> pb.Progress:
+    progress = _totals(deliveries, leader_epoch, moment, deliveries.backlogs.by_key)
+    _put_states(progress, deliveries, moment, with_locks=with_locks)
+    _put(progress.replays, [(*one, 0) for one in deliveries.replays], 0)
     return progress
 
 
-def _put(stored: pb.Ranges, ranges: Ranges[Any], start: Offset, counts: Iterable[int]) -> None:
-    if ranges.size:
-        stored.firsts.extend(list(map(sub, ranges.firsts, repeat(start))))
-        stored.lengths.extend(list(map(sub, ranges.ends, ranges.firsts)))
-        stored.delivery_counts.extend(list(counts))
+def change_of(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, *, with_locks: bool) -> pb.Change:
+    assert deliveries.steps is not None
+    steps = [
+        _step(state.deliveries if isinstance(state, Lock) and not with_locks else state, spans, moment)
+        for state, spans in deliveries.steps
+    ]
+    totals = _totals(deliveries, leader_epoch, moment, deliveries.backlogs.changed)
+    return pb.Change(version=deliveries.version, totals=totals, archiving=deliveries.archiving.size, steps=steps)
 
 
-def deliveries_of(progress: pb.Progress, config: ShareConfig, *, now: float, wall_ms: int) -> Deliveries:
-    deliveries, start = Deliveries(config, progress.end_offset), progress.start_offset
-    deliveries.expired, deliveries.failed = progress.expired, progress.failed
-    passed_ms = max(0, wall_ms - progress.stored_at_ms)
-    for first, end, count, _ in _ranges(progress.deliverable, start):
-        deliveries.available.add(first, end, count)
-    for first, end, count, left_ms in _ranges(progress.backing_off, start):
-        deliveries.pause(first, end, Pause(count, now + (left_ms - passed_ms) / 1000))
-    for first, end, count, cause in _ranges(progress.archiving, start):
-        deliveries.archiving.add(first, end, Failure(count, Cause(cause)))
-    return deliveries
+def _totals(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, backlogs: Mapping[bytes, Backlog]) -> pb.Progress:
+    return pb.Progress(
+        start_offset=deliveries.start_offset,
+        end_offset=deliveries.end_offset,
+        unfinished=deliveries.unfinished,
+        leader_epoch=leader_epoch,
+        stored_at_ms=moment.wall_ms,
+        accepted=deliveries.accepted,
+        expired=deliveries.expired,
+        failed=deliveries.failed,
+        deleted=deliveries.deleted,
+        deleted_at_ms=deliveries.deleted_at_ms,
+        backlogs=[
+            pb.Backlog(key=key, first=of.first, end=of.end, count=of.count, is_cut=of.is_cut) for key, of in backlogs.items()
+        ],
+    )
+
+
+# --- one progress from another
+
+
+def folded(progress: pb.Progress, changes: Sequence[pb.Change]) -> pb.Progress:
+    """The progress after these changes. Offsets that were read meanwhile begin as deliverable."""
+    if not changes:
+        return progress
+    totals = changes[-1].totals
+    moment = Moment(0.0, totals.stored_at_ms)
+    states, backlogs = states_in(progress, moment), {one.key: one for one in progress.backlogs}
+    if totals.end_offset > progress.end_offset:
+        states.add(progress.end_offset, totals.end_offset, 0)
+    for change in changes:
+        backlogs |= {one.key: one for one in change.totals.backlogs}
+        for step in change.steps:
+            _apply(states, step, moment)
+    return _assembled(totals, totals.end_offset, states, backlogs.values(), progress.replays)
 
 
 def truncated(progress: pb.Progress, end_offset: Offset) -> pb.Progress:
     """The progress in a log that has lost its records from `end_offset` on."""
-    deliveries = deliveries_of(progress, ShareConfig(), now=0.0, wall_ms=progress.stored_at_ms)
-    deliveries.cut(end_offset)
-    return progress_of(deliveries, progress.leader_epoch, now=0.0, wall_ms=progress.stored_at_ms)
+    if end_offset >= progress.end_offset:
+        return progress
+    states, replays = states_in(progress, Moment(0.0, progress.stored_at_ms)), pb.Ranges()
+    states.take(end_offset, INFINITY)
+    kept = [one for one in ranges_in(progress.replays, 0) if one[0] < end_offset]
+    _put(replays, [(first, min(end, end_offset), number, 0) for first, end, number, _ in kept], 0)
+    backlogs = [
+        pb.Backlog(key=one.key, first=one.first, end=min(one.end, end_offset), count=min(one.count, end_offset - one.first))
+        for one in progress.backlogs
+    ]
+    return _assembled(progress, end_offset, states, backlogs, replays)
 
 
-def _ranges(stored: pb.Ranges, start: Offset) -> Iterator[tuple[Offset, Offset, int, int]]:
+def without_backlogs(progress: pb.Progress) -> pb.Progress:
+    """For a version that does not know them: all finished records in their ranges are delivered again, and none is lost."""
+    if not progress.backlogs:
+        return progress
+    first = min(one.first for one in progress.backlogs)
+    states = states_in(progress, Moment(0.0, progress.stored_at_ms))
+    later = states.take(first, INFINITY)
+    end_offset = max([end for _, end, state in later if state != 0], default=first)
+    if end_offset > first:
+        states.add(first, end_offset, 0)
+    for low, high, state in later:
+        if state != 0:
+            states.take(low, high)
+            states.add(low, high, state)
+    return _assembled(progress, end_offset, states, (), progress.replays)
+
+
+def _assembled(
+    totals: pb.Progress, end_offset: Offset, states: Ranges[State], backlogs: Iterable[pb.Backlog], replays: pb.Ranges
+) -> pb.Progress:
+    kept = [one for one in backlogs if one.first < one.end]
+    progress = pb.Progress(
+        start_offset=min([*states.firsts[:1], *(one.first for one in kept), end_offset]),
+        end_offset=end_offset,
+        unfinished=states.size + sum(one.count for one in kept),
+        backlogs=kept,
+        replays=replays,
+    )
+    for name in ("leader_epoch", "stored_at_ms", "accepted", "expired", "failed", "deleted", "deleted_at_ms"):
+        setattr(progress, name, getattr(totals, name))
+    _put_states(progress, states, Moment(0.0, totals.stored_at_ms), with_locks=True)
+    return progress
+
+
+# --- the ranges of a progress
+
+
+def states_in(progress: pb.Progress, moment: Moment) -> Ranges[State]:
+    start, stored_at_ms = progress.start_offset, progress.stored_at_ms
+    found: list[tuple[Offset, Offset, State]] = [one[:3] for one in ranges_in(progress.deliverable, start)]
+    for first, end, count, left_ms in ranges_in(progress.backing_off, start):
+        found.append((first, end, Pause(count, moment.loaded(stored_at_ms + left_ms))))
+    for first, end, count, cause in ranges_in(progress.archiving, start):
+        found.append((first, end, Failure(count, Cause(cause))))
+    states = Ranges[State]()
+    for one in sorted(found, key=itemgetter(0)):
+        states.add(*one)
+    for step in progress.locks:
+        _apply(states, step, moment)
+    return states
+
+
+def _put_states(
+    progress: pb.Progress, states: Iterable[tuple[Offset, Offset, State]], moment: Moment, *, with_locks: bool
+) -> None:
+    deliverable: list[Row] = []
+    pauses: list[Row] = []
+    failures: list[Row] = []
+    locks: defaultdict[Lock, list[Span]] = defaultdict(list)
+    for first, end, state in states:
+        if isinstance(state, int):
+            deliverable.append((first, end, state, 0))
+        elif isinstance(state, Lock):
+            deliverable.append((first, end, state.deliveries, 0))
+            if with_locks:
+                locks[state].append((first, end))
+        elif isinstance(state, Pause):
+            pauses.append((first, end, state.deliveries, max(0, moment.stored(state.until) - moment.wall_ms)))
+        else:
+            failures.append((first, end, state.deliveries, state.cause))
+    _put(progress.deliverable, deliverable, progress.start_offset)
+    _put(progress.backing_off, pauses, progress.start_offset)
+    _put(progress.archiving, failures, progress.start_offset)
+    progress.locks.extend([_step(lock, spans, moment) for lock, spans in locks.items()])
+
+
+def _put(stored: pb.Ranges, rows: Sequence[Row], start: Offset) -> None:
+    if rows:
+        stored.firsts.extend([row[0] - start for row in rows])
+        stored.lengths.extend([row[1] - row[0] for row in rows])
+        stored.delivery_counts.extend([row[2] for row in rows])
+        if any(details := [row[3] for row in rows]):
+            stored.details.extend(details)
+
+
+def ranges_in(stored: pb.Ranges, start: Offset) -> Iterator[Row]:
     details = stored.details or [0] * len(stored.firsts)
     for first, length, count, detail in zip(stored.firsts, stored.lengths, stored.delivery_counts, details, strict=True):
         yield start + first, start + first + length, count, detail
 
 
-def describe(deliveries: Deliveries, finding: pb.Findings.Finding, now: float) -> None:
-    """Add what only the leader knows."""
-    finding.acquired, finding.backing_off = deliveries.locked.size, deliveries.backing_off.size
-    finding.waiting_for_key, finding.limit_reached = deliveries.blocked.size, deliveries.limit_reached or ""
-    if deliveries.locked.size:
-        offset, _, lock = min(deliveries.locked, key=lambda one: one[2].since)
-        finding.oldest_lock_ms, finding.oldest_lock_offset = round((now - lock.since) * 1000), offset
-        finding.oldest_lock_member_id = lock.member_id
-    for key, offset, waiting in deliveries.order.longest_queues(BLOCKING_KEYS_MAX) if deliveries.order else ():
-        states: dict[str, Ranges[Any]] = {
-            "acquired": deliveries.locked,
-            "backing off": deliveries.backing_off,
-            "archiving": deliveries.archiving,
-        }
-        state = next((name for name, ranges in states.items() if ranges.within(offset, offset + 1)), "available")
-        member_id = "".join(lock.member_id for _, _, lock in deliveries.locked.within(offset, offset + 1))
-        finding.blocking_keys.add(key=key, offset=offset, waiting=waiting, state=state, member_id=member_id)
+# --- steps
+
+
+def _step(state: State | None, spans: Sequence[Span], moment: Moment) -> pb.Step:
+    step = pb.Step(firsts=[first for first, _ in spans], lengths=[end - first for first, end in spans])
+    match state:
+        case int():
+            step.state, step.delivery_count = pb.Step.DELIVERABLE, state
+        case Lock():
+            step.state, step.delivery_count, step.member_id = pb.Step.LOCKED, state.deliveries, state.member_id
+            step.since_ms, step.until_ms = moment.stored(state.since), moment.stored(state.until)
+        case Pause():
+            step.state, step.delivery_count, step.until_ms = pb.Step.BACKING_OFF, state.deliveries, moment.stored(state.until)
+        case Failure():
+            step.state, step.delivery_count, step.cause = pb.Step.ARCHIVING, state.deliveries, state.cause
+    return step
+
+
+def _apply(states: Ranges[State], step: pb.Step, moment: Moment) -> None:
+    state: State | None = None
+    match step.state:
+        case pb.Step.DELIVERABLE:
+            state = step.delivery_count
+        case pb.Step.LOCKED:
+            state = Lock(step.delivery_count, step.member_id, moment.loaded(step.since_ms), moment.loaded(step.until_ms))
+        case pb.Step.BACKING_OFF:
+            state = Pause(step.delivery_count, moment.loaded(step.until_ms))
+        case pb.Step.ARCHIVING:
+            state = Failure(step.delivery_count, Cause(step.cause))
+    for first, length in zip(step.firsts, step.lengths, strict=True):
+        states.take(first, first + length)
+        if state is not None:
+            states.add(first, first + length, state)

@@ -2,6 +2,7 @@
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
+from itertools import groupby
 from typing import Generic, TypeVar
 
 from quorumlog.wire.ids import Offset
@@ -9,6 +10,7 @@ from quorumlog.wire.ids import Offset
 V = TypeVar("V")
 Span = tuple[Offset, Offset]
 INFINITY = 1 << 63
+FEW = 2  # ranges, which are added one by one
 
 
 class Ranges(Generic[V]):
@@ -45,28 +47,49 @@ class Ranges(Generic[V]):
             ends.insert(at, end)
             values.insert(at, value)
 
+    def add_all(self, spans: Sequence[Span], value: V) -> None:
+        """As `add` for each of these rising ranges, of which no two touch."""
+        if len(spans) <= FEW:
+            for first, end in spans:
+                self.add(first, end, value)
+            return
+        self.add(*spans[0], value)
+        firsts, ends = zip(*spans[1:], strict=True)
+        if self.ends[-1] < firsts[0]:
+            self.firsts += firsts
+            self.ends += ends
+            self.values += [value] * len(firsts)
+            self.size += sum(ends) - sum(firsts)
+        else:
+            for first, end in spans[1:]:
+                self.add(first, end, value)
+
+    def take_first(self, first: Offset, end: Offset, count: int) -> list[Span]:
+        """As `take`, but at most `count` offsets."""
+        if end - first > count:
+            for low, high, _ in self.within(first, end):
+                if high - low >= count:
+                    end = low + count
+                    break
+                count -= high - low
+        return [one[:2] for one in self.take(first, end)]
+
     def take(self, first: Offset, end: Offset) -> list[tuple[Offset, Offset, V]]:
         """Remove these offsets, and return those that were here."""
         firsts, ends, values = self.firsts, self.ends, self.values
-        taken = []
-        at = bisect_right(ends, first)
-        while at < len(firsts) and firsts[at] < end and first < end:
-            low, high, value = firsts[at], ends[at], values[at]
-            if low < first:
-                ends[at], low = first, first
-                at += 1
-                if end < high:
-                    firsts.insert(at, end)
-                    ends.insert(at, high)
-                    values.insert(at, value)
-                    high = end
-            elif end < high:
-                firsts[at] = high = end
-            else:
-                del firsts[at], ends[at], values[at]
-            self.size -= high - low
-            taken.append((low, high, value))
-        return taken
+        low, high = bisect_right(ends, first), bisect_left(firsts, end)
+        if low >= high or first >= end:
+            return []
+        lows, highs, taken = firsts[low:high], ends[low:high], values[low:high]
+        del firsts[low:high], ends[low:high], values[low:high]
+        self.size -= sum(highs) - sum(lows)
+        if lows[0] < first:
+            self.add(lows[0], first, taken[0])
+            lows[0] = first
+        if end < highs[-1]:
+            self.add(end, highs[-1], taken[-1])
+            highs[-1] = end
+        return list(zip(lows, highs, taken, strict=True))
 
     def within(self, first: Offset, end: Offset) -> list[tuple[Offset, Offset, V]]:
         """What `take` would return."""
@@ -86,6 +109,14 @@ class Ranges(Generic[V]):
         """The value of an offset that is here, and the end of its range."""
         at = bisect_right(self.ends, offset)
         return self.values[at], self.ends[at]
+
+    def run_from(self, first: Offset, end: Offset) -> tuple[V, Offset] | None:
+        """The first value between these offsets, and where its ranges end before another value. None if there is none."""
+        low, high = bisect_right(self.ends, first), bisect_left(self.firsts, end)
+        if low >= high:
+            return None
+        value, equal = next(groupby(self.values[low:high]))
+        return value, min(end, self.ends[low + len(list(equal)) - 1])
 
     def first_from(self, offset: Offset) -> Offset | None:
         """The lowest offset here that is not below `offset`."""

@@ -33,7 +33,7 @@ from .records import GroupMetadata, OffsetCommit
 from .share.group import SHARE, ShareGroup
 from .share.groups import ShareGroups
 from .share.positions import LETTERS, Positions
-from .share.records import Place, ShareGroupEpoch, ShareMember, SharePosition
+from .share.records import Place, ShareChange, ShareGroupEpoch, ShareMember, SharePosition
 
 OFFSET_KEY = b"\0\1"
 OFFERED_RECORDS_MAX = 4  # a member may offer several protocols, of which one is logged
@@ -94,7 +94,7 @@ class GroupShard:
                 self._offsets.replay(record)
             case GroupMetadata():
                 self._classic.replay(record)
-            case SharePosition() | ShareMember() | ShareGroupEpoch():
+            case SharePosition() | ShareChange() | ShareMember() | ShareGroupEpoch():
                 self._share.replay(record)
             case _:
                 self._consumer.replay(record)
@@ -269,6 +269,8 @@ class GroupShard:
         if deleted:
             self._offsets.drop_topics(deleted)
             self._positions.drop_deleted_topics()
+        if image.level < old.level:
+            self._positions.fit_level()
         if self._children.follow(old):
             self._classic.on_growth(now)
 

@@ -14,7 +14,7 @@ from quorumlog.wire.ids import NO_TOPIC_ID
 from ..draft import Draft
 from ..elections import change_between, elect_missing
 from ..features.conflicts import SWITCHES_OF_BROKERS, check_features
-from ..features.shares import SHARE_GROUPS
+from ..features.shares import JOB_QUEUES, SHARE_GROUPS
 from ..growth import GROWTH
 from ..image import CLUSTER_DEFAULT, Image, Mirrored
 from ..records import ConfigRecord, CopiedRecord, MirroredRecord, ResourceKind
@@ -32,7 +32,7 @@ from .maintenance import NODE_LISTS
 from .mirror import EXISTING, MIRROR_SETTINGS, PAUSED, RUNNING, SECRETS, check_mirror_config, state_of, topics_of
 from .protection import check_settings_are_safe
 from .setting import Setting, SettingType, layers, setting_named, split_list
-from .share import SHARE_GROUP_SETTINGS
+from .share import QUEUE_SETTINGS, SHARE_GROUP_SETTINGS
 from .subscription import SIGNING_SECRETS, SUBSCRIPTION_SETTINGS, check_subscription_config
 from .tenant import tenant_settings
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
@@ -162,8 +162,9 @@ def _clear_stops(draft: Draft, before: Image, mirror: str) -> None:
 
 def _check_share_groups(draft: Draft, before: Image, resource: ResourceChanges) -> None:
     image, is_group = draft.image, resource.kind is ResourceKind.GROUP
-    if is_group and not SHARE_GROUP_SETTINGS.keys().isdisjoint(image.group_configs.get(resource.name, ())):
-        SHARE_GROUPS.check_level(image)
+    for settings, feature in ((QUEUE_SETTINGS, JOB_QUEUES), (SHARE_GROUP_SETTINGS, SHARE_GROUPS)):
+        if is_group and not settings.keys().isdisjoint(image.group_configs.get(resource.name, ())):
+            feature.check_level(image)
     check_dead_letter_topics(before, image, [resource.name] if is_group else image.group_configs, draft.config.broker_defaults)
 
 

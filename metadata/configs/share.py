@@ -1,4 +1,4 @@
-"""The settings of share groups: Kafka's (KIP-932, KIP-1191, KIP-1222), and ours for backoff, order by key and expiry."""
+"""The settings of share groups: Kafka's (KIP-932, KIP-1191, KIP-1222), and ours for queues, backoff, order and expiry."""
 
 from dataclasses import dataclass, replace
 
@@ -9,6 +9,7 @@ DEAD_LETTER_PREFIX = "errors.deadletterqueue.topic.name.prefix"
 DEAD_LETTER_CREATION = "errors.deadletterqueue.auto.create.topics.enable"
 TAKES_DEAD_LETTERS = "errors.deadletterqueue.group.enable"
 LOCKS_MAX, WAITING_MAX = "share.partition.max.record.locks", "share.partition.max.waiting.records"
+MEMBER_LOCKS_MAX = "share.member.max.record.locks"
 BY_DURATION = "by_duration:"
 DURATION = (
     r"(?i:P(?=[0-9T])(?:([0-9]{1,9})D)?(?:T(?=[0-9])(?:([0-9]{1,9})H)?(?:([0-9]{1,9})M)?(?:([0-9]{1,12}(?:\.[0-9]{1,9})?)S)?)?)"
@@ -36,6 +37,19 @@ class ShareConfig:
     errors_deadletterqueue_topic_name: str = ""
     errors_deadletterqueue_copy_record_enable: bool = False
     errors_deadletterqueue_expired_enable: bool = False
+    share_acquire_mode: str = "batch_optimized"
+    share_member_max_record_locks: int = -1
+    share_assignor: str = "simple"
+    share_backoff_crashes_enable: bool = False
+
+    @property
+    def limits_members(self) -> bool:
+        return self.share_member_max_record_locks > 0
+
+    @property
+    def keeps_locks(self) -> bool:
+        """Whether locks are stored, so that they outlast their leader. Short locks of a stream are not worth it."""
+        return self.limits_members or self.share_record_lock_duration_ms > self.share_session_timeout_ms
 
     @property
     def has_expiry(self) -> bool:
@@ -99,6 +113,32 @@ SHARE_BROKER_SETTINGS = (
     flag_setting(DEAD_LETTER_CREATION, False, "Whether a missing topic of dead letters is created for its first letter."),
 )
 
+QUEUE_SETTINGS = table_of(
+    [
+        choice_setting(
+            "share.acquire.mode",
+            "record_limit: no member gets more records than it requests, whichever mode its client has.",
+            "batch_optimized",
+            "record_limit",
+        ),
+        Setting(
+            MEMBER_LOCKS_MAX,
+            SettingType.INT,
+            "-1",
+            "Maximum number of records that a member holds from the partitions of one node. -1: no limit.",
+            least=-1,
+            most=10_000,
+            gaps=(0,),
+        ),
+        choice_setting(
+            "share.assignor", "simple: the members divide the partitions. all: each member reads each partition.", "simple", "all"
+        ),
+        flag_setting(
+            "share.backoff.crashes.enable", False, "Whether a record also backs off if its lock expires or its member is lost."
+        ),
+    ]
+)
+
 SHARE_GROUP_SETTINGS = table_of(
     [
         *(replace(setting, broker_name=f"group.{setting.name}") for setting, _, _ in _BOUNDED),
@@ -154,5 +194,6 @@ SHARE_GROUP_SETTINGS = table_of(
             "Whether a dead letter has the key, value and headers of its record. Otherwise it only names the record.",
         ),
         flag_setting("errors.deadletterqueue.expired.enable", False, "Whether expired records become dead letters, too."),
+        *QUEUE_SETTINGS.values(),
     ]
 )

@@ -3,12 +3,13 @@
 `configs/share.py` and `configs/subscription.py` have the settings of a group and of a subscription.
 """
 
-from functools import lru_cache
+from collections.abc import Set
+from functools import lru_cache, partial
 
 from ..configs.setting import flag_setting
-from ..configs.share import DEAD_LETTER_TOPIC, SHARE_GROUP_SETTINGS, TAKES_DEAD_LETTERS
+from ..configs.share import DEAD_LETTER_TOPIC, QUEUE_SETTINGS, SHARE_GROUP_SETTINGS, TAKES_DEAD_LETTERS
 from ..image import Image
-from ..levels import FIRST, JOURNEYS
+from ..levels import FIRST, JOURNEYS, QUEUES
 from ..persistent import Map
 from .cargo import CARRIED, INCLUDED, Cargo, Fate, Outcome, carried, left
 from .compaction import COMPACTION
@@ -19,8 +20,8 @@ from .delays import DELAYS
 from .mirror import MIRRORS
 
 
-def _groups(image: Image) -> list[str]:
-    return [name for name, given in image.group_configs.items() if not SHARE_GROUP_SETTINGS.keys().isdisjoint(given)]
+def _groups_with(settings: Set[str], image: Image) -> list[str]:
+    return [name for name, given in image.group_configs.items() if not settings.isdisjoint(given)]
 
 
 @lru_cache(maxsize=4)
@@ -30,7 +31,7 @@ def _dead_letter_topics(group_configs: Map[str, Map[str, str]]) -> frozenset[str
 
 SHARE_POSITIONS = Cargo(
     name="positions of share groups",
-    stored_in=("SharePosition", "ShareGroupEpoch"),
+    stored_in=("SharePosition", "ShareChange", "ShareGroupEpoch"),
     needs=(TOPICS, GROUP_SETTINGS),
     mirror=carried("with `--groups`, from the oldest unfinished record on"),
     bucket=CARRIED,
@@ -45,8 +46,19 @@ SHARE_GROUPS = Declaration(
     switch=None,
     state=None,
     conflicts={},
-    downgrade=Downgrade(_groups, "delete the settings of the groups"),
+    downgrade=Downgrade(partial(_groups_with, SHARE_GROUP_SETTINGS.keys()), "delete the settings of the groups"),
     cargoes=(SHARE_POSITIONS,),
+)
+
+JOB_QUEUES = Declaration(
+    name="job queues",
+    level=QUEUES,
+    settings=(),
+    switch=None,
+    state=None,
+    conflicts={},
+    downgrade=Downgrade(partial(_groups_with, QUEUE_SETTINGS.keys()), f"delete {', '.join(QUEUE_SETTINGS)} of the groups"),
+    cargoes=(),  # a queue consists of topics, and of the settings and positions of a group
 )
 
 REPLAY_NOTES = Cargo(

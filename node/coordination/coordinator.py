@@ -112,7 +112,8 @@ class Coordinator(ABC, Generic[LedT]):
         return led
 
     def on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
-        if self._led and (image.topics is not old.topics or image.topic_configs is not old.topic_configs):
+        has_changed = image.topics is not old.topics or image.topic_configs is not old.topic_configs or image.level != old.level
+        if self._led and has_changed:
             deleted = _deleted_topics(old, image, records)
             for led in self.served():
                 led.on_image(image, deleted)

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from uuid import UUID
 
 from quorumlog.coordinators.groups.shard import GroupShard
-from quorumlog.coordinators.groups.share.positions import ResumeLetters
+from quorumlog.coordinators.groups.share.group import LoadPositions
 from quorumlog.coordinators.results import Result, Waiter, Writer
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.group import GroupConfig, effective_group_config
@@ -40,7 +40,7 @@ class GroupCoordinator(Coordinator[LedGroups]):
         super().__init__(new_offsets_topic(config), config, leading, controller)
         self._new_uuid = new_uuid
         self._is_fresh = is_fresh
-        self.resume_letters: Callable[[ResumeLetters], None] = lambda _: None  # `Inspections` sets it
+        self.load_positions: Callable[[LoadPositions], None] = lambda _: None  # `Inspections` sets it
 
     def make_led(self, partition: Partition) -> LedGroups:
         led: LedGroups = LedGroups(
@@ -49,7 +49,7 @@ class GroupCoordinator(Coordinator[LedGroups]):
             make_shard=lambda image: GroupShard(image, config_of=self._config_of, new_uuid=self._new_uuid),
             commit_timeout_s=self._config_of("").offsets_commit_timeout_ms / 1000,
             load_later=lambda _: self.load_later(led),
-            perform=lambda _, effect: self.resume_letters(effect),
+            perform=lambda _, effect: self.load_positions(effect),
         )
         return led
 

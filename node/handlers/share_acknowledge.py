@@ -4,16 +4,18 @@
 
 from collections.abc import Awaitable
 
-from quorumlog.metadata.features.shares import SHARE_GROUPS
+from quorumlog.coordinators.deliveries.acknowledgments import acknowledgments_in
+from quorumlog.metadata.features.shares import JOB_QUEUES, SHARE_GROUPS
 from quorumlog.wire import requests
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.interventions import OPERATOR, replay_number
 
 from ..features.shares.sessions import FINAL_EPOCH, INITIAL_EPOCH
 from ..kafka.api import Api, Call
 from ..kafka.permissions import READ, READ_GROUP, TOPIC, Permission
 from ..kafka.services import ShareServices
-from .shared.sharing import Fields, Outcomes, acknowledge, all_stored, error_of, refused, response_of
+from .shared.sharing import Fields, Outcomes, acknowledge, all_stored, batches_in, error_of, led_partition, refused, response_of
 
 
 def handle_share_acknowledge(services: ShareServices, call: Call[requests.ShareAcknowledge]) -> Fields | Awaitable[Fields]:
@@ -22,6 +24,10 @@ def handle_share_acknowledge(services: ShareServices, call: Call[requests.ShareA
         SHARE_GROUPS.check_level(services.image, ErrorCode.unsupported_version)
         if message.share_session_epoch == INITIAL_EPOCH:
             raise ClusterError(ErrorCode.invalid_share_session_epoch, "only ShareFetch opens a share session")
+        if message.share_session_epoch == FINAL_EPOCH and message.group_id and message.member_id:
+            number = replay_number(message.member_id)
+            if number or message.member_id == OPERATOR:
+                return _answer(services, call, message.group_id, _intervene(services, call, message.group_id, number))
         session = sessions.step(message.group_id, message.member_id, message.share_session_epoch, call.client)
     except ClusterError as error:
         return refused(error)
@@ -29,6 +35,20 @@ def handle_share_acknowledge(services: ShareServices, call: Call[requests.ShareA
     if message.share_session_epoch == FINAL_EPOCH:
         sessions.close(session)
     return _answer(services, call, session.group_id, outcomes)
+
+
+def _intervene(services: ShareServices, call: Call[requests.ShareAcknowledge], group_id: str, number: int | None) -> Outcomes:
+    """An operator ends locks, or replays records."""
+    if number:
+        JOB_QUEUES.check_level(services.image, ErrorCode.unsupported_version)
+    outcomes: Outcomes = {}
+    for place, batches in batches_in(call).items():
+        try:
+            partition, ranges = led_partition(services, call, place), acknowledgments_in(batches, may_renew=False)
+            outcomes[place] = services.shares.indirect.intervene(group_id, partition, ranges, number)
+        except ClusterError as error:
+            outcomes[place] = error.bare()
+    return outcomes
 
 
 async def _answer(services: ShareServices, call: Call[requests.ShareAcknowledge], group_id: str, outcomes: Outcomes) -> Fields:

@@ -1,6 +1,6 @@
 # ShareFetch, v1 to v2
 # v2: record_limit (KIP-1206), renewal of locks (KIP-1222)
-"""Applies a member's acknowledgments, and locks records for it. Whole batches are returned, with the offsets that it has got.
+"""Applies a member's acknowledgments, and locks records for it. Batches are returned, with the offsets that it has got.
 
 acknowledge -> take from each partition, waiting until there is something -> both are stored, with one write -> response
 """
@@ -12,7 +12,9 @@ from quorumlog.coordinators.deliveries.acquiring import Demand
 from quorumlog.coordinators.groups.share.records import Place
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.access.quotas import CONSUMER_BYTE_RATE
+from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.metadata.features.shares import SHARE_GROUPS
+from quorumlog.metadata.levels import QUEUES
 from quorumlog.partitions.log.residence import Prefetched
 from quorumlog.partitions.results import CacheMiss
 from quorumlog.wire import requests
@@ -29,7 +31,7 @@ from ..tasks import wait_at_most
 from .shared.sharing import Fields, Outcomes, acknowledge, all_stored, error_of, led_partition, refused, response_of
 
 WAIT_MAX_S = 300.0
-IN_TURN_WAIT_MAX_S = 0.02
+SHORT_WAIT_S = 0.02
 COLD_ROUNDS_MAX = 8  # after the client's time is over
 RECORDS_MAX = 100_000  # of one response
 BATCH_OPTIMIZED, RECORD_LIMIT = 0, 1
@@ -49,7 +51,14 @@ def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch])
     except ClusterError as error:
         return refused(error)
     shares.check_leases(session.group_id, added)
-    fetch = ShareFetch(services, call, session, acknowledge(services, call, session, is_fetch=True))
+    if added:
+        session.asks_in_turn = "rdkafka" in "".join(call.client.software)
+        shares.summons.review(session.group_id)
+    acknowledged, config = acknowledge(services, call, session, is_fetch=True), shares.config_of(session.group_id)
+    has_no_jobs = message.max_records > 0 and (session.asks_in_turn or message.share_session_epoch == INITIAL_EPOCH)
+    if config.limits_members and has_no_jobs:  # its client has lost an acknowledgment, and the lock would keep it from working
+        shares.release(session)
+    fetch = ShareFetch(services, call, session, config, acknowledged)
     if message.share_session_epoch == FINAL_EPOCH:
         shares.sessions.close(session)
     fetch.attempt(is_last=message.max_wait_ms <= 0)  # before the acknowledgments are sent to the coordinator
@@ -71,14 +80,19 @@ class ShareFetch:
     """Lives while one request is handled."""
 
     def __init__(
-        self, services: ShareServices, call: Call[requests.ShareFetch], session: ShareSession, acknowledged: Outcomes
+        self,
+        services: ShareServices,
+        call: Call[requests.ShareFetch],
+        session: ShareSession,
+        config: ShareConfig,
+        acknowledged: Outcomes,
     ) -> None:
         message = call.message
         self._services, self._call, self._session = services, call, session
-        self._acknowledged = acknowledged
-        self._demand = Demand(
-            session.member_id, min(message.max_records, RECORDS_MAX), message.share_acquire_mode == RECORD_LIMIT
-        )
+        self._config, self._acknowledged = config, acknowledged
+        room = config.share_member_max_record_locks - services.shares.held_by(session) if config.limits_members else RECORDS_MAX
+        is_exact = message.share_acquire_mode == RECORD_LIMIT or config.share_acquire_mode == "record_limit"
+        self._demand = Demand(session.member_id, min(message.max_records, room), is_exact or config.limits_members)
         self._bytes_max = services.throttling.fetch_bytes_max(call, min(message.max_bytes, services.config.fetch_bytes_max))
         self._prefetched = Prefetched()
         self._shares: dict[Place, SharePartition] = {}
@@ -89,7 +103,7 @@ class ShareFetch:
 
     @property
     def _is_done(self) -> bool:
-        wants_records = self._session.is_open and self._demand.records > 0 and self._bytes_max > 0
+        wants_records = self._session.is_open and self._call.message.max_records > 0 and self._bytes_max > 0
         return bool(self._taken or self._errors) or not wants_records
 
     def attempt(self, *, is_last: bool) -> None:
@@ -98,6 +112,8 @@ class ShareFetch:
             return
         shares = [share for place in self._session.wanted if (share := self._share(place)) is not None]
         if self._call.message.min_bytes > 1 and not is_last and not self._has_enough(shares):
+            return
+        if self._services.shares.is_paused(self._config):
             return
         room = min(self._bytes_max, self._services.answer_room())
         for share in shares:
@@ -116,7 +132,7 @@ class ShareFetch:
         return share
 
     def _has_enough(self, shares: list[SharePartition]) -> bool:
-        ready = sum(share.reader.bytes_ready(share.deliveries, self._demand) for share in shares if share.deliveries is not None)
+        ready = sum(share.bytes_ready for share in shares)
         return ready >= min(self._call.message.min_bytes, self._bytes_max)
 
     def _take(self, share: SharePartition, room: int) -> int:
@@ -132,6 +148,8 @@ class ShareFetch:
         if taken.ranges:
             self._taken[share.place] = taken, share.stored()
             self._session.on_served(share.place)
+            if self._config.limits_members:
+                self._session.owed.add(share.place)
         elif taken.miss is not None and taken.miss.arrival is None:  # an object is awaited like new records
             self._miss.append(taken.miss)
         self._is_interrupted |= taken.is_interrupted
@@ -148,7 +166,7 @@ class ShareFetch:
         deadline = now() + min(self._wait_max_s(), self._call.message.max_wait_ms / 1000)
         tps = [share.partition.tp for share in self._shares.values()]
         self._services.replicas.reads.add(tps, progress.set)
-        self._services.shares.subscribe(self._session, progress.set)
+        self._session.wakes.append(progress.set)
         progress.set()  # something may have changed since the first attempt
         try:
             while not self._is_done and late_rounds < COLD_ROUNDS_MAX:
@@ -160,19 +178,26 @@ class ShareFetch:
                     return
                 elif self._is_interrupted:
                     await sleep(0)
+                elif self._services.shares.summons.lets_pass(self._session):
+                    return
                 else:
                     await wait_at_most(progress, deadline - now())
                 progress.clear()
                 self.attempt(is_last=now() >= deadline)
         finally:
             self._services.replicas.reads.remove(tps, progress.set)
-            self._services.shares.unsubscribe(self._session, progress.set)
+            self._session.wakes.remove(progress.set)
 
     def _wait_max_s(self) -> float:
-        """librdkafka asks the nodes in turn. With order by key, it gets only one record of a key in each round."""
-        asks_in_turn = "rdkafka" in "".join(self._call.client.software) and len(self._services.image.brokers) > 1
-        is_ordered = any(share.deliveries is not None and share.deliveries.order is not None for share in self._shares.values())
-        return IN_TURN_WAIT_MAX_S if asks_in_turn and is_ordered else WAIT_MAX_S
+        image = self._services.image
+        if self._demand.records <= 0:  # the member is at its limit, and its acknowledgments wait for this response
+            return SHORT_WAIT_S
+        if not self._session.asks_in_turn or len(image.brokers) == 1:
+            return WAIT_MAX_S
+        if image.level < QUEUES:  # without summons, it gets only one record of a key in each round
+            return SHORT_WAIT_S if self._config.share_ordering == "key" else WAIT_MAX_S
+        is_new = self._call.message.share_session_epoch == INITIAL_EPOCH  # only a node that knows it can summon it
+        return SHORT_WAIT_S if is_new and self._config.share_assignor == "all" else WAIT_MAX_S
 
     def _response(self) -> Fields:
         is_full = self._call.message.share_session_epoch == INITIAL_EPOCH

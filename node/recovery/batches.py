@@ -9,11 +9,11 @@ from quorumlog.coordinators.deliveries.progress import truncated
 from quorumlog.coordinators.groups.codec import decode_record, encode_record
 from quorumlog.coordinators.groups.consumer.records import CONSUMER_KEY_TYPES
 from quorumlog.coordinators.groups.records import GROUP_METADATA_KEY_TYPE, CommittedOffset, OffsetCommit
-from quorumlog.coordinators.groups.share.records import MEMBER_TYPE, SharePosition
+from quorumlog.coordinators.groups.share.group import ShareGroup
+from quorumlog.coordinators.groups.share.records import MEMBER_TYPE, ShareChange, SharePosition
 from quorumlog.coordinators.results import LogRecord
 from quorumlog.metadata.persistent import Map
 from quorumlog.partitions.producers.aborted import AbortedTransaction
-from quorumlog.proto.shares_pb2 import Position
 from quorumlog.registry.state import State
 from quorumlog.registry.subjects import context_of
 from quorumlog.wire.batches import PREFIX, read_header, stamped_prefix
@@ -80,6 +80,7 @@ class GroupRecords:
         Members are left out, so that no consumer waits for their timeouts. Offsets count as committed now, or they might expire.
         """
         records, groups, ahead = [], set(), set()
+        shares: dict[str, ShareGroup] = {}
         for key, (_, value) in sorted(self._last.items(), key=lambda item: item[1][0]):
             kind = int.from_bytes(key[:2], "big")
             if value is None or kind in (GROUP_METADATA_KEY_TYPE, MEMBER_TYPE) or kind in CONSUMER_KEY_TYPES:
@@ -94,16 +95,20 @@ class GroupRecords:
                         ahead.add(record.group_id)
                     groups.add(record.group_id)
                     records.append(encode_record(replace(record, committed=committed)))
-                case SharePosition(value=Position() as position):
-                    if (end := ends.get(record.place)) is None:
-                        continue
-                    if position.progress.end_offset > end:
-                        position.progress.CopyFrom(truncated(position.progress, end))
-                        ahead.add(record.group_id)
-                    groups.add(record.group_id)
-                    records.append(encode_record(record))
+                case SharePosition() | ShareChange():
+                    shares.setdefault(record.group_id, ShareGroup(record.group_id)).replay(record)
                 case _:
                     records.append(LogRecord(key, value))
+        for group_id, group in shares.items():
+            for place, position in group.positions.items():
+                if (end := ends.get(place)) is None:
+                    continue
+                if (progress := position.progress()) is not None:
+                    ahead.update([group_id] if progress.end_offset > end else [])
+                    progress = truncated(progress, end)
+                    del progress.locks[:]
+                groups.add(group_id)
+                records.append(encode_record(SharePosition(group_id, place, position.with_progress(progress, position.version))))
         return records, groups, ahead
 
 

@@ -47,6 +47,15 @@ def rebuilt(
     return sealed(HEADER.pack(*changed) + payload)
 
 
+def excerpt(header: BatchHeader, records: bytes, record_count: int) -> bytes:
+    """An uncompressed batch with some of its records, for a response. It is much quicker than `rebuilt`."""
+    base_offset, _, leader_epoch, magic, _, attributes, *rest, _ = header
+    before = base_offset, HEADER_SIZE + len(records) - LENGTH_OVERHEAD, leader_epoch, magic
+    after = attributes & ~COMPRESSION_MASK, *rest, record_count
+    crc = crc32c(records, crc32c(HEADER.pack(*before, 0, *after)[CRC_START:]))
+    return HEADER.pack(*before, crc, *after) + records
+
+
 def with_header(batch: Buffer, header: BatchHeader) -> bytes:
     """The same records under another header, whose checksum is made here."""
     records = memoryview(batch)[HEADER_SIZE:]

@@ -1,7 +1,7 @@
 """Kafka's assignor `simple`: even first, then sticky. If there are more members than partitions, members share them.
 
 Topics with the same subscribers are assigned together. Each of their partitions gets the same number of members, so that all
-are read equally fast.
+are read equally fast. The assignor `all` gives each partition to each of its subscribers.
 """
 
 from collections import defaultdict
@@ -11,14 +11,14 @@ from uuid import UUID
 
 from .records import Place
 
-NAME = "simple"
-
 
 def assign(
     subscriptions: Mapping[str, Collection[UUID]],
     partition_counts: Mapping[UUID, int],
     held: Mapping[str, Collection[Place]],
     withheld: Collection[Place] = (),
+    *,
+    to_all: bool = False,
 ) -> dict[str, list[Place]]:
     """The sorted partitions of each member. `held` is the assignment so far. No member gets what is `withheld`."""
     by_subscribers: defaultdict[tuple[str, ...], list[Place]] = defaultdict(list)
@@ -27,7 +27,7 @@ def assign(
             by_subscribers[members] += [(topic_id, index) for index in range(count) if (topic_id, index) not in withheld]
     assigned: dict[str, list[Place]] = {member: [] for member in subscriptions}
     for members, places in by_subscribers.items():
-        for place, readers in _spread(members, places, held).items():
+        for place, readers in (dict.fromkeys(places, members) if to_all else _spread(members, places, held)).items():
             for member in readers:
                 assigned[member].append(place)
     return {member: sorted(places) for member, places in assigned.items()}

@@ -6,10 +6,19 @@ from uuid import UUID
 
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.values import Value
 
-from .records import Place, ShareGroupEpoch, ShareMember, SharePosition, ShareRecord
+from .position import Position
+from .records import Place, ShareChange, ShareGroupEpoch, ShareMember, SharePosition, ShareRecord
 
 SHARE = "share"
+
+
+class LoadPositions(Value, frozen=True):
+    """An effect: the leaders shall load these positions, to fix their start or to write their dead letters."""
+
+    group_id: str
+    places: tuple[Place, ...]
 
 
 class ShareGroup:
@@ -21,16 +30,21 @@ class ShareGroup:
         self.group_id = group_id
         self.epoch = 0
         self.members: dict[str, pb.Member] = {}
-        self.positions: dict[Place, pb.Position] = {}
+        self.positions: dict[Place, Position] = {}
         self.assigned_topics: dict[UUID, int] | None = None  # their partition counts at the last assignment; not logged
         self.withheld: frozenset[Place] = frozenset()  # from the last assignment; not logged
+        self.missing_topics: frozenset[str] = frozenset()  # members had subscribed to them at the last assignment; not logged
+        self.assignor = ""  # of the last assignment; not logged
+        self.expelled: dict[str, None] = {}  # the last members whose heartbeats have stopped; not logged
 
     def replay(self, record: ShareRecord) -> None:
         match record:
             case SharePosition(value=None):
                 self.positions.pop(record.place, None)
             case SharePosition(value=pb.Position() as position):
-                self.positions[record.place] = position
+                self.positions[record.place] = Position(position)
+            case ShareChange(value=pb.Change() as change) if record.place in self.positions:
+                self.positions[record.place].add(record.number, change)
             case ShareMember(value=None):
                 self.members.pop(record.member_id, None)
             case ShareMember(value=pb.Member() as member):
@@ -41,7 +55,12 @@ class ShareGroup:
     def start_offset(self, place: Place) -> int | None:
         """All records before it are finished. None if the group has not read the partition."""
         position = self.positions.get(place)
-        return position.progress.start_offset if position is not None and position.HasField("progress") else None
+        return None if position is None else position.start_offset
+
+    def replacing(self, place: Place, position: pb.Position | None) -> list[ShareRecord]:
+        """The records that replace or delete a position. Any first part of them leaves a valid state."""
+        numbers = range(len(self.positions[place].changes) if place in self.positions else 0)
+        return [SharePosition(self.group_id, place, position), *(ShareChange(self.group_id, place, one, None) for one in numbers)]
 
     @property
     def state_name(self) -> str:
@@ -55,7 +74,7 @@ class ShareGroup:
         return frozenset(name for member in self.members.values() for name in member.topic_names)
 
     def tombstones(self) -> Sequence[ShareRecord]:
-        positions = [SharePosition(self.group_id, place, None) for place in sorted(self.positions)]
+        positions = [record for place in sorted(self.positions) for record in self.replacing(place, None)]
         return [*positions, ShareGroupEpoch(self.group_id, None)]
 
     def check_commit(self, *, member_id: str, instance_id: str | None, generation: int, version: int) -> NoReturn:

@@ -21,11 +21,12 @@ from ...results import Body, Request
 from ...timers import Key
 from ..context import Context
 from . import assignor
-from .group import SHARE, ShareGroup, places_of
-from .records import Place, ShareGroupEpoch, ShareMember, ShareRecord
+from .group import SHARE, LoadPositions, ShareGroup, places_of
+from .records import Place, ShareChange, ShareGroupEpoch, ShareMember, SharePosition, ShareRecord
 
 JOIN_EPOCH, LEAVE_EPOCH = 0, -1
 MEMBER_ID_CHARACTERS_MAX = 255  # it is kept with each lock
+EXPELLED_MAX = 1_000
 SUBSCRIPTION_BYTES_MAX = 256 << 10  # leaves room in a record for the assignment
 
 
@@ -46,7 +47,7 @@ class ShareGroups:
                 del groups[record.group_id]
         elif isinstance(group, ShareGroup):
             group.replay(record)
-        elif record.value is not None:  # after a compaction, any record may be the first
+        elif record.value is not None and not isinstance(record, ShareChange):  # after a compaction, each may be the first
             group = groups[record.group_id] = ShareGroup(record.group_id)
             group.replay(record)
 
@@ -74,6 +75,7 @@ class ShareGroups:
         if member != known:
             self._log(ShareMember(group.group_id, message.member_id, member))
         group = share_group(self._context, group.group_id)
+        group.expelled.pop(message.member_id, None)
         self._assign(group, now, forced=known is None or known.topic_names != member.topic_names)
         self._begin_session(group, message.member_id, now)
         self._context.journal.reply(request.waiter, self._answer(group, message))
@@ -100,21 +102,40 @@ class ShareGroups:
         read = [topics[name] for name in group.subscribed_topics() if name in topics]
         counts = {topic.topic_id: len(topic.partitions) for topic in read}
         withheld = self._withheld(group, read, now)
-        if not forced and (counts, withheld) == (group.assigned_topics, group.withheld):
+        config = self._context.config_of(group.group_id).share
+        if not forced and (counts, withheld, config.share_assignor) == (group.assigned_topics, group.withheld, group.assignor):
             return
-        group.assigned_topics, group.withheld = counts, withheld
+        group.assigned_topics, group.withheld, group.assignor = counts, withheld, config.share_assignor
+        if config.share_auto_offset_reset == "latest":
+            self._fix_starts(group, read)
+        group.missing_topics = frozenset(name for name in group.subscribed_topics() if name not in topics)
         subscriptions = {
             member_id: {topics[name].topic_id for name in member.topic_names if name in topics}
             for member_id, member in group.members.items()
         }
         held = {member_id: places_of(member) for member_id, member in group.members.items()}
-        assigned = assignor.assign(subscriptions, counts, held, withheld)
+        assigned = assignor.assign(subscriptions, counts, held, withheld, to_all=config.share_assignor == "all")
         changed = {one: places for one, places in assigned.items() if places != held[one]}
         if forced or changed:
             # First: if only a part of the records is committed, members must still be sent what has changed.
             self._log(ShareGroupEpoch(group.group_id, pb.Group(epoch=group.epoch + 1)))
         for member_id, places in sorted(changed.items()):
             self._log(ShareMember(group.group_id, member_id, _with_assignment(group.members[member_id], places)))
+
+    def _fix_starts(self, group: ShareGroup, topics: Iterable[Topic]) -> None:
+        """A group gets all that is sent after it has subscribed, also if a member comes to the partition much later."""
+        unread = []
+        for topic in sorted(topics, key=lambda one: one.name):
+            for place in [(topic.topic_id, index) for index in sorted(topic.partitions)]:
+                if place in group.positions or place in group.withheld:
+                    continue
+                if topic.name in group.missing_topics:
+                    start = pb.Position(partition_count=len(topic.partitions), progress=pb.Progress(leader_epoch=-1))
+                    self._log(SharePosition(group.group_id, place, start))
+                else:
+                    unread.append(place)
+        if unread:
+            self._context.journal.effect(LoadPositions(group.group_id, tuple(unread)))
 
     def _withheld(self, group: ShareGroup, topics: Iterable[Topic], now: float) -> frozenset[Place]:
         """New partitions that wait for their parents. Without order by key, a share group has no order to keep."""
@@ -152,9 +173,14 @@ class ShareGroups:
         self._context.timers.set((SHARE, group.group_id, member_id), now + timeout_ms / 1000)
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
-        """A member has been silent for too long."""
+        """A member has been silent for too long. Its locks end, too.
+
+        A member that leaves keeps them: librdkafka does that during a long job, and still acknowledges it.
+        """
         _, group_id, member_id = map(str, key)
-        self._remove(share_group(self._context, group_id), member_id, now)
+        group = share_group(self._context, group_id)
+        group.expelled = dict.fromkeys([*group.expelled, member_id][-EXPELLED_MAX:])
+        self._remove(group, member_id, now)
 
     def _remove(self, group: ShareGroup, member_id: str, now: float) -> None:
         self._context.timers.cancel((SHARE, group.group_id, member_id))
@@ -171,7 +197,7 @@ class ShareGroups:
             "group_state": group.state_name,
             "group_epoch": group.epoch,
             "assignment_epoch": group.epoch,
-            "assignor_name": assignor.NAME,
+            "assignor_name": self._context.config_of(group_id).share.share_assignor,
             "members": [self._described(member_id, member) for member_id, member in sorted(group.members.items())],
         }
 

@@ -10,30 +10,25 @@ from uuid import UUID
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
 from quorumlog.metadata.growth import steps_of
 from quorumlog.metadata.image import Topic
+from quorumlog.metadata.levels import QUEUES
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID, Offset, TopicPartition
-from quorumlog.wire.values import Value
 
+from ...deliveries.progress import without_backlogs
 from ...results import Body, Request, Waiter
 from ...timers import Key
 from .. import pending_offsets
 from ..context import Context
-from .group import ShareGroup
+from .group import LoadPositions, ShareGroup
 from .groups import share_group, share_groups_in
-from .records import Place, ShareGroupEpoch, SharePosition
+from .position import Position
+from .records import Place, ShareChange, ShareGroupEpoch
 
 LETTERS = "letters"
 RESUME_S = 10.0  # after which a leader is reminded of dead letters; a new one does not know of them
 KEY_BYTES = 64  # of a record, beside the group id
-
-
-class ResumeLetters(Value, frozen=True):
-    """An effect: the leader of this partition shall load the position, which has dead letters to write."""
-
-    group_id: str
-    place: Place
 
 
 class Positions:
@@ -45,9 +40,22 @@ class Positions:
 
     def on_loaded(self, now: float) -> None:
         self.drop_deleted_topics()
+        self.fit_level()
         for group in share_groups_in(self._context):
             for place in sorted(group.positions):
                 self._watch_letters(group, place, now)
+
+    def fit_level(self) -> None:
+        """After a downgrade, store each position as older versions read it. Its leader must load it again."""
+        for group in share_groups_in(self._context) if self._context.image.level < QUEUES else ():
+            for place, held in sorted(group.positions.items()):
+                if (held.changes or held.stored.progress.backlogs) and (progress := held.progress()) is not None:
+                    count = held.stored.partition_count
+                    self._replace(group, place, pb.Position(partition_count=count, progress=without_backlogs(progress)))
+
+    def _replace(self, group: ShareGroup, place: Place, position: pb.Position | None) -> None:
+        for record in group.replacing(place, position):
+            self._journal.log(record)
 
     # --- requests of leaders
 
@@ -59,6 +67,7 @@ class Positions:
                 group = share_group(self._context, message.group_id)
                 if request.version:
                     self._store(group, place, request)
+                    answer.expelled.extend([one for one in request.holders if one in group.expelled])
                 else:
                     self._lease(group, place, request, answer)
                 self._watch_letters(group, place, now)
@@ -73,19 +82,19 @@ class Positions:
         topic = image.topics.get(image.topic_names.get(place[0], ""))
         if topic is None or (state := topic.partitions.get(place[1])) is None:
             raise ClusterError(ErrorCode.unknown_topic_or_partition, "the coordinator does not know this partition")
-        held = group.positions.get(place) or pb.Position(partition_count=self._count_read(group, topic))
-        if request.leader_epoch < max(state.leader_epoch, held.progress.leader_epoch):
+        held = group.positions.get(place) or Position(pb.Position(partition_count=self._count_read(group, topic)))
+        if request.leader_epoch < max(state.leader_epoch, held.totals.leader_epoch):
             raise ClusterError(ErrorCode.fenced_leader_epoch, f"leader epoch {request.leader_epoch} is over")
-        progress = held.progress if held.HasField("progress") else None
+        progress = held.progress()
         if progress is not None:
             answer.progress.CopyFrom(progress)
         else:
             answer.is_added = any(
-                one[0] == place[0] and 0 < of.partition_count <= place[1] for one, of in group.positions.items()
+                one[0] == place[0] and 0 < of.stored.partition_count <= place[1] for one, of in group.positions.items()
             )
-        if held.lease != request.lease:
-            position = pb.Position(lease=request.lease, partition_count=held.partition_count, progress=progress)
-            self._journal.log(SharePosition(group.group_id, place, position))
+        if held.stored.lease != request.lease:
+            position = pb.Position(lease=request.lease, partition_count=held.stored.partition_count, progress=progress)
+            self._replace(group, place, position)
 
     def _count_read(self, group: ShareGroup, topic: Topic) -> int:
         """Later partitions begin at their start. So do those that an open growth keeps from the group."""
@@ -95,26 +104,31 @@ class Positions:
 
     def _store(self, group: ShareGroup, place: Place, request: pb.PositionRequests.Request) -> None:
         held = group.positions.get(place)
-        if held is None or held.lease != request.lease:
+        if held is None or held.stored.lease != request.lease:
             raise ClusterError(ErrorCode.fenced_state_epoch, "the position was reset, or another leader has loaded it")
-        if request.version <= held.version or not request.HasField("progress"):
+        is_change = request.HasField("change")
+        if request.version <= held.version or not (is_change or request.HasField("progress")):
             return
-        position = pb.Position(
-            lease=held.lease, version=request.version, partition_count=held.partition_count, progress=request.progress
-        )
-        if (size := position.ByteSize() + len(group.group_id.encode()) + KEY_BYTES) > self._context.record_bytes_max:
+        if (size := request.ByteSize() + len(group.group_id.encode()) + KEY_BYTES) > self._context.record_bytes_max:
             raise ClusterError(ErrorCode.message_too_large, f"the position has {size} bytes, more than its topic allows")
-        self._journal.log(SharePosition(group.group_id, place, position))
+        if self._context.image.level < QUEUES and (is_change or request.progress.backlogs):
+            raise ClusterError(ErrorCode.fenced_state_epoch, f"the level of the cluster is below {QUEUES}")
+        if not is_change:
+            self._replace(group, place, held.with_progress(request.progress, request.version))
+        elif request.change.previous_version == held.version:
+            self._journal.log(ShareChange(group.group_id, place, len(held.changes), request.change))
+        else:
+            raise ClusterError(ErrorCode.fenced_state_epoch, "the coordinator has lost changes of the position")
 
     def _watch_letters(self, group: ShareGroup, place: Place, now: float) -> None:
-        if group.positions[place].progress.archiving.firsts:
+        if group.positions[place].archiving:
             self._context.timers.set((LETTERS, group.group_id, place), now + RESUME_S)
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
         group = self._context.groups.get(str(key[1]))
         place: Place = key[2]  # type: ignore[assignment]  # the shard's timers have keys of many shapes
-        if isinstance(group, ShareGroup) and place in group.positions and group.positions[place].progress.archiving.firsts:
-            self._journal.effect(ResumeLetters(group.group_id, place))
+        if isinstance(group, ShareGroup) and place in group.positions and group.positions[place].archiving:
+            self._journal.effect(LoadPositions(group.group_id, (place,)))
             self._watch_letters(group, place, now)
 
     # --- requests of mirrors
@@ -136,20 +150,20 @@ class Positions:
     def _copy(self, group: ShareGroup, place: Place, copied: pb.Position) -> None:
         """A record whose dead letter waits here was finished at the source, or is delivered again."""
         held = group.positions.get(place)
-        if held is not None and held.HasField("progress"):
-            advance = copied.progress.start_offset - held.progress.start_offset
-            if advance == 0 or (held.lease and advance < 0):
+        if held is not None and held.start_offset is not None:
+            advance = copied.progress.start_offset - held.start_offset
+            if advance == 0 or (held.stored.lease and advance < 0):
                 return
-        self._journal.log(SharePosition(group.group_id, place, copied))
+        self._replace(group, place, copied)
 
     def starts_in(self, topics: Container[str]) -> dict[pending_offsets.Place, Offset]:
         """Of all groups."""
         names = self._context.image.topic_names
         return {
-            pending_offsets.Place(group.group_id, names[topic_id], index): position.progress.start_offset
+            pending_offsets.Place(group.group_id, names[topic_id], index): position.start_offset
             for group in share_groups_in(self._context)
             for (topic_id, index), position in group.positions.items()
-            if names.get(topic_id, "") in topics and position.HasField("progress")
+            if names.get(topic_id, "") in topics and position.start_offset is not None
         }
 
     # --- requests of operators
@@ -159,7 +173,7 @@ class Positions:
         group, topics = share_group(self._context, group_id), self._context.image.topics
         read = [topics[name] for name in sorted(group.subscribed_topics()) if name in topics]
         found: dict[Place, pb.Progress | None] = {(topic.topic_id, index): None for topic in read for index in topic.partitions}
-        return found | {place: one.progress if one.HasField("progress") else None for place, one in group.positions.items()}
+        return found | {place: one.progress() for place, one in group.positions.items()}
 
     def alter(self, request: Request[requests.AlterShareGroupOffsets]) -> None:
         """Creates a missing group. Delivery counts are forgotten."""
@@ -181,7 +195,7 @@ class Positions:
             else:  # -1: by share.auto.offset.reset
                 start = pb.Progress(start_offset=item.start_offset, end_offset=item.start_offset, leader_epoch=-1)
                 position = pb.Position(partition_count=len(topic.partitions), progress=None if item.start_offset < 0 else start)
-                self._journal.log(SharePosition(group.group_id, (topic.topic_id, item.partition_index), position))
+                self._replace(group, (topic.topic_id, item.partition_index), position)
             partitions.append(answer)
         return {"topic_name": wanted.topic_name, "topic_id": topic.topic_id if topic else NO_TOPIC_ID, "partitions": partitions}
 
@@ -192,7 +206,7 @@ class Positions:
             topic = self._context.image.topics.get(name)
             places = sorted(place for place in group.positions if topic is not None and place[0] == topic.topic_id)
             for place in places:
-                self._journal.log(SharePosition(group.group_id, place, None))
+                self._replace(group, place, None)
             answer: Body = {"topic_name": name, "topic_id": topic.topic_id if topic else NO_TOPIC_ID}
             if not places:
                 reason = "there is no such topic" if topic is None else "There is no offset information to delete."
@@ -211,7 +225,7 @@ class Positions:
         """Raises NON_EMPTY_GROUP if the group has dead letters to write, which would be lost with its positions."""
         group = self._context.groups.get(group_id)
         positions = group.positions.values() if isinstance(group, ShareGroup) else ()
-        if count := sum(sum(one.progress.archiving.lengths) for one in positions):
+        if count := sum(one.archiving for one in positions):
             reason = f"{count} dead letters of group {group_id} are not written yet; to drop them, delete {DEAD_LETTER_TOPIC}"
             raise ClusterError(ErrorCode.non_empty_group, reason)
 
@@ -219,4 +233,4 @@ class Positions:
         known = self._context.image.topic_names
         for group in share_groups_in(self._context):
             for place in sorted(place for place in group.positions if place[0] not in known):
-                self._journal.log(SharePosition(group.group_id, place, None))
+                self._replace(group, place, None)

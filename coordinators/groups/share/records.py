@@ -3,6 +3,7 @@
     key    1000  ShareGroupEpoch    int16 type | text group
            1001  ShareMember        int16 type | text group | text member id
            1002  SharePosition      int16 type | text group | uuid topic id | int32 partition
+           1003  ShareChange        int16 type | text group | uuid topic id | int32 partition | int16 number
 
 Numbers are big-endian, and `text` is an int16 length and UTF-8. A value is an int16 version, always 0, and a message of
 `proto/shares.proto`. A value of None is a tombstone. A message is not changed once it is in a record.
@@ -20,7 +21,7 @@ from quorumlog.wire.cursor import INT16, Cursor, DecodeError
 from quorumlog.wire.encoding import text
 from quorumlog.wire.values import Value
 
-GROUP_TYPE, MEMBER_TYPE, POSITION_TYPE = SHARE_KEY_TYPES = (1000, 1001, 1002)
+GROUP_TYPE, MEMBER_TYPE, POSITION_TYPE, CHANGE_TYPE = SHARE_KEY_TYPES = (1000, 1001, 1002, 1003)
 VERSION = INT16.pack(0)
 PLACE = Struct(">16si")
 
@@ -45,13 +46,24 @@ class SharePosition(Value, frozen=True):
     value: pb.Position | None
 
 
-ShareRecord = ShareGroupEpoch | ShareMember | SharePosition
+class ShareChange(Value, frozen=True):
+    """The changes since the last record of the position have the numbers 0, 1, 2 and so on."""
+
+    group_id: str
+    place: Place
+    number: int
+    value: pb.Change | None
+
+
+ShareRecord = ShareGroupEpoch | ShareMember | SharePosition | ShareChange
 
 
 def encode_key(record: ShareRecord) -> bytes:
     group = text(record.group_id, flexible=False)
     if isinstance(record, SharePosition):
         return INT16.pack(POSITION_TYPE) + group + PLACE.pack(record.place[0].bytes, record.place[1])
+    if isinstance(record, ShareChange):
+        return INT16.pack(CHANGE_TYPE) + group + PLACE.pack(record.place[0].bytes, record.place[1]) + INT16.pack(record.number)
     if isinstance(record, ShareMember):
         return INT16.pack(MEMBER_TYPE) + group + text(record.member_id, flexible=False)
     return INT16.pack(GROUP_TYPE) + group
@@ -68,8 +80,9 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> ShareRecord:
         group_id = cursor.required_text(flexible=False, name="group")
         record: ShareRecord
         if key_type == POSITION_TYPE:
-            topic_id, partition = PLACE.unpack_from(key, cursor.take(PLACE.size, "partition"))
-            record = SharePosition(group_id, (UUID(bytes=topic_id), partition), _parsed(pb.Position, value))
+            record = SharePosition(group_id, _place(key, cursor), _parsed(pb.Position, value))
+        elif key_type == CHANGE_TYPE:
+            record = ShareChange(group_id, _place(key, cursor), cursor.int16("number"), _parsed(pb.Change, value))
         elif key_type == MEMBER_TYPE:
             record = ShareMember(group_id, cursor.required_text(flexible=False, name="member id"), _parsed(pb.Member, value))
         else:
@@ -78,6 +91,11 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> ShareRecord:
     except (DecodeError, message.DecodeError) as error:
         raise CorruptRecord(f"share group record of type {key_type} with key {key[:100]!r}: {error}") from None
     return record
+
+
+def _place(key: bytes, cursor: Cursor) -> Place:
+    topic_id, partition = PLACE.unpack_from(key, cursor.take(PLACE.size, "partition"))
+    return UUID(bytes=topic_id), partition
 
 
 def _parsed(kind: type[M], value: bytes | None) -> M | None:

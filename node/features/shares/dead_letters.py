@@ -7,12 +7,13 @@ written again.
 """
 
 import logging
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
-from quorumlog.coordinators.deliveries.deliveries import Failure
 from quorumlog.coordinators.deliveries.letters import Origin, letter
 from quorumlog.coordinators.deliveries.ranges import Ranges, spans_of
+from quorumlog.coordinators.deliveries.states import Failure
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.dead_letters import why_unusable
@@ -56,7 +57,7 @@ class DeadLetters:
             if await share.stored() is not None:  # otherwise a record could have a letter, and be accepted after a failover
                 break
             try:
-                written = await self._write_some(share, chosen)
+                written = await self._write_some(share, chosen, deliveries.replays_of)
             except (ClusterError, PeerGone) as error:
                 failures, share.letters_problem = failures + 1, str(error)
                 if failures == FAILURES_UNTIL_LOGGED:
@@ -69,7 +70,9 @@ class DeadLetters:
             share.on_changed()
         self._writing.remove(share)
 
-    async def _write_some(self, share: SharePartition, chosen: dict[Offset, Failure]) -> list[Offset]:
+    async def _write_some(
+        self, share: SharePartition, chosen: dict[Offset, Failure], replays_of: Callable[[Offset], int]
+    ) -> list[Offset]:
         """The offsets whose letters are committed. Raises ClusterError and PeerGone."""
         config, partition = share.config, share.partition
         if not config.errors_deadletterqueue_topic_name:  # the operator has removed the setting
@@ -79,9 +82,11 @@ class DeadLetters:
         target = self._target(config.errors_deadletterqueue_topic_name, partition.tp.partition)
         origin = Origin(share.group_id, partition.tp, partition.topic_id, config.errors_deadletterqueue_copy_record_enable)
         records = await _records(share, list(chosen)) if origin.copies_records else dict.fromkeys(chosen)
-        wall_ms = self._clock.wall_ms()
+        wall_ms, epoch_at = self._clock.wall_ms(), partition.reader.epoch_at
         letters = [
-            letter(origin, offset, chosen[offset], record, leader_epoch=partition.reader.epoch_at(offset), wall_ms=wall_ms)
+            letter(
+                origin, offset, chosen[offset], record, leader_epoch=epoch_at(offset), replays=replays_of(offset), wall_ms=wall_ms
+            )
             for offset, record in records.items()
         ]
         await self._forwarder.append(target, build_batch([replace(one, offset=index) for index, one in enumerate(letters)]))

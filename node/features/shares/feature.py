@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 
+from quorumlog.coordinators.deliveries.cache import CacheRoom
 from quorumlog.coordinators.deliveries.deliveries import Deliveries
 from quorumlog.coordinators.groups.share.records import Place
 from quorumlog.host.ports import NEVER
@@ -12,6 +13,7 @@ from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.group import effective_group_config
 from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.metadata.image import Image
+from quorumlog.metadata.levels import QUEUES
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.partition import Partition
 from quorumlog.security.client import Client
@@ -23,25 +25,31 @@ from ...leading.reports import Reporter
 from ...measures.metrics import PARTITION, Observation, Observe, counter, gauge, labels_of, single
 from ..feature import Feature, Parts
 from .dead_letters import DeadLetters
+from .indirect import Indirect
 from .inspections import Inspections
 from .positions import PositionKeeper
 from .reading import ShareReader
 from .reports import deliveries_of
 from .sessions import ShareSession, ShareSessions
 from .share_partition import SharePartition, Surroundings
+from .summons import Summons
 
 CHECK_S = 5.0  # between two checks of the leases: a leader learns of a reset in no other way
 IDLE_S = 60.0
+DRAIN_MAX_S, DRAIN_CHECK_S = 4.0, 0.02  # Docker kills a container 10 s after its SIGTERM
 UNLOADED = ClusterError(ErrorCode.not_leader_or_follower, "the deliveries of this partition were unloaded")
-
-Wake = Callable[[], None]
 
 
 class LedShares(Duty):
     """The share partitions of one partition, by group."""
 
-    def __init__(self, partition: Partition) -> None:
+    def __init__(self, note_readiness: Callable[[SharePartition], None], partition: Partition) -> None:
         self.partition, self.by_group = partition, dict[str, SharePartition]()
+        self._note_readiness = note_readiness
+
+    def wake(self) -> None:
+        for share in self.by_group.values():
+            self._note_readiness(share)
 
     def outlasts_epoch(self) -> bool:
         return True
@@ -59,8 +67,8 @@ class Shares(Feature):
         counter(
             "share.outcomes",
             "Records whose delivery has ended here. `outcome` is `accepted`, `released`, `rejected`, `renewed`, `gap`, "
-            "`timed_out` (its lock) or `abandoned` (the session ended). `exhausted` (the delivery limit) and `expired` records "
-            "are not delivered again",
+            "`timed_out` (its lock), `abandoned` (its member is gone), or `unlocked` and `replayed` (by an operator). "
+            "`exhausted` (the delivery limit), `expired` and `deleted` (by retention) records are not delivered again",
             labels=("group", "outcome"),
             kafka="RecordAcknowledgementsPerSec, AcquisitionLockTimeoutPerSec",
         ),
@@ -78,24 +86,27 @@ class Shares(Feature):
         config, leading = parts.config, parts.leading
         self._config = config
         self._cluster, self._replicas, self._clock, self._tasks = leading.cluster, leading.replicas, leading.clock, leading.tasks
-        self.sessions = ShareSessions(config.group_share_max_share_sessions, self._release)
+        self.sessions = ShareSessions(config.group_share_max_share_sessions, self.release)
         self.outcomes: dict[str, Counter[str]] = {}  # by group, while it has a share partition here
         self._keeper = PositionKeeper(parts)
         self.inspections = Inspections(parts, find=self.find, load=self.load)
+        self.indirect = Indirect(parts, self.load)
+        self.summons = Summons(parts, self.sessions)
         self._around = Surroundings(
             self._clock,
             self._tasks,
-            new_reader=partial(ShareReader, parts),
+            new_reader=partial(ShareReader, parts, CacheRoom()),
             new_lease=lambda: parts.host.new_uuid().int % (2**64 - 1) + 1,
+            has_level=lambda: self._cluster.image.level >= QUEUES,
             send=self._keeper.send,
             write_letters=DeadLetters(parts).write,
             wake=self._wake,
+            note_readiness=self._note_readiness,
             on_dropped=self._on_dropped,
         )
-        self._led = leading.roster.duties(LedShares)
-        self._waiting: dict[str, dict[Wake, ShareSession]] = {}  # by group
+        self._led = leading.roster.duties(partial(LedShares, self._note_readiness))
         self._checking: asyncio.Task[None] | None = None
-        self._is_stopping = False
+        self._is_draining = self._is_stopping = False
         self._cluster.subscribe(self._on_image)
 
     def __iter__(self) -> Iterator[SharePartition]:
@@ -127,13 +138,25 @@ class Shares(Feature):
                 self._keeper.send(share)
 
     def holds_locks(self, client: Client) -> bool:
-        return any(
-            lock.member_id == session.member_id
-            for session in self.sessions.of(client)
-            for place in session.used
-            if (share := self.find(session.group_id, place)) is not None and share.deliveries is not None
-            for lock in share.deliveries.locked.values
-        )
+        return any(session.owed or self.held_by(session) for session in self.sessions.of(client))
+
+    def held_by(self, session: ShareSession) -> int:
+        return sum([share.held_by(session.member_id) for share in self._used_by(session)])
+
+    def on_acknowledged(self, session: ShareSession, place: Place) -> None:
+        if (share := self.find(session.group_id, place)) is None or not share.held_by(session.member_id):
+            session.owed.discard(place)
+
+    def release(self, session: ShareSession) -> None:
+        session.owed.clear()
+        for share in self._used_by(session):
+            share.release(session.member_id)
+
+    def _used_by(self, session: ShareSession) -> list[SharePartition]:
+        return [share for place in session.used if (share := self.find(session.group_id, place)) is not None]
+
+    def is_paused(self, config: ShareConfig) -> bool:
+        return self._is_draining and config.limits_members
 
     def expire_locks(self, group_id: str) -> int:
         """For tests: end the locks of a group as if their time were over. Returns the number of their records."""
@@ -151,6 +174,12 @@ class Shares(Feature):
             self.sessions.on_disconnected(client)
 
     async def prepare_stop(self) -> None:
+        """Queues hand out no more jobs, and short ones end. A client cannot acknowledge after the end of its connection."""
+        self._is_draining, deadline = True, self._clock.now() + DRAIN_MAX_S
+        for share in self:
+            self._note_readiness(share)
+        while self._clock.now() < deadline and any(session.owed for session in self.sessions):
+            await sleep(DRAIN_CHECK_S)
         self._is_stopping = True
 
     async def stop(self) -> None:
@@ -173,7 +202,7 @@ class Shares(Feature):
 
         def records() -> Iterator[Observation]:
             for labels, _, one in served():
-                sizes = one.locked.size, one.backing_off.size, one.blocked.size, one.archiving.size
+                sizes = one.locked.size, one.backing_off.size, one.waiting_for_key, one.archiving.size
                 for state, size in zip(("acquired", "backing_off", "waiting_for_key", "archiving"), sizes, strict=True):
                     yield Observation(size, labels | {"state": state})
 
@@ -193,32 +222,23 @@ class Shares(Feature):
 
     # --- requests that wait
 
-    def subscribe(self, session: ShareSession, wake: Wake) -> None:
-        self._waiting.setdefault(session.group_id, {})[wake] = session
-
-    def unsubscribe(self, session: ShareSession, wake: Wake) -> None:
-        del self._waiting[session.group_id][wake]
-        if not self._waiting[session.group_id]:
-            del self._waiting[session.group_id]
-
     def _wake(self, share: SharePartition) -> None:
-        for wake, session in self._waiting.get(share.group_id, {}).items():
-            if share.place in session.wanted:
+        for session in self.sessions.in_group(share.group_id):
+            for wake in session.wakes if share.place in session.wanted else ():
                 wake()
+
+    def _note_readiness(self, share: SharePartition) -> None:
+        self.summons.note(share.group_id, share.place, is_ready=share.bytes_ready > 0 and not self.is_paused(share.config))
 
     # --- what the node says
 
     def _on_image(self, old: Image, image: Image, _records: object) -> None:
+        if (image.level >= QUEUES) != (old.level >= QUEUES):
+            self.unload()
         if image.group_configs is not old.group_configs:
             for share in self:
                 if (config := self.config_of(share.group_id)) != share.config:
                     share.apply_config(config)
-
-    def _release(self, session: ShareSession) -> None:
-        for place in session.used:
-            if (share := self.find(session.group_id, place)) is not None and share.deliveries is not None:
-                share.deliveries.release_all(session.member_id, self._clock.now())
-                share.on_changed()
 
     def _on_dropped(self, share: SharePartition) -> None:
         if (led := self._led.get(share.partition)) is not None:  # otherwise the duty is ending
@@ -226,12 +246,17 @@ class Shares(Feature):
             if not led.by_group:
                 self._led.end(share.partition)
         self._wake(share)
+        self._note_readiness(share)
+
+    def _is_wanted(self, share: SharePartition) -> bool:
+        """Its members may all be busy. They are summoned only while it is loaded."""
+        return any(one.asks_in_turn and share.place in one.wanted for one in self.sessions.in_group(share.group_id))
 
     async def _check(self) -> None:
         while self._led:
             await sleep(CHECK_S)
             for share in self:
-                if share.is_idle and self._clock.now() - share.used_at > IDLE_S:
+                if share.is_idle and self._clock.now() - share.used_at > IDLE_S and not self._is_wanted(share):
                     share.drop(UNLOADED)
                 else:
                     self._keeper.send(share)

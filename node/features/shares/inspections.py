@@ -5,8 +5,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from uuid import UUID
 
-from quorumlog.coordinators.deliveries.progress import describe
-from quorumlog.coordinators.groups.share.positions import ResumeLetters
+from quorumlog.coordinators.deliveries.findings import describe
+from quorumlog.coordinators.groups.share.group import LoadPositions
 from quorumlog.coordinators.groups.share.records import Place
 from quorumlog.host.ports import PeerGone
 from quorumlog.metadata.image import NO_LEADER
@@ -54,7 +54,7 @@ class Inspections:
         self._replicas, self._cluster, self._clock, self._tasks = leading.replicas, leading.cluster, leading.clock, leading.tasks
         self._groups, self._peers, self._find, self._load = groups, peers, find, load
         peers.serve_call(METHOD, self._on_call)
-        groups.resume_letters = self._resume_letters
+        groups.load_positions = self._load_positions
 
     async def inspect(self, group_id: str) -> dict[TopicPartition, Inspected]:
         """Raises the coordinator's ClusterError."""
@@ -62,7 +62,7 @@ class Inspections:
         if isinstance(outcome, ClusterError):
             raise outcome
         positions: dict[Place, pb.Progress | None] = outcome["positions"]
-        findings, names = await self._findings(group_id, positions, resumes_letters=False), self._cluster.image.topic_names
+        findings, names = await self._findings(group_id, positions, loads=False), self._cluster.image.topic_names
         found = {
             TopicPartition(names[place[0]], place[1]): Inspected(progress, findings.get(place))
             for place, progress in positions.items()
@@ -70,15 +70,13 @@ class Inspections:
         }
         return dict(sorted(found.items()))
 
-    def _resume_letters(self, effect: ResumeLetters) -> None:
+    def _load_positions(self, effect: LoadPositions) -> None:
         async def remind() -> None:
-            await self._findings(effect.group_id, [effect.place], resumes_letters=True)
+            await self._findings(effect.group_id, effect.places, loads=True)
 
-        self._tasks.spawn(remind(), "remind a leader of dead letters")
+        self._tasks.spawn(remind(), "let leaders load positions")
 
-    async def _findings(
-        self, group_id: str, places: Iterable[Place], *, resumes_letters: bool
-    ) -> dict[Place, pb.Findings.Finding]:
+    async def _findings(self, group_id: str, places: Iterable[Place], *, loads: bool) -> dict[Place, pb.Findings.Finding]:
         image, by_leader = self._cluster.image, defaultdict[NodeId, list[Place]](list)
         for place in places:
             leader = image.leader_of(image.topic_names.get(place[0], ""), place[1])
@@ -87,9 +85,7 @@ class Inspections:
         calls = []
         for leader, led in by_leader.items():
             partitions = [pb.Inspection.Partition(topic_id=topic_id.bytes, partition=index) for topic_id, index in led]
-            calls.append(
-                self._call(leader, pb.Inspection(group_id=group_id, partitions=partitions, resumes_letters=resumes_letters))
-            )
+            calls.append(self._call(leader, pb.Inspection(group_id=group_id, partitions=partitions, loads=loads)))
         return {
             place: finding
             for led, answer in zip(by_leader.values(), await asyncio.gather(*calls), strict=True)
@@ -118,7 +114,7 @@ class Inspections:
                 continue
             finding.is_leader = True
             finding.log_start_offset, finding.high_watermark = partition.log_start_offset, partition.high_watermark
-            if inspection.resumes_letters:
+            if inspection.loads:
                 self._load(inspection.group_id, partition)
             if (share := self._find(inspection.group_id, place)) is not None and share.deliveries is not None:
                 describe(share.deliveries, finding, self._clock.now())

@@ -2,18 +2,20 @@
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from quorumlog.coordinators.deliveries.acquiring import Demand, Walk
-from quorumlog.coordinators.deliveries.contents import ContentsCache
+from quorumlog.coordinators.deliveries.cache import CacheRoom, ContentsCache
+from quorumlog.coordinators.deliveries.contents import Contents, contents_of
 from quorumlog.coordinators.deliveries.deliveries import Deliveries
-from quorumlog.coordinators.deliveries.ranges import Span
+from quorumlog.coordinators.deliveries.ranges import INFINITY, Span
 from quorumlog.metadata.configs.share import BY_DURATION, DURATION, ShareConfig
 from quorumlog.partitions.log.residence import Prefetched
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.results import CacheMiss, ReadResult
-from quorumlog.wire.batches import BatchHeader, iterate_headers
+from quorumlog.wire.batches import BatchError, BatchHeader, Buffer, iterate_headers
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
@@ -32,7 +34,7 @@ class Taken:
     """What one partition gives to one ShareFetch."""
 
     ranges: list[tuple[Offset, Offset, int]]  # first, end, delivery count
-    batches: list[memoryview] = field(default_factory=list)
+    batches: list[Buffer] = field(default_factory=list)
     size: int = 0
     work: int = 0
     miss: CacheMiss | None = None
@@ -45,8 +47,8 @@ class Taken:
 class ShareReader:
     """Owned by one share partition, for one set of its settings."""
 
-    def __init__(self, parts: Parts, partition: Partition, config: ShareConfig) -> None:
-        self.contents = ContentsCache(config, partition.settings.decompressed_bytes_max)
+    def __init__(self, parts: Parts, room: CacheRoom, partition: Partition, config: ShareConfig) -> None:
+        self._cache = ContentsCache(config, room, partition.settings.decompressed_bytes_max)
         self._partition = partition
         self._config = config
         self._cold_reads, self._scans = parts.cold_reads, parts.leading.scans.on(parts.cold_reads)
@@ -57,6 +59,9 @@ class ShareReader:
     def end_offset(self) -> Offset:
         return self._partition.last_stable_offset if self._is_committed else self._partition.high_watermark
 
+    def close(self) -> None:
+        self._cache.drop_below(INFINITY)
+
     # --- for a member
 
     def take(
@@ -65,9 +70,13 @@ class ShareReader:
         """Acquire records whose batches fit into `room` bytes; the first of a response always fits. Raises ClusterError."""
         walk, partition = Walk(deliveries, demand, now=now, wall_ms=wall_ms), self._partition
         taken = Taken(walk.acquired)
+        parses = deliveries.order is not None or self._config.has_expiry or bool(deliveries.backlogs.by_key)
         while (offset := walk.offset) is not None and offset < self.end_offset and not taken.is_interrupted:
             if offset < partition.log_start_offset:
-                walk.skip(partition.log_start_offset)
+                walk.skip(partition.log_start_offset, is_deleted=True)
+                continue
+            if not partition.config.is_compacted and (contents := self._cache.at(offset)) is not None:
+                self._offer_batch(walk, contents.batch, contents.header, contents, taken, room)
                 continue
             size = max(READ_BYTES_MIN, min(demand.records * self._record_bytes, room - taken.size, READ_BYTES_MAX))
             try:
@@ -82,36 +91,50 @@ class ShareReader:
                 taken.miss = read.miss
                 break
             taken.work += WORK_OF_READ
-            self._offer(walk, read, taken, room)
+            self._offer(walk, read, taken, room, parses=parses)
         if taken.work:
-            self.contents.drop_below(deliveries.start_offset)
+            self._cache.drop_below(deliveries.start_offset)
         return taken
 
-    def _offer(self, walk: Walk, read: ReadResult, taken: Taken, room: int) -> None:
+    def _offer(self, walk: Walk, read: ReadResult, taken: Taken, room: int, *, parses: bool) -> None:
+        covered = walk.offset or 0  # the read knows all offsets from here on
         for batch, header in _batches(read):
             first, end = header.base_offset, header.next_offset
-            if walk.offset is not None and walk.offset < first:
+            if walk.offset is not None and covered <= walk.offset < first:
                 walk.skip(first)
-            if walk.offset is None or taken.is_interrupted:
+            if walk.offset is None or walk.offset < max(covered, first) or taken.is_interrupted:
                 return
+            covered = end
             if walk.offset >= end:
                 continue
-            taken.work += WORK_OF_BATCH
             if header.is_control or not header.record_count or (read.aborted and _is_aborted(header, read)):
+                taken.work += WORK_OF_BATCH
                 walk.skip(end)
-            elif walk.demand.has_records and taken.size + len(batch) > room:
-                walk.offset = None
             else:
                 self._record_bytes = len(batch) // header.record_count + 1
-                contents = self.contents.get(batch, header)
-                taken.work += 0 if contents is None else header.record_count + contents.size // BYTES_OF_WORK
-                if walk.offer(first, end, contents):
-                    taken.batches.append(batch)
-                    taken.size += len(batch)
+                contents = self._parsed(batch, header, taken) if parses or header.record_count != end - first else None
+                self._offer_batch(walk, batch, header, contents, taken, room)
 
-    def bytes_ready(self, deliveries: Deliveries, demand: Demand) -> int:
-        """About how many bytes a member could get, for one that wants to wait for more."""
-        offset = Walk(deliveries, demand, now=0.0, wall_ms=0).offset
+    def _offer_batch(
+        self, walk: Walk, batch: Buffer, header: BatchHeader, contents: Contents | None, taken: Taken, room: int
+    ) -> None:
+        taken.work += WORK_OF_BATCH
+        if walk.demand.has_records and taken.size + len(batch) > room:
+            walk.offset = None
+        elif spans := walk.offer(header.base_offset, header.next_offset, contents):
+            if contents is None and 2 * sum([end - first for first, end in spans]) < header.record_count:
+                contents = self._parsed(batch, header, taken)
+            taken.batches.append(batch if contents is None else contents.only(spans))
+            taken.size += len(taken.batches[-1])
+
+    def _parsed(self, batch: Buffer, header: BatchHeader, taken: Taken) -> Contents | None:
+        contents = self._cache.get(batch, header)
+        taken.work += header.record_count + (0 if contents is None else len(contents.records) // BYTES_OF_WORK)
+        return contents
+
+    def bytes_ready(self, deliveries: Deliveries) -> int:
+        """About how many bytes a member could get."""
+        offset = deliveries.next_offset()
         return 0 if offset is None else max(0, self.end_offset - offset) * self._record_bytes
 
     # --- for the share partition itself
@@ -129,6 +152,22 @@ class ShareReader:
                         yield batch, header
             if scan.offset < end:
                 raise ClusterError(ErrorCode.offset_not_available, f"{partition.tp}: offset {scan.offset} cannot be read yet")
+
+    async def contents_with(self, spans: Iterable[Span]) -> AsyncIterator[Contents]:
+        """As `batches_with`, for those whose records can be read."""
+        async for batch, header in self.batches_with(spans):
+            if header.record_count and not header.is_control:
+                with suppress(BatchError):
+                    yield contents_of(batch, header, self._config, self._partition.settings.decompressed_bytes_max)
+
+    async def keys_at(self, spans: Sequence[Span]) -> dict[Offset, bytes | None]:
+        """Raises INVALID_RECORD_STATE if one of these offsets has no record, and another ClusterError if it cannot be read."""
+        wanted, keys = {offset for span in spans for offset in range(*span)}, dict[Offset, bytes | None]()
+        async for one in self.contents_with([span for span in spans if span[1] <= self._partition.log_end_offset]):
+            keys |= {offset: one.keys[offset - one.base] for offset in wanted.intersection(range(one.base, one.end)) - one.holes}
+        if missing := [offset for offset in wanted if offset not in keys or offset < self._partition.log_start_offset]:
+            raise ClusterError(ErrorCode.invalid_record_state, f"{self._partition.tp} has no record at offset {min(missing)}")
+        return keys
 
     async def first_offset(self, latest: Offset, wall_ms: int) -> Offset:
         """Where `share.auto.offset.reset` begins. Raises ClusterError."""

@@ -27,7 +27,7 @@ def _fields(tp: TopicPartition, inspected: Inspected, *, shows_keys: bool) -> De
     fields: Deliveries = {"topic": tp.topic, "partition": tp.partition, "start_offset": -1, "lag": inspected.lag}
     if (progress := inspected.progress) is not None:
         fields |= {"start_offset": progress.start_offset, "expired": progress.expired, "failed": progress.failed}
-        fields["archiving"] = sum(progress.archiving.lengths)
+        fields |= {"accepted": progress.accepted, "deleted": progress.deleted, "archiving": sum(progress.archiving.lengths)}
     if (finding := inspected.finding) is None:
         return fields
     oldest = Lock(age_ms=finding.oldest_lock_ms, offset=finding.oldest_lock_offset, member_id=finding.oldest_lock_member_id)
@@ -37,6 +37,7 @@ def _fields(tp: TopicPartition, inspected: Inspected, *, shows_keys: bool) -> De
         "backing_off": finding.backing_off,
         "waiting_for_key": finding.waiting_for_key,
         "oldest_lock": oldest if finding.acquired else None,
+        "locks": [Lock(age_ms=one.age_ms, offset=one.offset, member_id=one.member_id) for one in finding.locks],
         "limit_reached": finding.limit_reached or None,
         "dead_letters_problem": finding.letters_problem[:PROBLEM_CHARACTERS_MAX] or None,
         "blocking_keys": [

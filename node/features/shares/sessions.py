@@ -1,16 +1,26 @@
 """Share sessions: one for each member on each node. A session ends with its connection, and the member's locks end with it."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from quorumlog.coordinators.groups.share.groups import MEMBER_ID_CHARACTERS_MAX
 from quorumlog.coordinators.groups.share.records import Place
 from quorumlog.security.client import Client
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import NodeId
 
 INITIAL_EPOCH, FINAL_EPOCH = 0, -1
 EPOCH_MAX = 2**31 - 1
 PARTITIONS_MAX = 20_000  # of one session
+
+
+@dataclass(slots=True)
+class Passes:
+    """How long and how often a member that another node has summoned need not wait here (`summons.py`)."""
+
+    epoch: int = 0  # of its session there
+    until: float = 0.0
+    left: int = 0
 
 
 @dataclass(slots=True, eq=False)
@@ -22,6 +32,10 @@ class ShareSession:
     is_open: bool = True
     wanted: dict[Place, None] = field(default_factory=dict)  # in the order in which they are read next
     used: dict[Place, None] = field(default_factory=dict)  # where the member may hold locks
+    owed: set[Place] = field(default_factory=set)  # in a queue: where it has not acknowledged since its last job
+    asks_in_turn: bool = False  # it requests from one node at a time, and only when it has finished its records
+    passes: dict[NodeId, Passes] = field(default_factory=dict)
+    wakes: list[Callable[[], None]] = field(default_factory=list)  # of its requests that wait
 
     def change(self, added: Iterable[Place], forgotten: Iterable[Place]) -> list[Place]:
         """Returns the partitions that are new. Raises INVALID_REQUEST if there would be too many."""
@@ -47,6 +61,10 @@ class ShareSessions:
         self._on_closed = on_closed
         self._sessions: dict[tuple[str, str], ShareSession] = {}
         self._of_clients: dict[Client, dict[ShareSession, None]] = {}
+        self._of_groups: dict[str, dict[ShareSession, None]] = {}
+
+    def __iter__(self) -> Iterator[ShareSession]:
+        return iter(self._sessions.values())
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -89,6 +107,9 @@ class ShareSessions:
     def of(self, client: Client) -> list[ShareSession]:
         return list(self._of_clients.get(client, ()))
 
+    def in_group(self, group_id: str) -> Collection[ShareSession]:
+        return self._of_groups.get(group_id, ())
+
     def on_disconnected(self, client: Client) -> None:
         for session in self.of(client):
             self.close(session)
@@ -96,8 +117,12 @@ class ShareSessions:
     def _add(self, session: ShareSession) -> None:
         self._sessions[session.group_id, session.member_id] = session
         self._of_clients.setdefault(session.client, {})[session] = None
+        self._of_groups.setdefault(session.group_id, {})[session] = None
 
     def _remove(self, session: ShareSession) -> None:
         del self._sessions[session.group_id, session.member_id], self._of_clients[session.client][session]
         if not self._of_clients[session.client]:
             del self._of_clients[session.client]
+        del self._of_groups[session.group_id][session]
+        if not self._of_groups[session.group_id]:
+            del self._of_groups[session.group_id]

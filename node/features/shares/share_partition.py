@@ -3,7 +3,7 @@
     loading -> serving -> dropped
 
 Every change is stored at the group's coordinator, and a response waits for that (`stored`). If the state cannot be stored, it is
-dropped: the waiting responses fail, the locks end, and the next request loads the stored state.
+dropped: the waiting responses fail, and the next request loads the stored state.
 """
 
 import asyncio
@@ -14,7 +14,9 @@ from collections.abc import Callable, Sequence
 from quorumlog.coordinators.deliveries.acknowledgments import Acknowledgment
 from quorumlog.coordinators.deliveries.acquiring import Demand
 from quorumlog.coordinators.deliveries.deliveries import Deliveries
-from quorumlog.coordinators.deliveries.progress import deliveries_of, progress_of
+from quorumlog.coordinators.deliveries.loading import deliveries_of, held_spans, hold_keys, queue_by_keys
+from quorumlog.coordinators.deliveries.progress import Moment, truncated
+from quorumlog.coordinators.deliveries.storing import Storing
 from quorumlog.host.ports import NEVER, Clock
 from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.partitions.log.residence import Prefetched
@@ -23,13 +25,14 @@ from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.values import Value
 
-from ...tasks import Tasks
+from ...tasks import Tasks, wait_at_most
 from .reading import ShareReader, Taken
 
 logger = logging.getLogger(__name__)
 
 STORE_TIMEOUT_S = 15.0  # longer than the failover of a coordinator, and shorter than a client's request
-TICK_MIN_S = 0.01  # each tick looks at all locks and backoffs
+TICK_MIN_S = 0.01  # each tick looks at all locks
+HOLDERS_CHECKED_S = 1.0
 
 Stored = asyncio.Future[ClusterError | None]
 
@@ -41,9 +44,11 @@ class Surroundings(Value, frozen=True):
     tasks: Tasks
     new_reader: Callable[[Partition, ShareConfig], ShareReader]
     new_lease: Callable[[], int]
+    has_level: Callable[[], bool]  # for changes, stored locks and backlogs
     send: Callable[["SharePartition"], None]  # its `request` goes to the coordinator soon
     write_letters: Callable[["SharePartition"], None]
     wake: Callable[["SharePartition"], None]  # the requests that wait for it
+    note_readiness: Callable[["SharePartition"], None]
     on_dropped: Callable[["SharePartition"], None]
 
 
@@ -64,11 +69,25 @@ class SharePartition:
         self._around, self._outcomes = around, outcomes
         self._latest = self.reader.end_offset  # at the first request, not when the coordinator has answered
         self._lease = 0
-        self._sent_version = self._stored_version = 0
+        self._storing = Storing(has_level=around.has_level())
+        self._holders_checked_at = -NEVER
+        self._load_ended = asyncio.Event()
         self._unanswered_since: float | None = self.used_at
         self._waits: deque[tuple[int, Stored]] = deque()
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = NEVER
+
+    @property
+    def bytes_ready(self) -> int:
+        return 0 if self.deliveries is None else self.reader.bytes_ready(self.deliveries)
+
+    async def loaded(self) -> Deliveries:
+        """Raises ClusterError."""
+        await wait_at_most(self._load_ended, STORE_TIMEOUT_S)
+        if self.deliveries is None:
+            error = self.dropped or moved(f"the deliveries of {self.partition.tp} are not loaded yet")
+            raise ClusterError(error.code, error.message)
+        return self.deliveries
 
     # --- requests of members
 
@@ -78,6 +97,9 @@ class SharePartition:
         self.used_at = now = clock.now()
         if self.deliveries is None:
             return None
+        if demand.member_id in self.deliveries.inherited:
+            self.deliveries.take_back(demand.member_id)
+            self._around.wake(self)
         try:
             return self.reader.take(self.deliveries, demand, room, prefetched, now=now, wall_ms=clock.wall_ms())
         finally:
@@ -90,13 +112,23 @@ class SharePartition:
         self.deliveries.acknowledge(member_id, acknowledgments, self._around.clock.now())
         self.on_changed()
 
+    def held_by(self, member_id: str) -> int:
+        """Without inherited locks, which end at the member's next fetch."""
+        deliveries = self.deliveries
+        return 0 if deliveries is None or member_id in deliveries.inherited else deliveries.locked.of(member_id).size
+
+    def release(self, member_id: str) -> None:
+        if self.deliveries is not None and member_id in self.deliveries.locked.by_member:
+            self.deliveries.release_all(member_id, self._around.clock.now())
+            self.on_changed()
+
     def stored(self) -> Stored:
         """Its result is None when the present state is stored, or the error with which the state was dropped."""
         version = 0 if self.deliveries is None else self.deliveries.version
         if self._waits and self._waits[-1][0] == version:
             return self._waits[-1][1]
         future: Stored = asyncio.get_running_loop().create_future()
-        if version <= self._stored_version:
+        if version <= self._storing.stored_version:
             future.set_result(self.dropped)
         else:
             self._waits.append((version, future))
@@ -112,7 +144,7 @@ class SharePartition:
     def _settle(self) -> None:
         if (deliveries := self.deliveries) is None:
             return
-        if deliveries.version > self._sent_version:
+        if deliveries.version > self._storing.sent_version:
             if self._unanswered_since is None:
                 self._unanswered_since = self._around.clock.now()
             self._around.send(self)
@@ -120,6 +152,7 @@ class SharePartition:
             self._around.write_letters(self)
         if deliveries.next_deadline < self._timer_at:
             self._set_timer(deliveries.next_deadline)
+        self._around.note_readiness(self)
 
     def _set_timer(self, at: float) -> None:
         if self._timer is not None:
@@ -136,8 +169,9 @@ class SharePartition:
     def apply_config(self, config: ShareConfig) -> None:
         old, self.config = self.config, config
         if self.deliveries is None or old.share_ordering != config.share_ordering:
-            self.drop(_moved("the settings of the group have changed"))
+            self.drop(moved("the settings of the group have changed"))
         else:
+            self.reader.close()
             self.deliveries.config, self.reader = config, self._around.new_reader(self.partition, config)
             self.on_changed()
 
@@ -145,6 +179,8 @@ class SharePartition:
         if self.dropped is not None:
             return
         self.dropped, self.deliveries = error, None
+        self.reader.close()
+        self._load_ended.set()
         if self._timer is not None:
             self._timer.cancel()
         while self._waits:
@@ -157,7 +193,7 @@ class SharePartition:
         deliveries = self.deliveries
         if deliveries is None or deliveries.locked.size or deliveries.archiving.size:
             return False
-        return deliveries.version == self._stored_version
+        return deliveries.version == self._storing.stored_version
 
     # --- the coordinator
 
@@ -171,9 +207,10 @@ class SharePartition:
             request.lease = self._around.new_lease()  # a new one each time: a late request must not restore a used lease
             return request
         request.lease = self._lease
-        request.version = self._sent_version = self.deliveries.version
-        if request.version > self._stored_version:
-            request.progress.CopyFrom(progress_of(self.deliveries, epoch, now=clock.now(), wall_ms=clock.wall_ms()))
+        self._storing.fill(request, self.deliveries, Moment(now := clock.now(), clock.wall_ms()))
+        if now >= self._holders_checked_at + HOLDERS_CHECKED_S:
+            self._holders_checked_at = now
+            request.holders.extend(self.deliveries.locked.by_member)
         return request
 
     def on_answer(self, request: pb.PositionRequests.Request, answer: pb.PositionAnswers.Answer) -> None:
@@ -185,10 +222,12 @@ class SharePartition:
             self._lease, self._unanswered_since = request.lease, None
             self._around.tasks.spawn(self._load(answer), f"load {self.partition.tp} for {self.group_id}")
         else:
-            self._stored_version = request.version
+            self._storing.stored_version = request.version
             self._unanswered_since = None if request.version == self.deliveries.version else self._around.clock.now()
             while self._waits and self._waits[0][0] <= request.version:
                 self._waits.popleft()[1].set_result(None)
+            for member_id in answer.expelled:
+                self.release(member_id)
 
     def on_no_answer(self) -> None:
         if self._unanswered_since is None or self.dropped is not None:
@@ -196,9 +235,7 @@ class SharePartition:
         if self._around.clock.now() - self._unanswered_since < STORE_TIMEOUT_S:
             self._around.send(self)
         else:
-            logger.warning(
-                "%s: the coordinator of share group %r does not answer; its locks end", self.partition.tp, self.group_id
-            )
+            logger.warning("%s: the coordinator of share group %r does not answer", self.partition.tp, self.group_id)
             self.drop(ClusterError(ErrorCode.request_timed_out, f"the coordinator has not answered for {STORE_TIMEOUT_S:.0f} s"))
 
     def _on_refusal(self, error: ClusterError) -> None:
@@ -206,17 +243,20 @@ class SharePartition:
             logger.error("%s: share group %r cannot continue: %s", self.partition.tp, self.group_id, error)
         # Members know few codes for a partition, and end at the others.
         is_unknown = error.code in (ErrorCode.group_id_not_found, ErrorCode.unknown_topic_or_partition)
-        self.drop(ClusterError(ErrorCode.unknown_topic_or_partition, error.message) if is_unknown else _moved(error.message))
+        self.drop(ClusterError(ErrorCode.unknown_topic_or_partition, error.message) if is_unknown else moved(error.message))
 
     async def _load(self, answer: pb.PositionAnswers.Answer) -> None:
         try:
             deliveries = await (self._continued(answer.progress) if answer.HasField("progress") else self._begun(answer.is_added))
         except ClusterError as error:
-            self.drop(_moved(error.message))
+            self.drop(moved(error.message))
             return
         if self.dropped is None:
             deliveries.outcomes = self._outcomes
+            if not self._storing.has_level:
+                deliveries.backlogs.room = 0
             self.deliveries, self.has_served = deliveries, True
+            self._load_ended.set()
             self.on_changed()
 
     async def _begun(self, is_added: bool) -> Deliveries:
@@ -227,15 +267,16 @@ class SharePartition:
 
     async def _continued(self, progress: pb.Progress) -> Deliveries:
         clock, partition = self._around.clock, self.partition
-        deliveries = deliveries_of(progress, self.config, now=clock.now(), wall_ms=clock.wall_ms())
         # After an unclean election or a restore, offsets that were delivered may belong to other records.
         end_offset = partition.reader.offset_for_leader_epoch(progress.leader_epoch).end_offset
-        deliveries.cut(partition.log_end_offset if end_offset < 0 else end_offset)
+        progress = truncated(progress, partition.log_end_offset if end_offset < 0 else end_offset)
+        deliveries = deliveries_of(progress, self.config, now=clock.now(), wall_ms=clock.wall_ms())
+        deliveries.replays.take(0, min(partition.log_start_offset, progress.start_offset))
         if deliveries.order is not None:
-            spans = sorted([one[:2] for one in deliveries.backing_off] + [one[:2] for one in deliveries.archiving])
-            async for batch, header in self.reader.batches_with(spans):
-                if (contents := self.reader.contents.get(batch, header)) is not None:
-                    deliveries.learn_keys(header.base_offset, contents)
+            async for contents in self.reader.contents_with(held_spans(deliveries)):
+                hold_keys(deliveries, contents)
+            async for contents in self.reader.contents_with([one[:2] for one in deliveries.available]):
+                queue_by_keys(deliveries, contents)
         return deliveries
 
 
@@ -243,5 +284,5 @@ def not_loaded(partition: Partition) -> ClusterError:
     return ClusterError(ErrorCode.unknown_topic_or_partition, f"this node has delivered nothing of {partition.tp} to the group")
 
 
-def _moved(reason: str) -> ClusterError:
+def moved(reason: str) -> ClusterError:
     return ClusterError(ErrorCode.not_leader_or_follower, reason)

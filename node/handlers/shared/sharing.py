@@ -7,6 +7,7 @@ from uuid import UUID
 from quorumlog.coordinators.deliveries.acknowledgments import AcknowledgmentBatch, acknowledgments_in
 from quorumlog.coordinators.groups.share.records import Place
 from quorumlog.host.shield import shielded
+from quorumlog.metadata.levels import QUEUES
 from quorumlog.partitions.partition import Partition
 from quorumlog.security.authorizer import not_permitted
 from quorumlog.wire import requests
@@ -28,37 +29,61 @@ NO_HINT = {"leader_id": -1, "leader_epoch": -1}
 
 def led_partition(services: ShareServices, call: ShareCall, place: Place) -> Partition:
     """Raises ClusterError unless this node leads the partition, and the client may read it."""
+    partition = services.replicas.get(TopicPartition(_readable_topic(services, call, place), place[1]), services.image)
+    partition.status.check_leads(-1)
+    return partition
+
+
+def _readable_topic(services: ShareServices, call: ShareCall, place: Place) -> str:
     image, authorizer = services.image, services.authorizer
     if (topic := image.topic_names.get(place[0])) is None:
         raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {place[0]}")
     if authorizer.is_enforced and authorizer.refuses(call.client, Operation.READ, ResourceType.TOPIC, topic):
         raise not_permitted(call.client, Operation.READ, ResourceType.TOPIC)
-    partition = services.replicas.get(TopicPartition(topic, place[1]), image)
-    partition.status.check_leads(-1)
-    return partition
+    return topic
 
 
 def acknowledge(services: ShareServices, call: ShareCall, session: ShareSession, *, is_fetch: bool) -> Outcomes:
     """Apply the acknowledgments of each partition that has any. ShareFetch also names partitions without, to read them."""
-    batches: dict[Place, list[AcknowledgmentBatch]] = {}
-    for topic in call.message.topics:
-        for item in topic.partitions:
-            if item.acknowledgement_batches or not is_fetch:
-                batches.setdefault((topic.topic_id, item.partition_index), []).extend(item.acknowledgement_batches)
     outcomes: Outcomes = {}
-    for place, of_partition in batches.items():
+    for place, batches in batches_in(call).items():
         try:
-            partition = led_partition(services, call, place)
-            acknowledgments = acknowledgments_in(of_partition, may_renew=call.message.is_renew_ack)
-            if not acknowledgments:
-                continue
-            if (share := services.shares.find(session.group_id, place)) is None:
-                raise not_loaded(partition)
-            share.acknowledge(session.member_id, acknowledgments)
-            outcomes[place] = share.stored()
+            if batches:
+                outcomes[place] = _acknowledge(services, call, session, place, batches)
+            elif not is_fetch:
+                led_partition(services, call, place)
         except ClusterError as error:
             outcomes[place] = error.bare()
     return outcomes
+
+
+def batches_in(call: ShareCall) -> dict[Place, list[AcknowledgmentBatch]]:
+    batches: dict[Place, list[AcknowledgmentBatch]] = {}
+    for topic in call.message.topics:
+        for item in topic.partitions:
+            batches.setdefault((topic.topic_id, item.partition_index), []).extend(item.acknowledgement_batches)
+    return batches
+
+
+def _acknowledge(
+    services: ShareServices, call: ShareCall, session: ShareSession, place: Place, batches: list[AcknowledgmentBatch]
+) -> Stored:
+    shares, share = services.shares, services.shares.find(session.group_id, place)
+    is_absent = share is None or share.deliveries is None
+    if is_absent and services.image.level >= QUEUES and shares.config_of(session.group_id).keeps_locks:
+        _readable_topic(services, call, place)
+        acknowledgments = acknowledgments_in(batches, may_renew=call.message.is_renew_ack)
+        stored = shares.indirect.acknowledge(session.group_id, session.member_id, place, acknowledgments)
+    else:
+        partition = led_partition(services, call, place)
+        acknowledgments = acknowledgments_in(batches, may_renew=call.message.is_renew_ack)
+        if share is None:
+            raise not_loaded(partition)
+        share.acknowledge(session.member_id, acknowledgments)
+        stored = share.stored()
+    if place in session.owed:
+        stored.add_done_callback(lambda _: shares.on_acknowledged(session, place))
+    return stored
 
 
 async def all_stored(outcomes: Iterable[Stored | ClusterError]) -> None:

@@ -170,7 +170,7 @@ async def test_a_group_begins_by_time(queue):
 @on_a_queue({"share.auto.offset.reset": "latest"})
 async def test_an_added_partition_is_read_from_its_start(queue):
     member = await queue.member()
-    assert await queue.offsets() == [(-1, -1)]
+    assert await queue.offsets() == [(0, 0)], "the start is fixed when the group subscribes"
     await member.fetch()
     await queue.ask(
         ApiKey.CREATE_PARTITIONS, 3, {"topics": [{"name": "jobs", "count": 2, "assignments": None}], "timeout_ms": 1000}

@@ -1,0 +1,64 @@
+"""What an operator does to deliveries: end locks, and replay finished records (`wire/interventions.py`)."""
+
+from collections.abc import Mapping, Sequence
+from operator import itemgetter
+
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import Offset
+
+from .acknowledgments import Acknowledgment, Kind
+from .deliveries import Deliveries
+from .ranges import Ranges
+from .states import Cause, Failure
+
+REPLAYS_KEPT, REPLAYS_MAX = 2_000, 20_000  # ranges: the finished ones are forgotten from the first number on
+
+
+def end_locks(deliveries: Deliveries, acknowledgments: Sequence[Acknowledgment]) -> None:
+    """A released record is delivered again at once, also after its last attempt. Raises INVALID_RECORD_STATE."""
+    for first, end, _ in acknowledgments:
+        if sum(high - low for low, high, _ in deliveries.locked.within(first, end)) < end - first:
+            which = f"offset {first} is" if end - first == 1 else f"some of the offsets {first} to {end - 1} are"
+            raise ClusterError(ErrorCode.invalid_record_state, f"{which} not locked")
+    for first, end, kind in acknowledgments:
+        for low, high, lock in deliveries.locked.within(first, end):
+            deliveries.locked.take(lock.member_id, low, high)
+            if kind is Kind.REJECT:
+                deliveries.fail(low, high, Failure(lock.deliveries, Cause.REJECTED))
+            else:
+                deliveries.outcomes["unlocked"] += high - low
+                deliveries.make_available(low, high, lock.deliveries)
+
+
+def replay(deliveries: Deliveries, keys: Mapping[Offset, bytes | None], number: int) -> None:
+    """Deliver these records again with a new delivery count, unless they have had this replay. Raises ClusterError."""
+    wanted = sorted(offset for offset in keys if deliveries.replays_of(offset) < number)
+    if not wanted:
+        return
+    if any(deliveries.archiving.within(offset, offset + 1) for offset in wanted):
+        raise ClusterError(ErrorCode.request_timed_out, "a dead-letter record is still being written")
+    unfinished = Ranges[bool]()
+    for first, end, _ in sorted(deliveries, key=itemgetter(0)):
+        unfinished.add(first, end, True)
+    _make_room(deliveries, unfinished, range(min(keys), max(keys) + 1))
+    for offset in wanted:
+        key = keys[offset]
+        deliveries.replays.take(offset, offset + 1)
+        deliveries.replays.add(offset, offset + 1, number)
+        is_unread = offset >= deliveries.end_offset or (key is not None and deliveries.backlogs.has(key, offset))
+        if not is_unread and not unfinished.within(offset, offset + 1):  # otherwise a reset delivers it already
+            deliveries.admit(offset, key, 0)
+    deliveries.outcomes["replayed"] += len(wanted)
+    deliveries.version, deliveries.steps = deliveries.version + 1, None
+
+
+def _make_room(deliveries: Deliveries, unfinished: Ranges[bool], requested: range) -> None:
+    """A client notes each request in the dead-letter topic before it sends the next, so only recent ones can be repeated."""
+    replays = deliveries.replays
+    if len(replays.firsts) >= REPLAYS_KEPT:
+        for first, end, _ in replays.within(0, requested.start) + replays.within(requested.stop, deliveries.end_offset):
+            if not unfinished.within(first, end):
+                replays.take(first, end)
+    if len(replays.firsts) >= REPLAYS_MAX:
+        reason = f"{replays.size} replayed records of this partition wait; replay more when the group has finished them"
+        raise ClusterError(ErrorCode.invalid_record_state, reason)

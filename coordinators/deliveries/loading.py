@@ -1,0 +1,59 @@
+"""Rebuilds deliveries from their stored progress. Keys are not stored, so the shell reads the batches of the unfinished records.
+
+deliveries_of -> hold_keys for each batch with `held_spans` -> queue_by_keys for each batch with available records
+"""
+
+from quorumlog.metadata.configs.share import ShareConfig
+from quorumlog.proto import shares_pb2 as pb
+
+from .backlogs import Backlog
+from .contents import Contents
+from .deliveries import Deliveries
+from .progress import Moment, ranges_in, states_in
+from .ranges import INFINITY, Span
+from .states import Cause, Failure, Lock, Pause
+
+
+def deliveries_of(progress: pb.Progress, config: ShareConfig, *, now: float, wall_ms: int) -> Deliveries:
+    deliveries = Deliveries(config, progress.end_offset)
+    deliveries.accepted, deliveries.expired, deliveries.failed = progress.accepted, progress.expired, progress.failed
+    deliveries.deleted, deliveries.deleted_at_ms = progress.deleted, progress.deleted_at_ms
+    for first, end, state in states_in(progress, Moment(now, max(wall_ms, progress.stored_at_ms))):
+        match state:
+            case Lock() if config.keeps_locks and state.until > now:
+                deliveries.lock([(first, end)], state)
+                deliveries.inherited.add(state.member_id)
+            case Lock():
+                deliveries.available.add(first, end, state.deliveries)
+            case Pause():
+                deliveries.pause(first, end, state)
+            case Failure():
+                deliveries.archiving.add(first, end, state)
+            case int():
+                deliveries.available.add(first, end, state)
+    for first, end, number, _ in ranges_in(progress.replays, 0):
+        deliveries.replays.add(first, end, number)
+    for one in progress.backlogs:
+        backlog = Backlog(one.first, one.end, one.count, one.is_cut)
+        deliveries.backlogs.by_key[one.key] = deliveries.backlogs.due[one.key] = backlog
+    return deliveries
+
+
+def held_spans(deliveries: Deliveries, first: int = 0, end: int = INFINITY) -> list[Span]:
+    """The records that hold their keys. An expired one may never have held it."""
+    failed = [one[:2] for one in deliveries.archiving.within(first, end) if one[2].cause is not Cause.EXPIRED]
+    locked = [one[:2] for one in deliveries.locked.within(first, end)]
+    return sorted(failed + locked + [one[:2] for one in deliveries.backing_off.within(first, end)])
+
+
+def hold_keys(deliveries: Deliveries, contents: Contents) -> None:
+    assert deliveries.order is not None
+    for span in held_spans(deliveries, contents.base, contents.end):
+        for offset in range(*span):
+            deliveries.order.hold(offset, contents.keys[offset - contents.base])
+
+
+def queue_by_keys(deliveries: Deliveries, contents: Contents) -> None:
+    for first, end, count in deliveries.available.take(contents.base, contents.end):
+        for offset in range(first, end):
+            deliveries.admit(offset, contents.keys[offset - contents.base], count)

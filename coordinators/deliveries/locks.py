@@ -1,0 +1,45 @@
+"""The locked records of one partition, by member."""
+
+from collections.abc import Iterator, Sequence
+from itertools import chain
+
+from quorumlog.wire.ids import Offset
+
+from .ranges import Ranges, Span
+from .states import Lock
+
+Held = tuple[Offset, Offset, Lock]
+_NONE: Ranges[Lock] = Ranges()
+
+
+class Locks:
+    """Owned by `Deliveries`."""
+
+    def __init__(self) -> None:
+        self.by_member: dict[str, Ranges[Lock]] = {}  # none is empty
+        self.size = 0  # records
+
+    def __iter__(self) -> Iterator[Held]:
+        return chain.from_iterable(self.by_member.values())
+
+    def of(self, member_id: str) -> Ranges[Lock]:
+        return self.by_member.get(member_id, _NONE)
+
+    def within(self, first: Offset, end: Offset) -> list[Held]:
+        return [one for held in self.by_member.values() for one in held.within(first, end)]
+
+    def add(self, spans: Sequence[Span], lock: Lock) -> None:
+        if (held := self.by_member.get(lock.member_id)) is None:
+            held = self.by_member[lock.member_id] = Ranges()
+        self.size -= held.size
+        held.add_all(spans, lock)
+        self.size += held.size
+
+    def take(self, member_id: str, first: Offset, end: Offset) -> list[Held]:
+        held = self.of(member_id)
+        self.size -= held.size
+        taken = held.take(first, end)
+        self.size += held.size
+        if not held.size:
+            self.by_member.pop(member_id, None)
+        return taken

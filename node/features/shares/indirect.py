@@ -1,0 +1,119 @@
+"""Acknowledgments that cannot be applied at once: those for a lock that has moved with its partition, and those of operators."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from uuid import UUID
+
+from quorumlog.coordinators.deliveries.acknowledgments import Acknowledgment, Kind
+from quorumlog.coordinators.deliveries.interventions import end_locks, replay
+from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.host.ports import PeerGone
+from quorumlog.host.shield import shielded
+from quorumlog.metadata.image import NO_LEADER, Image
+from quorumlog.partitions.partition import Partition
+from quorumlog.proto import shares_pb2 as pb
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import NodeId, TopicPartition
+from quorumlog.wire.interventions import REPLAYED_RECORDS_MAX
+
+from ...peers.parsing import parsed
+from ..feature import Parts
+from .share_partition import SharePartition, Stored, moved
+
+METHOD = "ForwardAcknowledgments"
+LEADER_TIMEOUT_S, CALL_TIMEOUT_S = 2.0, 10.0
+
+
+class Indirect:
+    """Owned by `Shares`, which loads the share partitions."""
+
+    def __init__(self, parts: Parts, load: Callable[[str, Partition], SharePartition]) -> None:
+        self._node_id, self._peers, self._load = parts.config.node_id, parts.peers, load
+        self._cluster, self._replicas, self._tasks = parts.leading.cluster, parts.leading.replicas, parts.leading.tasks
+        parts.peers.serve_call(METHOD, self._on_call)
+
+    def _begun(self, work: Callable[[], Awaitable[None]]) -> Stored:
+        """The work continues if its client disconnects."""
+
+        async def run() -> None:
+            outcome.set_result(await _error_of(work()))
+
+        outcome: Stored = asyncio.get_running_loop().create_future()
+        self._tasks.spawn(run(), "acknowledgments of a share group")
+        return outcome
+
+    # --- of members
+
+    def acknowledge(self, group_id: str, member_id: str, place: Place, acknowledgments: Sequence[Acknowledgment]) -> Stored:
+        """A busy worker does not notice a new leader, and would not repeat its acknowledgment there."""
+        message = pb.Acknowledgments(group_id=group_id, member_id=member_id, topic_id=place[0].bytes, partition=place[1])
+        for first, end, kind in acknowledgments:
+            message.ranges.add(first=first, end=end, kind=kind)
+        return self._begun(partial(self._forward, message))
+
+    async def _forward(self, message: pb.Acknowledgments) -> None:
+        tp = _partition_of(message, self._cluster.image)
+        leader = self._cluster.image.leader_of(*tp)
+        if leader in (self._node_id, NO_LEADER):
+            await self._apply(message)
+            return
+        try:
+            outcome = parsed(pb.Outcome, await self._peers.call(leader, METHOD, message.SerializeToString(), CALL_TIMEOUT_S))
+        except PeerGone:
+            raise moved(f"{tp} is now led by node {leader}") from None
+        if outcome.error_code:
+            raise ClusterError(ErrorCode(outcome.error_code), outcome.error_message)
+
+    async def _on_call(self, _source: NodeId, request: bytes) -> bytes:
+        message = parsed(pb.Acknowledgments, request)
+        await self._cluster.wait_until(lambda one: one.leader_of(*_partition_of(message, one)) == self._node_id, LEADER_TIMEOUT_S)
+        error = await _error_of(self._apply(message))
+        return b"" if error is None else pb.Outcome(error_code=error.code, error_message=error.message).SerializeToString()
+
+    async def _apply(self, message: pb.Acknowledgments) -> None:
+        partition = self._replicas.get(_partition_of(message, self._cluster.image), self._cluster.image)
+        partition.status.check_leads(-1)
+        share = self._load(message.group_id, partition)
+        await share.loaded()
+        share.acknowledge(message.member_id, [(one.first, one.end, Kind(one.kind)) for one in message.ranges])
+        await _stored(share)
+
+    # --- of operators
+
+    def intervene(self, group_id: str, partition: Partition, ranges: Sequence[Acknowledgment], number: int | None) -> Stored:
+        """`number` is that of a replay. Raises INVALID_REQUEST."""
+        if any(kind is not Kind.RELEASE and (kind is not Kind.REJECT or number) for _, _, kind in ranges):
+            raise ClusterError(
+                ErrorCode.invalid_request, "an operator can release or reject locked records, and release dead ones"
+            )
+        if number and sum(end - first for first, end, _ in ranges) > REPLAYED_RECORDS_MAX:
+            raise ClusterError(ErrorCode.invalid_request, f"a request can replay {REPLAYED_RECORDS_MAX} records of a partition")
+        return self._begun(partial(_intervene, self._load(group_id, partition), ranges, number))
+
+
+async def _intervene(share: SharePartition, ranges: Sequence[Acknowledgment], number: int | None) -> None:
+    if number is None:
+        end_locks(await share.loaded(), ranges)
+    else:
+        keys = await share.reader.keys_at([one[:2] for one in ranges])
+        replay(await share.loaded(), keys, number)
+    share.on_changed()
+    await _stored(share)
+
+
+def _partition_of(message: pb.Acknowledgments, image: Image) -> TopicPartition:
+    return TopicPartition(image.topic_names.get(UUID(bytes=message.topic_id), ""), message.partition)
+
+
+async def _stored(share: SharePartition) -> None:
+    if (error := await shielded(share.stored())) is not None:
+        raise ClusterError(error.code, error.message)
+
+
+async def _error_of(work: Awaitable[None]) -> ClusterError | None:
+    try:
+        await work
+    except ClusterError as error:
+        return error.bare()
+    return None

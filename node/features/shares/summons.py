@@ -1,0 +1,112 @@
+"""Leads members that request from one node at a time, as librdkafka does, to the node that has records for them.
+
+Such a member would wait `fetch.wait.max.ms` at each node without records. So a leader whose records find no waiting member
+summons the members that read them. The other nodes then respond to those members at once, until the summons is withdrawn. A lost
+summons costs only time.
+"""
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import closing
+
+from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.host.ports import PeerGone
+from quorumlog.host.sleep import sleep
+from quorumlog.metadata.levels import QUEUES
+from quorumlog.proto import shares_pb2 as pb
+from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.ids import NodeId
+
+from ...peers.parsing import parsed
+from ...replication.wakeup import Wakeup
+from ..feature import Parts
+from .sessions import Passes, ShareSession, ShareSessions
+
+METHOD = "SummonMembers"
+LOCAL_FIRST_S = 0.002  # in which a member that waits here takes the records
+REPEATED_S, VALID_S, CALL_TIMEOUT_S = 0.5, 1.5, 1.0
+STAGGER_S = 0.003  # between two waiting members, because the first may be enough
+PASSES_MAX = 500  # of a member that does not arrive at the sender, for example because it has lost its partition there
+
+
+class Summons:
+    """Owned by `Shares`."""
+
+    def __init__(self, parts: Parts, sessions: ShareSessions) -> None:
+        self._node_id, self._peers, self._sessions = parts.config.node_id, parts.peers, sessions
+        self._cluster, self._clock, self._tasks = parts.leading.cluster, parts.leading.clock, parts.leading.tasks
+        self._ready: dict[str, set[Place]] = {}  # by group: the partitions that have records to deliver
+        self._senders: dict[tuple[str, NodeId], Wakeup] = {}
+        parts.peers.serve_call(METHOD, self._on_call)
+
+    # --- on the node with records
+
+    def note(self, group_id: str, place: Place, *, is_ready: bool) -> None:
+        if is_ready != (place in self._ready.get(group_id, ())):
+            self._ready.setdefault(group_id, set()).symmetric_difference_update([place])
+            if not self._ready[group_id]:
+                del self._ready[group_id]
+            self.review(group_id)
+
+    def review(self, group_id: str) -> None:
+        image = self._cluster.image
+        if image.level < QUEUES or not any(one.asks_in_turn for one in self._sessions.in_group(group_id)):
+            return
+        for node_id, broker in sorted(image.brokers.items()):
+            if (wakeup := self._senders.get((group_id, node_id))) is not None:
+                wakeup.set()
+            elif group_id in self._ready and node_id != self._node_id and not broker.fenced:
+                wakeup = self._senders[group_id, node_id] = Wakeup()
+                self._tasks.spawn(self._send_all(group_id, node_id, wakeup), "summons of a share group")
+
+    def _has_records(self, session: ShareSession) -> bool:
+        return not session.wanted.keys().isdisjoint(self._ready.get(session.group_id, ()))
+
+    async def _send_all(self, group_id: str, node_id: NodeId, wakeup: Wakeup) -> None:
+        sent, sent_at = dict[str, int](), 0.0
+        with closing(wakeup):
+            while self._cluster.image.level >= QUEUES and node_id in self._cluster.image.brokers:
+                await sleep(LOCAL_FIRST_S)
+                sessions = self._sessions.in_group(group_id)
+                epochs = {one.member_id: one.epoch for one in sessions if one.asks_in_turn and self._has_records(one)}
+                if not epochs and not sent:
+                    break
+                if epochs.keys() != sent.keys() or self._clock.now() >= sent_at + REPEATED_S:
+                    sent, sent_at = epochs, self._clock.now()
+                    if not await self._send(group_id, node_id, epochs):
+                        await sleep(REPEATED_S)
+                wakeup.set_within(REPEATED_S)
+                await wakeup.wait()
+        del self._senders[group_id, node_id]
+
+    async def _send(self, group_id: str, node_id: NodeId, epochs: Mapping[str, int]) -> bool:
+        """False if the node has no use for it."""
+        request = pb.Summons(group_id=group_id, member_ids=epochs.keys(), session_epochs=epochs.values()).SerializeToString()
+        try:
+            return not parsed(pb.Outcome, await self._peers.call(node_id, METHOD, request, CALL_TIMEOUT_S)).error_code
+        except PeerGone:
+            return False
+
+    # --- on the other nodes
+
+    async def _on_call(self, source: NodeId, request: bytes) -> bytes:
+        summons = parsed(pb.Summons, request)
+        epochs, waiting = dict(zip(summons.member_ids, summons.session_epochs, strict=False)), []
+        for session in (sessions := self._sessions.in_group(summons.group_id)):
+            passes = session.passes.setdefault(source, Passes())
+            passes.until = 0.0
+            if (epoch := epochs.get(session.member_id)) is not None:
+                passes.left = passes.left if epoch == passes.epoch else PASSES_MAX
+                passes.epoch, passes.until = epoch, self._clock.now() + VALID_S
+                waiting += session.wakes
+        for number, wake in enumerate(waiting):
+            asyncio.get_running_loop().call_later(number * STAGGER_S, wake)
+        return pb.Outcome(error_code=0 if sessions else ErrorCode.share_session_not_found).SerializeToString()
+
+    def lets_pass(self, session: ShareSession) -> bool:
+        """Whether a member that has got nothing here should go on to the next node now."""
+        for passes in session.passes.values():
+            if passes.left and self._clock.now() < passes.until and not self._has_records(session):
+                passes.left -= 1
+                return True
+        return False

@@ -1,0 +1,25 @@
+"""How an operator changes the deliveries of a share group: with ShareAcknowledge, a reserved member id and the session epoch -1.
+
+    member id                       type       effect
+    quorumlog.operator              RELEASE    ends the locks of these offsets, whichever member holds them
+                                    REJECT     the same, and the records go to the dead-letter topic
+    quorumlog.operator.replay.N     RELEASE    delivers these finished records again, as their Nth replay
+
+The request goes to the leader of the partition, and needs the permissions of a member. A repeated replay has no effect. A
+partition responds with REQUEST_TIMED_OUT if the request should be repeated, and with INVALID_RECORD_STATE if it is refused.
+"""
+
+import re
+
+OPERATOR = "quorumlog.operator"
+REPLAYED_RECORDS_MAX = 1_000  # of one partition in one request
+_REPLAYER = re.compile(r"quorumlog\.operator\.replay\.([1-9][0-9]{0,8})")
+
+
+def replayer(number: int) -> str:
+    return f"{OPERATOR}.replay.{number}"
+
+
+def replay_number(member_id: str) -> int | None:
+    found = _REPLAYER.fullmatch(member_id)
+    return None if found is None else int(found[1])
