@@ -50,7 +50,8 @@ class Walk:
         """Acquire records of the batch that contains `offset`, and return them."""
         deliveries, taken = self._deliveries, list[Span]()
         while (offset := self.offset) is not None and first <= offset < end:
-            if offset == deliveries.end_offset:
+            is_new, before = offset == deliveries.end_offset, len(taken)
+            if is_new:
                 self._read(end, contents)
             elif deliveries.backlogs.due:
                 deliveries.refill(offset, end, contents, self._wall_ms)
@@ -58,7 +59,9 @@ class Walk:
             if contents is not None and (contents.holes or contents.first_expiry_ms <= self._wall_ms):
                 self._sift(offset, slice_end, contents)
             is_whole = self._acquire(offset, slice_end, end - first, taken)
-            self.offset = self._next_offset(slice_end) if is_whole else None
+            # What lies behind a backlog is left to a member that has nothing yet.
+            is_in_backlog = is_new and deliveries.backlogs.by_key and self.demand.has_records and len(taken) == before
+            self.offset = self._next_offset(slice_end) if is_whole and not is_in_backlog else None
         return taken
 
     def _next_offset(self, least: Offset) -> Offset | None:

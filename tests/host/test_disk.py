@@ -291,6 +291,20 @@ def test_only_a_large_round_saves_much_of_other_programs(disk: RealDisk, monkeyp
         file.close()
 
 
+def test_a_write_back_has_small_pieces_and_a_new_segment_does_not_begin_one(disk: RealDisk, monkeypatch) -> None:
+    saved = []
+    disk._file_system.can_sync = True
+    monkeypatch.setattr(disk._file_system, "sync", lambda: saved.append("all"))
+    monkeypatch.setattr("quorumlog.host.disk.begin_writing", lambda _fd, start, _size: saved.append(start >> 10))
+    file = disk.open("segment")
+    for _ in range(2):
+        file.append([bytes(200 << 10)])
+        disk.write_back([file], 0.0)
+    disk.sync_all([file], [".", "."])
+    assert saved == [0, 128, 200, 328]
+    file.close()
+
+
 def test_many_are_synced_together(disk: RealDisk, monkeypatch: pytest.MonkeyPatch) -> None:
     """Where the file system can, one call for all; few files, and what lies elsewhere, are synced one by one."""
     synced: list[str] = []

@@ -25,6 +25,7 @@ from tools.bench.workloads import (
     failover,
     growth,
     idle,
+    jobs,
     kit,
     latency,
     many,
@@ -51,6 +52,7 @@ WORKLOADS: dict[str, Workload] = {
     "transactions": transactions.measure,
     "consuming": consuming.measure,
     "shares": shares.measure,
+    "jobs": jobs.measure,
     "many": many.measure,
     "failover": failover.measure,
     "moves": failover.measure_moves,
@@ -66,7 +68,7 @@ ANY_PROTOCOL = ("publish", "crash", "restart")
 OF_FAULTS = ("failover", "moves", "crash")
 BUSY = 0.5  # load average per core
 ONLY_OURS = ("idle", "kit")
-LONG = {"shares", "many", "start", "growth", "restart"}
+LONG = {"shares", "jobs", "many", "start", "growth", "restart"}
 
 
 def rounds_of(workload: str, rounds: int) -> int:

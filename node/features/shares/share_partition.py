@@ -208,7 +208,7 @@ class SharePartition:
             return request
         request.lease = self._lease
         self._storing.fill(request, self.deliveries, Moment(now := clock.now(), clock.wall_ms()))
-        if now >= self._holders_checked_at + HOLDERS_CHECKED_S:
+        if self.config.keeps_locks and now >= self._holders_checked_at + HOLDERS_CHECKED_S:
             self._holders_checked_at = now
             request.holders.extend(self.deliveries.locked.by_member)
         return request

@@ -1,6 +1,7 @@
 """Ranges against a dictionary, and deliveries against a list with one state for each record."""
 
 from dataclasses import dataclass
+from unittest.mock import patch
 
 import pytest
 from hypothesis import given, settings
@@ -8,12 +9,18 @@ from hypothesis import strategies as st
 
 from quorumlog.coordinators.deliveries.acknowledgments import Kind
 from quorumlog.coordinators.deliveries.acquiring import Demand, Walk
-from quorumlog.coordinators.deliveries.contents import Contents
-from quorumlog.coordinators.deliveries.deliveries import Cause, Deliveries, Failure, Pause
-from quorumlog.coordinators.deliveries.progress import deliveries_of, progress_of
+from quorumlog.coordinators.deliveries.contents import contents_of
+from quorumlog.coordinators.deliveries.deliveries import Deliveries
+from quorumlog.coordinators.deliveries.loading import deliveries_of, hold_keys, queue_by_keys
+from quorumlog.coordinators.deliveries.progress import Moment, folded
 from quorumlog.coordinators.deliveries.ranges import INFINITY, Ranges, spans_of
+from quorumlog.coordinators.deliveries.states import Cause, Failure, Pause
+from quorumlog.coordinators.deliveries.storing import Storing
 from quorumlog.metadata.configs.share import ShareConfig
+from quorumlog.proto import shares_pb2 as pb
+from quorumlog.wire.batches import read_header
 from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.records.record import Record, build_batch
 
 offsets = st.integers(0, 30)
 
@@ -34,6 +41,15 @@ def test_ranges_are_a_dictionary(steps):
         assert (spread(ranges), ranges.size) == (twin, len(twin))
         assert ranges.first_from(first) == min((offset for offset in twin if offset >= first), default=None)
         assert len(ranges.firsts) == sum(twin.get(offset - 1, "none") != value for offset, value in twin.items())
+
+
+@given(st.sets(offsets), st.sets(offsets), offsets, st.integers(1, 9))
+def test_many_ranges_are_added_and_taken_at_once(some, more, first, count):
+    ranges = Ranges()
+    for chosen in (some, more - some):
+        ranges.add_all(spans_of(sorted(chosen)), 0)
+    assert ([one[:2] for one in ranges], ranges.size) == (spans_of(sorted(some | more)), len(some | more))
+    assert ranges.take_first(first, 25, count) == spans_of(sorted(one for one in some | more if first <= one < 25)[:count])
 
 
 @given(st.sets(offsets))
@@ -83,11 +99,15 @@ class Twin:
         return [record for record in self.records if record.state == "locked" and test(record)]
 
 
+def batch_of(base, keys):
+    batch = build_batch([Record(offset, key=key) for offset, key in enumerate(keys, base)])
+    return contents_of(batch, read_header(batch), ShareConfig(), 1 << 20)
+
+
 def acquire(deliveries, batches, member, room, now):
     walk = Walk(deliveries, Demand(member, room, is_exact=True), now=now, wall_ms=0)
-    for base, contents in batches:
-        if walk.offset is not None and walk.offset < base + len(contents.keys):
-            walk.offer(base, base + len(contents.keys), contents)
+    for contents in batches:
+        walk.offer(contents.base, contents.end, contents)
     return spread(walk.acquired)
 
 
@@ -95,6 +115,7 @@ members = st.sampled_from("ab")
 steps = st.one_of(
     st.tuples(st.just("acquire"), members, st.integers(1, 8)),
     st.tuples(st.just("acknowledge"), members, st.integers(0, 9), st.integers(1, 3), st.sampled_from(list(Kind)[1:])),
+    st.tuples(st.just("accept"), members),
     st.tuples(st.just("close"), members),
     st.tuples(st.just("wait"), st.sampled_from((1, 5, 30))),
     st.tuples(st.sampled_from(("archive", "reload"))),
@@ -102,20 +123,24 @@ steps = st.one_of(
 configs = st.builds(
     ShareConfig,
     share_delivery_count_limit=st.just(2),
+    share_partition_max_waiting_records=st.sampled_from((100, 10_000)),  # with the first, a key's queue has one record
     share_ordering=st.sampled_from(("none", "key")),
     share_backoff_ms=st.sampled_from((0, 5_000)),
     errors_deadletterqueue_topic_name=st.sampled_from(("", "dlq")),
 )
 
 
+@patch("quorumlog.coordinators.deliveries.deliveries.QUEUE_MIN", 1)
+@patch("quorumlog.coordinators.deliveries.storing.SMALL_RANGES_MAX", 0)
 @settings(max_examples=300)
 @given(
     configs,
-    st.lists(st.lists(st.sampled_from((b"x", b"y", b"z", None)), min_size=1, max_size=4), max_size=4),
+    st.lists(st.lists(st.sampled_from((b"x", b"x", b"y", b"z", None)), min_size=1, max_size=5), max_size=4),
     st.lists(steps, min_size=10),
 )
 def test_deliveries_are_a_list_of_states(config, keys, steps):
-    batches = [(sum(map(len, keys[:at])), Contents(of_batch, frozenset(), [], INFINITY)) for at, of_batch in enumerate(keys)]
+    batches = [batch_of(sum(map(len, keys[:at])), of_batch) for at, of_batch in enumerate(keys)]
+    storing, stored = Storing(has_level=True), pb.Progress()
     deliveries, twin, now = Deliveries(config, 0), Twin([key for of_batch in keys for key in of_batch], config), 0.0
     for step in steps:
         match step:
@@ -123,6 +148,10 @@ def test_deliveries_are_a_list_of_states(config, keys, steps):
                 assert acquire(deliveries, batches, member, room, now) == twin.acquire(member, room, now)
             case "acknowledge", member, first, length, kind:
                 _acknowledge(deliveries, twin, member, range(first, first + length), kind, now)
+            case "accept", member:
+                deliveries.acknowledge(member, [(*one[:2], Kind.ACCEPT) for one in deliveries.locked.of(member)], now)
+                for record in twin.locked(lambda one, member=member: one.member == member):
+                    twin.end(record, Kind.ACCEPT, now)
             case "close", member:
                 deliveries.release_all(member, now)
                 for record in twin.locked(lambda one, member=member: one.member == member):
@@ -138,15 +167,33 @@ def test_deliveries_are_a_list_of_states(config, keys, steps):
                 for record in twin.records:
                     record.state = "finished" if record.state == "archiving" else record.state
             case ("reload",):
-                deliveries = deliveries_of(progress_of(deliveries, 0, now=now, wall_ms=0), config, now=now, wall_ms=0)
-                for base, contents in batches if deliveries.order else ():
-                    deliveries.learn_keys(base, contents)
+                deliveries, storing = _load(stored, config, batches, now), Storing(has_level=True)
                 for record in twin.locked(bool):
                     record.state, record.until = "available", now
         unfinished = [offset for offset, record in enumerate(twin.records) if record.state != "finished"]
-        held = sorted(offset for ranges in deliveries.sets for offset in spread(ranges))
-        assert held + list(range(deliveries.end_offset, len(twin.records))) == unfinished
-        assert deliveries.start_offset == min(unfinished, default=len(twin.records))
+        stored = _store(deliveries, storing, stored, now)
+        for one in (deliveries, _load(stored, config, batches, now)):
+            held = [offset for first, end, _ in one for offset in range(first, end)]
+            held += [offset for offset, record in enumerate(twin.records) if one.backlogs.has(record.key, offset)]
+            assert sorted(held) + list(range(one.end_offset, len(twin.records))) == unfinished
+            assert one.unfinished == stored.unfinished == len(held)
+            first = min(unfinished, default=len(twin.records))
+            assert one.start_offset == min([first, *(backlog.first for backlog in one.backlogs.by_key.values())])
+
+
+def _store(deliveries, storing, stored, now):
+    storing.fill(request := pb.PositionRequests.Request(), deliveries, Moment(now, round(now * 1000)))
+    storing.stored_version = request.version
+    return request.progress if request.HasField("progress") else folded(stored, [request.change] * request.HasField("change"))
+
+
+def _load(stored, config, batches, now):
+    deliveries = deliveries_of(stored, config, now=now, wall_ms=round(now * 1000))
+    for learn in (hold_keys, queue_by_keys) if deliveries.order else ():
+        for contents in batches:
+            learn(deliveries, contents)
+    deliveries.tick(now)
+    return deliveries
 
 
 def _acknowledge(deliveries, twin, member, offsets, kind, now):
@@ -162,11 +209,10 @@ def _acknowledge(deliveries, twin, member, offsets, kind, now):
 
 
 def test_an_expired_record_does_not_take_the_key_of_one_that_backs_off():
-    config, contents = ShareConfig(share_ordering="key"), Contents([b"k"] * 3, frozenset(), [])
+    config, contents = ShareConfig(share_ordering="key"), batch_of(0, [b"k"] * 3)
     deliveries = Deliveries(config, 2)
     deliveries.archiving.add(0, 1, Failure(0, Cause.EXPIRED))
-    deliveries.learn_keys(0, contents)
     deliveries.pause(1, 2, Pause(1, 60.0))
-    deliveries.learn_keys(0, contents)
+    hold_keys(deliveries, contents)
     deliveries.on_archived(0, 1)
-    assert acquire(deliveries, [(0, contents)], "a", 5, 0.0) == {}
+    assert acquire(deliveries, [contents], "a", 5, 0.0) == {}

@@ -15,7 +15,9 @@ from .stage import LARGE, Storage
 MANY = [b"%d" % number for number in range(RING_SIZE_MIN + 4)]
 
 
-@pytest.mark.parametrize(("value", "logs", "syncs"), [(b"a", 5, 1), (LARGE, 5, 5), (b"a" * 60_000, 18, 18)], ids=range(3))
+@pytest.mark.parametrize(
+    ("value", "logs", "syncs"), [(b"a", 5, 1), (LARGE, 5, 5), (b"a" * 60_000, 18, 18), (b"a" * 10_000, 2, 2)], ids=range(4)
+)
 def test_only_a_round_of_few_bytes_has_one_sync(value: bytes, logs: int, syncs: int) -> None:
     storage = Storage(logs=logs)
     create_journal(storage.disk, storage.store, ENTRY_BYTES_MAX // 2048)

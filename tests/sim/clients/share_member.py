@@ -13,7 +13,7 @@ from tests.sim.invariants.shares import ACCEPT, GAP, REJECT, RELEASE, RENEW, Ack
 from tests.sim.invariants.sight import Violation
 
 from .client import Client
-from .connection import SHARE_ACKNOWLEDGE, SHARE_FETCH, SHARE_GROUP_HEARTBEAT, is_retriable
+from .connection import API_VERSIONS, SHARE_ACKNOWLEDGE, SHARE_FETCH, SHARE_GROUP_HEARTBEAT, is_retriable
 from .coordinator import Coordinator, Unanswered
 from .fetched import DECOMPRESSED_BYTES_MAX
 from .share_plan import ShareGroupPlan
@@ -38,7 +38,7 @@ class ShareMember:
 
     def __init__(self, plan: ShareGroupPlan, client: Client, node_ids: list[int], book: ShareBook) -> None:
         self.name, self.plan, self.client, self.book = client.name, plan, client, book
-        self.forgets = True  # some records, whose locks then expire
+        self.forgets = not plan.is_summoned  # some records, whose locks then expire; librdkafka does not allow that
         self._node_ids = node_ids
         self._coordinator = Coordinator(client, plan.name)
         self._assigned: list[tuple[UUID, int]] = []
@@ -70,6 +70,7 @@ class ShareMember:
             sent = -1 if self._is_leaving else epoch
             body = {"group_id": self.plan.name, "member_id": self.name, "member_epoch": sent, "rack_id": None}
             body["subscribed_topic_names"] = list(self.plan.topics) if epoch == 0 else None
+            asked_at = self.client.now()
             try:
                 answer = await self._coordinator.ask(SHARE_GROUP_HEARTBEAT, body)
             except Unanswered:
@@ -78,7 +79,8 @@ class ShareMember:
                 continue
             if sent == -1:
                 return
-            epoch = self._on_heartbeat(answer.body, epoch)
+            if epoch := self._on_heartbeat(answer.body, epoch):
+                self.book.heartbeats[self.name].append((asked_at, self.client.now()))
             await self._pause(answer.body.heartbeat_interval_ms / 1000 if epoch else self.client.backoff_s())
 
     def _on_heartbeat(self, answer: Struct, epoch: int) -> int:
@@ -114,6 +116,9 @@ class ShareMember:
         """Raises ConnectionError when the session is lost."""
         verdicts: Verdicts = []
         rng = self.client.rng
+        if self.plan.is_summoned:
+            connection = await self.client.reach(session.node_id)
+            await connection.ask(API_VERSIONS, {"client_software_name": "librdkafka", "client_software_version": "2"})
         while not self._is_leaving and (wanted := self._led_by(session.node_id)):
             deliveries = await self._fetch(session, wanted, verdicts)
             if deliveries and rng.random() < 0.1:
@@ -157,8 +162,9 @@ class ShareMember:
             elif answer.error_code:
                 raise Violation("client: share fetch", f"{self.name}: {key} has error {answer.error_code}")
             deliveries += self._deliveries(session, key, answer, asked_at)
-        if self.plan.is_exact and len(deliveries) > self.plan.max_records:
-            raise Violation("client: share fetch", f"{self.name} got {len(deliveries)} records of {self.plan.max_records}")
+        limit = int(self.plan.settings["share.member.max.record.locks"])
+        if (self.plan.is_exact and len(deliveries) > self.plan.max_records) or 0 < limit < len(deliveries):
+            raise Violation("client: share fetch", f"{self.name} got {len(deliveries)} records, which is too many")
         self.book.deliveries += deliveries
         return deliveries
 

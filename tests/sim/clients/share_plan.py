@@ -22,6 +22,7 @@ class ShareGroupPlan:
     is_exact: bool
     failures: float
     work_s: float
+    is_summoned: bool = False  # the nodes take its members for librdkafka
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +84,12 @@ def _draw_group(rng: random.Random, name: str, topics: tuple[str, ...]) -> Share
         "errors.deadletterqueue.copy.record.enable": "true",
         "errors.deadletterqueue.expired.enable": "true",
     }
+    settings |= {
+        "share.member.max.record.locks": rng.choice(("-1", "-1", "1", "10")),
+        "share.acquire.mode": rng.choice(("batch_optimized", "record_limit")),
+        "share.assignor": rng.choice(("simple", "all")),
+        "share.backoff.crashes.enable": rng.choice(("false", "true")),
+    }
     return ShareGroupPlan(
         name,
         topics,
@@ -91,4 +98,5 @@ def _draw_group(rng: random.Random, name: str, topics: tuple[str, ...]) -> Share
         is_exact=rng.random() < 0.5,
         failures=rng.choice((0.05, 0.2) if is_ordered else (0.05, 0.2, 0.5)),
         work_s=rng.choice((0.0, 0.02, 0.1)),
+        is_summoned=rng.random() < 0.5,
     )

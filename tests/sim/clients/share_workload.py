@@ -16,6 +16,7 @@ from .plan import TopicPlan
 from .processes import Processes, Slots
 from .producer import ALL, Compression, Producer
 from .share_member import ShareMember
+from .share_operator import replay_rejected
 from .share_plan import LETTERS, ShareGroupPlan, SharesPlan
 from .workload import Hang, _all_of, _values
 
@@ -53,7 +54,9 @@ class ShareWorkload:
     async def run(self) -> None:
         begun_at = self._admin.client.now()
         places = dict.fromkeys((op.group, op.member) for op in self.plan.ops)
-        await _all_of([self._set_up(), self._send(begun_at), *(self._drive(begun_at, place) for place in places)])
+        until = begun_at + max((op.at for op in self.plan.sends), default=0.0)
+        replays = [replay_rejected(self._client(f"{book.group}/operator"), book, until) for book in self.books]
+        await _all_of([self._set_up(), self._send(begun_at), *replays, *(self._drive(begun_at, place) for place in places)])
 
     async def _until(self, at: float) -> None:
         await self._is_set_up.wait()

@@ -19,6 +19,7 @@ from .sight import Sight, Violation
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 CLOCK_MARGIN = 0.9  # the clocks of nodes drift
+SESSION_MIN_S = 2.0
 PREFIX = "__dlq.errors."
 
 Key = tuple[str, int]
@@ -57,8 +58,15 @@ class Acknowledged:
 
 
 @dataclass(slots=True)
+class Replay:
+    rejected: Delivery
+    sent_at: float
+    is_confirmed: bool = False
+
+
+@dataclass(slots=True)
 class Fate:
-    """Of one record."""
+    """Of one record, or of its replay."""
 
     name: str
     deliveries: list[Delivery] = field(default_factory=list)
@@ -70,16 +78,22 @@ class Fate:
 
 
 class ShareBook:
-    """Owned by the workload; its members add to the two lists."""
+    """Owned by the workload; its clients add what they have seen."""
 
     def __init__(self, group: str, topics: tuple[str, ...], settings: Mapping[str, str]) -> None:
         self.group, self.topics = group, topics
         self.deliveries: list[Delivery] = []
         self.acknowledgments: list[Acknowledged] = []
+        self.heartbeats: defaultdict[str, list[tuple[float, float]]] = defaultdict(list)  # sent and confirmed, by member
+        self.replays: dict[tuple[Key, int], Replay] = {}
         self._settings = settings
         self._limit = int(settings["share.delivery.count.limit"])
         self._serving: dict[tuple[int, Key], object] = {}  # by node
         self._changes: defaultdict[Key, list[float]] = defaultdict(list)  # when a leader has loaded the position
+
+    def is_replayed(self, delivery: Delivery) -> bool:
+        replay = self.replays.get((delivery.key, delivery.offset))
+        return replay is not None and delivery is not replay.rejected and delivery.received_at >= replay.sent_at
 
     def look(self, sight: Sight) -> None:
         for node_id in sight.moved:
@@ -94,8 +108,12 @@ class ShareBook:
 
     def judge(self, logs: Mapping[Key, "Log"], letters: list[Record]) -> None:
         """Every record has been finished. Raises Violation."""
-        fates = self._fates(letters)
-        for (key, offset), fate in fates.items():
+        fates, of_replays = self._fates(letters), self._fates(letters, of_replays=True)
+        for (key, offset), replay in self.replays.items():
+            if replay.is_confirmed and offset in logs[key].records.keys() - logs[key].compacted:
+                fate = of_replays.get((key, offset), Fate(f"the replay of {self._name(key, offset)}"))
+                _check_finished([(logs[key].records[offset], fate)])
+        for (key, offset), fate in [*fates.items(), *of_replays.items()]:
             self._check_contents(fate, logs[key], offset)
             self._check_final(fate)
             self._check_holders(fate, key)
@@ -117,18 +135,20 @@ class ShareBook:
     def _name(self, key: Key, offset: int) -> str:
         return f"group {self.group}, offset {offset} of {key[0]}-{key[1]}"
 
-    def _fates(self, letters: list[Record]) -> dict[tuple[Key, int], Fate]:
+    def _fates(self, letters: list[Record], *, of_replays: bool = False) -> dict[tuple[Key, int], Fate]:
         fates: dict[tuple[Key, int], Fate] = {}
 
         def fate(key: Key, offset: int) -> Fate:
             return fates.setdefault((key, offset), Fate(self._name(key, offset)))
 
         for delivery in self.deliveries:
-            fate(delivery.key, delivery.offset).deliveries.append(delivery)
+            if self.is_replayed(delivery) == of_replays:
+                fate(delivery.key, delivery.offset).deliveries.append(delivery)
         for one in self.acknowledgments:
-            fate(one.delivery.key, one.delivery.offset).acknowledgments.append(one)
+            if self.is_replayed(one.delivery) == of_replays:
+                fate(one.delivery.key, one.delivery.offset).acknowledgments.append(one)
         for letter in letters:
-            if (context := _context(letter))["group"] == self.group:
+            if (context := _context(letter))["group"] == self.group and ("replays" in context) == of_replays:
                 fate((context["topic"], int(context["partition"])), int(context["offset"])).letters.append(letter)
         return fates
 
@@ -154,7 +174,7 @@ class ShareBook:
             is_undisturbed = not any(first.asked_at <= at <= second.received_at for at in self._changes[key])
             if second.count > self._limit or (first.count == second.count and (first.count < self._limit or is_undisturbed)):
                 raise Violation("deliveries-are-counted", f"{fate.name}: {first}, and {second}")
-            if not is_undisturbed or first.session.open_at < second.received_at:
+            if not is_undisturbed or first.session.open_at < second.received_at or self._may_be_expelled(first, second):
                 continue
             released = [
                 one for one in fate.sent(RELEASE) if one.sent_at <= second.received_at and one.delivery.member == first.member
@@ -169,6 +189,14 @@ class ShareBook:
                 is_in_time = one.delivery is first and one.confirmed_at is not None and one.confirmed_at < first.asked_at + lock_s
                 if is_in_time and second.received_at < one.sent_at + pause_s * CLOCK_MARGIN:
                     raise Violation("released-backs-off", f"{fate.name} was released at {one.sent_at:.4f} s; then {second}")
+
+    def _may_be_expelled(self, first: Delivery, second: Delivery) -> bool:
+        """In a queue, the locks of a member end with its heartbeats."""
+        beats = [(0.0, 0.0), *self.heartbeats[first.member], (second.received_at, second.received_at)]
+        return self._settings["share.member.max.record.locks"] != "-1" and any(
+            first.asked_at <= confirmed and sent + SESSION_MIN_S * CLOCK_MARGIN <= min(confirmed, second.received_at)
+            for (sent, _), (_, confirmed) in pairwise(beats)
+        )
 
     def _check_letters(self, fate: Fate, record: Record | None, *, is_compacted: bool) -> None:
         for letter in fate.letters:

@@ -4,6 +4,7 @@ from .mutant import Mutant, edit
 
 SHARE = "quorumlog.node.features.shares.share_partition:SharePartition"
 DELIVERIES = "quorumlog.coordinators.deliveries.deliveries:Deliveries"
+CORE = "quorumlog.coordinators.deliveries"
 POSITIONS = "quorumlog.coordinators.groups.share.positions:Positions"
 
 SHARES: tuple[Mutant, ...] = (
@@ -11,7 +12,7 @@ SHARES: tuple[Mutant, ...] = (
         name="answers-members-before-storing",
         breaks="A response to a member waits until the state that it saw is stored.",
         needs="A leader that fails, or is cut off, just after a response.",
-        edits=(edit(f"{SHARE}.stored", "544a7d7c0265", ("if version <= self._stored_version:", "if version >= 0:")),),
+        edits=(edit(f"{SHARE}.stored", "1d76055c1099", ("if version <= self._storing.stored_version:", "if version >= 0:")),),
         seeds=20,
         judge="shares",
     ),
@@ -19,7 +20,9 @@ SHARES: tuple[Mutant, ...] = (
         name="stores-without-the-lease",
         breaks="Only the leader that has loaded a position last may store it.",
         needs="A reset, or a deposed leader that reaches the coordinator after its successor has.",
-        edits=(edit(f"{POSITIONS}._store", "8ac878203019", ("held is None or held.lease != request.lease", "held is None")),),
+        edits=(
+            edit(f"{POSITIONS}._store", "b9c7cc6ef15a", ("held is None or held.stored.lease != request.lease", "held is None")),
+        ),
         judge="unit",
     ),
     Mutant(
@@ -28,9 +31,9 @@ SHARES: tuple[Mutant, ...] = (
         needs="A failover while a member holds records.",
         edits=(
             edit(
-                "quorumlog.coordinators.deliveries.progress:progress_of",
-                "690f95e75c61",
-                ("_put(progress.deliverable, deliveries.locked, start,", "_put(pb.Ranges(), deliveries.locked, start,"),
+                "quorumlog.coordinators.deliveries.progress:_put_states",
+                "b1e0bb2a234a",
+                ("deliverable.append((first, end, state.deliveries, 0))", "pass"),
             ),
         ),
         seeds=20,
@@ -40,7 +43,7 @@ SHARES: tuple[Mutant, ...] = (
         name="releases-the-locks-of-others",
         breaks="The end of a session releases the records of its own member.",
         needs="Two members with records of one partition, of which one leaves.",
-        edits=(edit(f"{DELIVERIES}.release_all", "031716203f15", ("one[2].member_id == member_id", "member_id")),),
+        edits=(edit(f"{DELIVERIES}.release_all", "2fe02d38fc5a", ("self.locked.of(member_id)", "self.locked")),),
         seeds=20,
         judge="shares",
     ),
@@ -50,9 +53,9 @@ SHARES: tuple[Mutant, ...] = (
         needs="A failover between a rejection and the commit of its letter.",
         edits=(
             edit(
-                "quorumlog.coordinators.deliveries.progress:deliveries_of",
-                "6a94d1f6f401",
-                ("_ranges(progress.archiving, start)", "_ranges(pb.Ranges(), start)"),
+                "quorumlog.coordinators.deliveries.progress:states_in",
+                "36444d401b67",
+                ("ranges_in(progress.archiving, start)", "()"),
             ),
         ),
         seeds=20,
@@ -62,7 +65,7 @@ SHARES: tuple[Mutant, ...] = (
         name="loads-without-the-keys",
         breaks="After a failover, a record that backs off still holds its key.",
         needs="A failover during a backoff, in a group with order by key.",
-        edits=(edit(f"{SHARE}._continued", "13b0b7d17104", ("if deliveries.order is not None:", "if not deliveries:")),),
+        edits=(edit(f"{SHARE}._continued", "3a9886c1da91", ("if deliveries.order is not None:", "if not deliveries:")),),
         seeds=20,
         judge="shares",
     ),
@@ -94,7 +97,7 @@ SHARES: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.shares.share_partition:SharePartition._continued",
-                "13b0b7d17104",
+                "3a9886c1da91",
                 ("partition.log_end_offset if end_offset < 0 else end_offset", "partition.log_end_offset"),
             ),
         ),
@@ -129,7 +132,7 @@ SHARES: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.shares.share_partition:SharePartition.on_answer",
-                "a960ea13513e",
+                "3073ec590707",
                 ("self._waits[0][0] <= request.version", "True"),
             ),
         ),
@@ -162,6 +165,58 @@ SHARES: tuple[Mutant, ...] = (
                 ("appended.last_offset + 1", "appended.last_offset"),
             ),
         ),
+        judge="unit",
+    ),
+    Mutant(
+        name="stores-changes-without-their-steps",
+        breaks="A change says which records have been finished.",
+        needs="A failover while the position is large enough for changes.",
+        edits=(
+            edit(
+                f"{CORE}.progress:folded",
+                "b6f748fb4358",
+                ("_apply(states, step, moment)", "step.state and _apply(states, step, moment)"),
+            ),
+        ),
+        seeds=60,
+        judge="shares",
+    ),
+    Mutant(
+        name="loads-without-the-backlogs",
+        breaks="The records in the backlog of a key are unfinished.",
+        needs="A failover while a key has a backlog.",
+        edits=(edit(f"{CORE}.loading:deliveries_of", "395d71680b56", ("in progress.backlogs:", "in ():")),),
+        seeds=60,
+        judge="shares",
+    ),
+    Mutant(
+        name="overtakes-a-backlog",
+        breaks="A new record joins the backlog of its key, also if the queue has room again.",
+        needs="A key with a backlog that gets more records.",
+        edits=(edit(f"{CORE}.keys:KeyOrder.divide", "f5042faeed67", ("if key not in backlogs:", "if True:")),),
+        seeds=60,
+        judge="shares",
+    ),
+    Mutant(
+        name="replays-twice",
+        breaks="A repeated replay has no effect.",
+        needs="An operator who repeats a request after the record has run.",
+        edits=(edit(f"{CORE}.interventions:replay", "321be46005d8", ("(offset) < number", "(offset) <= number")),),
+        seeds=60,
+        judge="shares",
+    ),
+    Mutant(
+        name="loads-without-the-locks",
+        breaks="A running job of a queue keeps its lock when the leader changes.",
+        needs="A move of the leader during a job.",
+        edits=(edit(f"{CORE}.loading:deliveries_of", "395d71680b56", ("config.keeps_locks and", "False and")),),
+        judge="unit",
+    ),
+    Mutant(
+        name="keeps-backlogs-below-their-level",
+        breaks="After a downgrade, an older version finds each unfinished record.",
+        needs="A downgrade while a key has a backlog.",
+        edits=(edit(f"{POSITIONS}.fit_level", "7b3101a46a4e", ("without_backlogs(progress)", "progress")),),
         judge="unit",
     ),
 )

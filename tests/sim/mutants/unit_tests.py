@@ -110,6 +110,12 @@ UNIT_TESTS = {
         "partitions/producers/test_transactions.py::test_an_abort_before_the_snapshot_survives_a_scan_that_begins_earlier"
     ),
     "keeps-cut-chunks": "partitions/dedup/test_dedup.py::test_an_id_goes_with_its_record_and_none_below_the_cut_does",
+    "loads-without-the-locks": (
+        "node/features/shares/test_leaders.py::test_the_former_leader_forwards_the_acknowledgment_of_a_running_job"
+    ),
+    "keeps-backlogs-below-their-level": (
+        "node/features/shares/test_queues.py::test_a_downgrade_leaves_only_what_older_versions_read_and_loses_nothing"
+    ),
     "stores-without-the-lease": "node/features/shares/test_scripts.py::test_script[reset]",
     "downloads-one-partition-at-a-time": "node/handlers/test_tiering.py::test_one_fetch_downloads_all_its_partitions_together",
     "searches-later-objects-for-aborts": (

@@ -31,7 +31,7 @@ def measure(contestant: Contestant, bench: Bench) -> list[Figure]:
 
         def work(members: int, seconds: float, **settings: str) -> tuple[float, float]:
             """Records a second, and the brokers' processor seconds for a million."""
-            group = _new_group(cluster.bootstrap_servers, {"share.auto.offset.reset": "earliest", **settings})
+            group = new_group(cluster.bootstrap_servers, {"share.auto.offset.reset": "earliest", **settings})
             done, took_s, cpu_s = _run(workers, cluster, f"{group} {topic} {members} {records} {seconds}")
             return done / took_s, cpu_s / done * 1e6
 
@@ -60,7 +60,7 @@ def _fill(bootstrap: str, topic: str, records: int) -> None:
             raise TimeoutError(f"{topic} has not taken its records within {TIMEOUT_S:.0f} s")
 
 
-def _new_group(bootstrap: str, settings: dict[str, str]) -> str:
+def new_group(bootstrap: str, settings: dict[str, str]) -> str:
     name, admin = f"workers-{next(_groups)}", AdminClient({"bootstrap.servers": bootstrap})
     entries = [ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET) for key, value in settings.items()]
     for future in admin.incremental_alter_configs([ConfigResource("group", name, incremental_configs=entries)]).values():

@@ -2,6 +2,7 @@
 
 The first paragraph has the settings of the group. `produce` takes a number of records, or their keys. A range is FIRST-LAST, and
 `#` is followed by its delivery count. `offsets` returns start offset and lag. `letters` returns offset and delivery count.
+`replay` takes the number of the replay, and a range.
 """
 
 import asyncio
@@ -11,6 +12,7 @@ import pytest
 
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
+from quorumlog.wire.interventions import OPERATOR, replayer
 from tests.fakes.virtual_time import run
 
 from .stage import LETTERS, queue_with
@@ -42,11 +44,21 @@ async def perform(queue, members, words):
             await asyncio.sleep(0.1)
             headers = [dict(record.headers) for record in queue.records("dlq.jobs")]
             return " ".join(f"{int(one['__dlq.errors.offset'])}#{int(one['__dlq.errors.delivery.count'])}" for one in headers)
+        case ["operator", *rest]:
+            return await intervene(queue, OPERATOR, rest)
+        case ["replay", number, offsets]:
+            return await intervene(queue, replayer(int(number)), ["release", offsets])
         case [name, *rest]:
             if name not in members:
                 members[name] = await queue.member(name)
             return await perform_as(members[name], rest)
     return ""
+
+
+async def intervene(queue, name, words):
+    operator = await queue.member(name, joins=False)
+    operator.epoch = -1
+    return await perform_as(operator, words)
 
 
 async def perform_as(member, words):

@@ -1,0 +1,94 @@
+"""A queue on several nodes: members are summoned to their records, and running jobs outlast a move or a stop."""
+
+import asyncio
+from itertools import cycle
+
+from quorumlog.node.features.shares.summons import PASSES_MAX
+from quorumlog.wire.codes import ApiKey
+from tests.node.cluster import GROUP, on_nodes
+
+from .stage import ACCEPT, Queue
+
+SETTINGS = {"share.auto.offset.reset": "earliest", "share.assignor": "all", "share.member.max.record.locks": "1"}
+
+
+async def queues_of(cluster, *replicas):
+    """The queue as each node serves it."""
+    topic_id = await cluster.create("jobs", *replicas)
+    await cluster.configure(GROUP, "workers", SETTINGS)
+    queues = [Queue(machine) for machine in cluster.values()]
+    await queues[0].ask(ApiKey.FIND_COORDINATOR, 4, {"key_type": 0, "coordinator_keys": ["workers"]})
+    await asyncio.sleep(1)
+    for queue in queues:
+        queue.topic_id = topic_id
+        await queue.reset(0)  # the coordinator creates the group
+    return queues
+
+
+async def in_turn(queues):
+    """One worker's sessions with the leaders of the partitions."""
+    members = [await queue.member(joins=False) for queue in queues]
+    for index, member in enumerate(members):
+        member.partitions, member.client.software = [index], ("librdkafka", "2")
+        await member.fetch()
+    return members
+
+
+async def work(members, results):
+    for member in cycle(members):
+        results.append(ranges := await member.fetch(max_wait_ms=500))
+        for first, last, _ in ranges:
+            await member.acknowledge((first, last, ACCEPT))
+
+
+@on_nodes(3)
+async def test_a_worker_that_requests_in_turn_waits_only_while_no_node_has_a_job(cluster):
+    queues, results = await queues_of(cluster, [1], [2], [3]), []
+    worker = asyncio.create_task(work(await in_turn(queues), results))
+    for partition, count in [(0, 1), (0, 1), (2, 1), (1, 1), (1, 50)]:
+        results.clear()
+        await asyncio.sleep(2.1)
+        assert len(results) <= 5
+        await queues[0].produce(count, partition)
+        await asyncio.sleep(0.03 * count)
+        assert sum(map(len, results)) == count
+    worker.cancel()
+
+
+@on_nodes(2)
+async def test_a_worker_that_never_arrives_is_not_sent_around_for_ever(cluster):
+    queues, results = await queues_of(cluster, [1], [2]), []
+    worker = asyncio.create_task(work((await in_turn(queues))[:1], results))
+    await queues[0].produce(1, 1)
+    await asyncio.sleep(10)
+    assert PASSES_MAX <= len(results) <= PASSES_MAX + 21
+    worker.cancel()
+
+
+@on_nodes(2)
+async def test_the_former_leader_forwards_the_acknowledgment_of_a_running_job(cluster):
+    old, new = await queues_of(cluster, [1, 2])
+    await old.produce(1)
+    busy, idle = await old.member("busy", joins=False), await new.member("idle", joins=False)
+    assert await busy.fetch() == [(0, 0, 1)]
+    await cluster.elect("jobs", [2, 1])
+    assert await idle.fetch() == []
+    assert await busy.acknowledge((0, 0, ACCEPT)) == 0
+    await asyncio.sleep(31)
+    assert await idle.fetch() == []
+
+
+@on_nodes(2)
+async def test_a_stopping_node_waits_for_a_short_job_and_hands_over_a_long_one(cluster):
+    staying, stopping = await queues_of(cluster, [2, 1])
+    await staying.produce(3)
+    short, long = [await stopping.member(name, joins=False) for name in ("short", "long")]
+    assert [await short.fetch(), await long.fetch()] == [[(0, 0, 1)], [(1, 1, 1)]]
+    stop = asyncio.create_task(cluster[2].stop())
+    await asyncio.sleep(3)
+    assert await short.acknowledge((0, 0, ACCEPT)) == 0
+    assert await short.fetch() == []
+    await stop
+    other = await staying.member("other", joins=False)
+    assert await other.fetch(max_wait_ms=1_000) == [(2, 2, 1)]
+    assert await other.fetch([(2, 2, ACCEPT)]) == []
