@@ -15,7 +15,8 @@ from .states import Cause, Failure, Lock
 
 # A batch is read in slices. This bounds by how much it can exceed the limits of the group, and of a member.
 SLICE_RECORDS, ORDERED_SLICE_RECORDS = 10_000, 64
-CONGESTED_FROM, FREE_PER_BLOCKED = 16, 3  # of the records that a walk has read: how many wait for their key
+DEFERRED_MAX = 4_096  # a response that has records is not delayed by a longer search behind a backlog
+CONGESTED_FROM, FREE_PER_BLOCKED = 150, 3  # of the records that a walk has read: how many wait for their key
 
 
 @dataclass(slots=True)
@@ -38,6 +39,7 @@ class Walk:
         self._now, self._wall_ms = now, wall_ms
         self._until = now + deliveries.config.share_record_lock_duration_ms / 1000
         self._free = self._blocked = 0  # of the records that this walk has read first
+        self._deferred = 0  # the last of them, which have all joined backlogs
         self.offset = self._next_offset(0)
 
     def skip(self, end: Offset, *, is_deleted: bool = False) -> None:
@@ -50,8 +52,7 @@ class Walk:
         """Acquire records of the batch that contains `offset`, and return them."""
         deliveries, taken = self._deliveries, list[Span]()
         while (offset := self.offset) is not None and first <= offset < end:
-            is_new, before = offset == deliveries.end_offset, len(taken)
-            if is_new:
+            if offset == deliveries.end_offset:
                 self._read(end, contents)
             elif deliveries.backlogs.due:
                 deliveries.refill(offset, end, contents, self._wall_ms)
@@ -59,8 +60,7 @@ class Walk:
             if contents is not None and (contents.holes or contents.first_expiry_ms <= self._wall_ms):
                 self._sift(offset, slice_end, contents)
             is_whole = self._acquire(offset, slice_end, end - first, taken)
-            # What lies behind a backlog is left to a member that has nothing yet.
-            is_in_backlog = is_new and deliveries.backlogs.by_key and self.demand.has_records and len(taken) == before
+            is_in_backlog = self._deferred >= DEFERRED_MAX and self.demand.has_records
             self.offset = self._next_offset(slice_end) if is_whole and not is_in_backlog else None
         return taken
 
@@ -73,10 +73,11 @@ class Walk:
         if order is None:
             deliveries.read_to(min(end, deliveries.end_offset + SLICE_RECORDS), contents, self._wall_ms)
             return
-        free, blocked = deliveries.available.size, order.size
+        first, free, blocked = deliveries.end_offset, deliveries.available.size, order.size
         deliveries.read_to(min(end, deliveries.end_offset + ORDERED_SLICE_RECORDS), contents, self._wall_ms)
-        self._free += deliveries.available.size - free
-        self._blocked += order.size - blocked
+        free, blocked = deliveries.available.size - free, order.size - blocked
+        self._free, self._blocked = self._free + free, self._blocked + blocked
+        self._deferred = 0 if free or blocked else self._deferred + deliveries.end_offset - first
         if self._blocked >= max(CONGESTED_FROM, self._free // FREE_PER_BLOCKED):
             deliveries.on_congested(self._now)
 

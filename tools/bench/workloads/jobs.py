@@ -33,7 +33,7 @@ class Pool:
 
     def __init__(self, bootstrap: str, settings: dict[str, str]) -> None:
         self.topic, self.stopping = new_topic(bootstrap, config=KEPT), Event()
-        self.producer = Producer({"bootstrap.servers": bootstrap})
+        self.producer = Producer({"bootstrap.servers": bootstrap, "log_level": 2})
         self.started: dict[bytes, float] = {}
         self.received: dict[int, int] = {}  # bytes, by worker
         self._settings = {"bootstrap.servers": bootstrap, "group.id": new_group(bootstrap, settings), "log_level": 3}
