@@ -16,7 +16,7 @@ from .states import Cause, Failure, Lock
 # A batch is read in slices. This bounds by how much it can exceed the limits of the group, and of a member.
 SLICE_RECORDS, ORDERED_SLICE_RECORDS = 10_000, 64
 DEFERRED_MAX = 4_096  # a response that has records is not delayed by a longer search behind a backlog
-CONGESTED_FROM, FREE_PER_BLOCKED = 150, 3  # of the records that a walk has read: how many wait for their key
+CONGESTED_FROM, FREE_PER_BLOCKED = 48, 3  # of the records that a walk has read: how many wait for their key
 
 
 @dataclass(slots=True)
