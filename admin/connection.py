@@ -6,7 +6,7 @@ import os
 import re
 import socket
 import time
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from contextlib import suppress
 from enum import Enum
 
@@ -20,8 +20,9 @@ from .settings.servers import OAUTHBEARER, Security, token_source
 ADDRESS = re.compile(r"(\[[0-9a-fA-F:.]+\]|[^\s:,\[\]]+):(\d{1,5})")
 OPENING_BYTES_MAX = 1 << 20  # of a response, until the server is known to speak Kafka's protocol
 RESPONSE_BYTES_MAX = 256 << 20
-SESSION_SHARE = 0.8  # of a SASL session, after which the connection is not used again
+SESSION_SHARE = 0.8  # of a SASL session, after which the connection is not used again, unless its login is renewed
 IDLE_MAX_S = 60.0  # the same; servers and firewalls close idle connections
+TOKEN_RETRY_S = 5.0
 
 
 class Finding(Enum):
@@ -69,6 +70,7 @@ class Connection:
         self.responses = 0
         self._security = security
         self._process = os.getpid()
+        self._ends_at = math.inf
         self._socket: socket.socket | None = None
         with self._explained():
             self._socket = _connect(*host_and_port, timeout_s)
@@ -77,13 +79,28 @@ class Connection:
                 self._socket = security.tls_context().wrap_socket(self._socket, server_hostname=host_and_port[0])
             self._open(timeout_s)
         self._used_at = time.monotonic()
-        self._ends_at = self._used_at + (SESSION_SHARE * self.conversation.session_lifetime_ms / 1000 or math.inf)
 
     @property
     def is_usable(self) -> bool:
         """False after a fork, too: two processes would take each other's responses."""
         is_fresh = time.monotonic() < min(self._ends_at, self._used_at + IDLE_MAX_S)
         return self._socket is not None and is_fresh and self._process == os.getpid()
+
+    @property
+    def is_login_due(self) -> bool:
+        return time.monotonic() >= self._ends_at
+
+    def renew_login(self, timeout_s: float) -> None:
+        """Log in again (KIP-368), for an owner whose state at the node ends with the connection. Raises NodeUnavailable."""
+        try:
+            login = _login(self._security)
+        except TokenError:  # the identity provider may return before the session ends
+            self._ends_at = time.monotonic() + TOKEN_RETRY_S
+            return
+        assert login is not None, "only a session of SASL ends"
+        steps = self.conversation.logging_in(login)
+        with self._explained():
+            self._finish_login(steps, self._exchange(next(steps), timeout_s, OPENING_BYTES_MAX), timeout_s)
 
     def send(self, request: Request, timeout_s: float) -> Struct:
         """The response, with whatever error codes it has. Raises NodeUnavailable, Unsupported and InvalidInput."""
@@ -117,9 +134,13 @@ class Connection:
             # With TLS 1.3 the client learns only now that its certificate is refused.
             detail = f"it closed the connection after the TLS handshake, {_reason(error)}: it may need a client certificate"
             raise NodeUnavailable(self.address, Finding.REFUSING, detail, is_guess=isinstance(error, ConnectionError)) from error
+        self._finish_login(opening, response, timeout_s)
+
+    def _finish_login(self, steps: Generator[Request, Struct, None], response: Struct, timeout_s: float) -> None:
         with contextlib.suppress(StopIteration):
             while True:
-                response = self._exchange(opening.send(response), timeout_s, OPENING_BYTES_MAX)
+                response = self._exchange(steps.send(response), timeout_s, OPENING_BYTES_MAX)
+        self._ends_at = time.monotonic() + (SESSION_SHARE * self.conversation.session_lifetime_ms / 1000 or math.inf)
 
     def _exchange(self, request: Request, timeout_s: float, bytes_max: int) -> Struct:
         assert self._socket is not None, "the connection is closed"

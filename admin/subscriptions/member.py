@@ -122,15 +122,12 @@ class Session:
         self._partitions: frozenset[int] = frozenset()
         self._epoch = 0
 
-    @property
-    def is_usable(self) -> bool:
-        """False when its login is about to expire."""
-        return self._connection.is_usable
-
     def exchange(
         self, partitions: Collection[int], acknowledgments: Mapping[Place, Acknowledgment], *, records_max: int, wait_s: float
     ) -> Answer:
         """Acknowledge, and lock more records, unless locks are renewed. After an AdminError, the session must be closed."""
+        if self._connection.is_login_due:
+            self._connection.renew_login(REQUEST_TIMEOUT_S)
         renews = Acknowledgment.RENEW in acknowledgments.values()
         batches = {number: list(_batches(number, acknowledgments)) for number in {place.partition for place in acknowledgments}}
         named = batches.keys() | (set(partitions) - self._partitions)

@@ -86,9 +86,10 @@ class Conversation:
             raise DecodeError(f"ApiVersions failed with error {response.error_code}")
         self.offered = {one.api_key: range(one.min_version, one.max_version + 1) for one in response.api_keys}
         if login is not None:
-            yield from self._logging_in(login)
+            yield from self.logging_in(login)
 
-    def _logging_in(self, login: Login) -> Generator[Request, Struct, None]:
+    def logging_in(self, login: Login) -> Generator[Request, Struct, None]:
+        """A part of `opening`. A connection can repeat it to begin a new session (KIP-368)."""
         response = yield Request(ApiKey.SASL_HANDSHAKE, {"mechanism": login.mechanism}, range(1, 2))
         if response.error_code == ErrorCode.unsupported_sasl_mechanism:
             others = f"; it supports {', '.join(response.mechanisms)}" if response.mechanisms else ""

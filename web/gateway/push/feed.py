@@ -70,7 +70,7 @@ class Feed:
             await self._wait(RETRY_S)
 
     async def _serve(self, session: Session) -> None:
-        while self._settled or (not self._is_closed and session.is_usable and (self.partitions or self._held)):
+        while self._settled or (not self._is_closed and (self.partitions or self._held)):
             self._changed.clear()
             answer = await self._exchange(session)
             if answer is not None and answer.errors and not answer.locked:

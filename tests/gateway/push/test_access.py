@@ -1,0 +1,96 @@
+"""Subscriptions on a cluster with logins and ACLs, while these end."""
+
+import itertools
+import threading
+from contextlib import ExitStack, closing
+from unittest.mock import Mock
+
+import pytest
+from confluent_kafka import Producer
+
+from quorumlog.admin import Admin, connection
+from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
+from quorumlog.admin.settings.oauth import TokenError
+from quorumlog.admin.subscriptions import control, stored
+from quorumlog.admin.subscriptions.status import status_of
+from quorumlog.web.gateway.push import AllowList, Pusher
+from quorumlog.wire.client.conversation import Request
+from quorumlog.wire.codes import ApiKey
+from tests.cluster.listeners import cluster_with
+from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, until
+
+pytestmark = [pytest.mark.slow, pytest.mark.process]
+
+SESSION_S = 2
+NUMBERS = itertools.count()
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    settings = {"super_users": "User:ANONYMOUS", "connections_max_reauth_ms": SESSION_S * 1000}
+    with cluster_with({"SECURED": "SASL_PLAINTEXT"}, nodes=1, **settings) as running:
+        yield running
+
+
+def rule(user, operation, kind, name):
+    return Acl(kind, PatternType.LITERAL, name, f"User:{user}", "*", operation, Permission.ALLOW)
+
+
+class Trial:
+    """A user, its topic and its subscription have one name. The gateway has a user of its own."""
+
+    def __init__(self, cluster, stack):
+        self.cluster, self.stack, self.name = cluster, stack, f"ann{next(NUMBERS)}"
+        name, pusher = self.name, f"{self.name}-gateway"
+        self.root, self.hook = stack.enter_context(Admin(cluster.bootstrap_servers)), stack.enter_context(Hook())
+        self.reading = rule(name, Operation.READ, ResourceType.TOPIC, name)
+        self.listing = rule(pusher, Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER, "kafka-cluster")
+        others = [
+            *(rule(one, Operation.ALL, ResourceType.GROUP, name) for one in (name, pusher)),
+            rule(name, Operation.ALL, ResourceType.TOPIC, f"dlq.{name}"),
+            rule(pusher, Operation.READ, ResourceType.TOPIC, name),
+        ]
+        self.root.acls.create([self.reading, self.listing, *others])
+        self.root.topics.create(name, partitions=1)
+        self.user, self.pusher = self.login(name), self.login(pusher)
+        control.create(self.user, control.SubscriptionSpec(name, name, control.Endpoint(self.hook.url), backoff_ms=10))
+
+    def login(self, name):
+        self.root.users.create(name, "secret")
+        login = {"security.protocol": "SASL_PLAINTEXT", "sasl.username": name, "sasl.password": "secret"}
+        return self.stack.enter_context(Admin({"bootstrap.servers": self.cluster.bootstrap("SECURED"), **login}))
+
+    def start_gateway(self):
+        self.stack.enter_context(Pusher(self.pusher.servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1))
+        until(lambda: self.status().gateways)
+
+    def write(self, value):
+        producer = Producer({"bootstrap.servers": self.cluster.bootstrap_servers})
+        producer.produce(self.name, value)
+        assert producer.flush(30) == 0
+
+    def status(self):
+        return status_of(self.root, stored.read_subscription(self.root, self.name))
+
+
+@pytest.fixture
+def trial(cluster):
+    with ExitStack() as stack:
+        yield Trial(cluster, stack)
+
+
+def test_a_request_that_outlasts_the_login_is_not_repeated(trial):
+    trial.hook.respond = lambda _: threading.Event().wait(1.5 * SESSION_S) or 204
+    trial.start_gateway()
+    trial.write("one")
+    until(lambda: trial.status().backlog == 0)
+    assert trial.hook.bodies() == ["one"]
+
+
+def test_a_connection_stays_open_if_the_identity_provider_has_no_new_token(trial, monkeypatch):
+    with closing(connection.Connection(trial.cluster.bootstrap("SECURED"), trial.user.servers.security, "test", 30)) as line:
+        monkeypatch.setattr(connection, "_login", Mock(side_effect=TokenError("status 503")))
+        line.renew_login(30)
+        monkeypatch.undo()
+        line.renew_login(30)
+        assert line.send(Request(ApiKey.METADATA, {"topics": []}), 30).brokers
