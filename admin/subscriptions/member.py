@@ -53,6 +53,10 @@ class Locked:
     record: Record
 
     @property
+    def is_retry(self) -> bool:
+        return self.attempt > 1
+
+    @property
     def size(self) -> int:
         record = self.record
         return len(record.key or b"") + len(record.value or b"") + sum(len(key) + len(one or b"") for key, one in record.headers)

@@ -82,7 +82,7 @@ def test_a_receiver_that_stays_overloaded_gets_one_request_after_growing_pauses(
     for _ in range(20):
         flow.on_overload(began_at=now, now=now)
         pause_s, now = flow.paused_until - now, flow.paused_until
-    assert (pause_s, flow.room(0, now - 1), flow.stock(now - 1), flow.room(0, now)) == (pytest.approx(PAUSE_MAX_S), 0, 0, 1)
+    assert (pause_s, flow.room(0, now - 1), flow.stock(now - 1), flow.room(0, now)) == (pytest.approx(PAUSE_MAX_S), 0, 1, 1)
     flow.on_success()
     flow.on_overload(began_at=now, now=now, retry_after_s=7)
     assert flow.paused_until == now + 7

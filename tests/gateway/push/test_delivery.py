@@ -118,6 +118,13 @@ def test_a_request_that_hangs_stops_no_other_record(trial):
     assert len(hook.requests) == 101
 
 
+@pytest.mark.slow
+def test_more_hanging_records_than_the_first_limit_stop_no_other(trial):
+    hook = trial.subscribe("--request-timeout", "10m", respond=lambda one: hook.hang(one) if one.body == b"slow" else 200)
+    trial.write(*["slow"] * 6, "good", partition=0)
+    assert trial.wait_for(backlog=6, in_flight=6)["last_failure"] is None
+
+
 def test_the_filter_leaves_records_out_and_finishes_them(trial):
     hook = trial.subscribe("--filter", "type=order.*", "--filter", "type=a b&c")
     for kind in ("order.paid", "user.new", "a b&c"):

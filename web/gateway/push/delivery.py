@@ -9,7 +9,6 @@ the gateway stays out of the group. So an outage uses up no attempts, and a gate
 import asyncio
 import contextlib
 import time
-from collections import deque
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -21,10 +20,11 @@ from quorumlog.admin.subscriptions.member import Acknowledgment, Locked, Member,
 from quorumlog.admin.subscriptions.stored import RUNNING, Secrets, Subscription, find_subscription
 
 from .feed import Feed
-from .flow import OVERLOADED, PAUSE_MAX_S, Flow, retry_after_s
+from .flow import OVERLOADED, PAUSE_MAX_S, PAUSE_MIN_S, Flow, retry_after_s
 from .message import HEADER_BYTES_MAX, is_wanted, message_of
 from .receiver import NoResponse, Receiver, Response, Unreachable
 from .reports import Reports
+from .waiting import Waiting
 
 T = TypeVar("T")
 
@@ -46,7 +46,7 @@ class Delivery:
         self._flow = Flow(subscription.concurrency_max)
         self._loop = asyncio.get_running_loop()
         self._feeds: dict[str, Feed] = {}  # by the address of the node
-        self._queue: deque[tuple[Feed, Locked]] = deque()
+        self._waiting = Waiting[Feed]()
         self._posts: set[asyncio.Task[None]] = set()
         self._timer: asyncio.TimerHandle | None = None
         self._tasks: asyncio.TaskGroup | None = None  # while it takes records
@@ -156,7 +156,7 @@ class Delivery:
                 late.cancel()
         while self._feeds:
             self._feeds.popitem()[1].close()
-        self._queue.clear()
+        self._waiting = Waiting()
 
     async def _wait(self, seconds: float) -> None:
         with contextlib.suppress(TimeoutError):
@@ -172,13 +172,13 @@ class Delivery:
     def demand(self, feed: Feed) -> int:
         """Nothing until half of the feed's stock is used: a node sends a whole batch for each part of it."""
         stock = 0 if self._tasks is None or self._unreachable_since else self._flow.stock(self._loop.time())
-        return stock - feed.waiting if feed.waiting <= stock // 2 else 0
+        waiting = self._waiting.stock_of(feed)
+        return stock - waiting if waiting <= stock // 2 else 0
 
     def on_locked(self, feed: Feed, records: list[Locked]) -> None:
         for locked in records:
             if is_wanted(locked.record, self.subscription.filter):
-                self._queue.append((feed, locked))
-                feed.waiting += 1
+                self._waiting.add(feed, locked)
             else:
                 self._finish(feed, locked)
         self._dispatch()
@@ -196,22 +196,32 @@ class Delivery:
         if self._tasks is None or self._is_stopped:
             return
         self._flow.limit_max = self.subscription.concurrency_max
-        while self._queue and self._flow.room(len(self._posts), self._loop.time()):
-            feed, locked = self._queue.popleft()
-            feed.waiting -= 1
+        while taken := self._flow.begin(self._waiting, self._loop.time()):
+            feed, locked = taken
             if feed.holds(locked):
                 self._posts.add(task := self._tasks.create_task(self._post(feed, locked)))
                 task.add_done_callback(self._on_posted)
-        if self._queue and not self._posts:
-            if self._timer is not None:
-                self._timer.cancel()
-            self._timer = self._loop.call_at(self._flow.paused_until, self._dispatch)
+            else:
+                self._flow.end(locked)
+        if self._waiting and self._timer is None:
+            self._timer = self._loop.call_later(PAUSE_MIN_S, self._on_timer)
+
+    def _on_timer(self) -> None:
+        """A pause may have ended, or an open request may count as slow by now."""
+        self._timer = None
+        self._dispatch()
 
     def _on_posted(self, task: asyncio.Task[None]) -> None:
         self._posts.remove(task)
         self._dispatch()
 
     async def _post(self, feed: Feed, locked: Locked) -> None:
+        try:
+            await self._send(feed, locked)
+        finally:
+            self._flow.end(locked)  # at once: the record may wait for its next request already
+
+    async def _send(self, feed: Feed, locked: Locked) -> None:
         began_at, wall_s = self._loop.time(), time.time()
         message = message_of(self.subscription, locked, self.secrets.valid_at(wall_s), wall_s)
         if message.header_bytes > HEADER_BYTES_MAX:
@@ -223,11 +233,10 @@ class Delivery:
         except Unreachable as error:
             self._on_unreachable(error, began_at)
             self._flow.on_overload(began_at=began_at, now=self._loop.time())
-            self._queue.appendleft((feed, locked))
-            feed.waiting += 1
+            self._waiting.add(feed, locked)
         except NoResponse as error:
             self._unreachable_since = None
-            self._flow.on_overload(began_at=began_at, now=self._loop.time())
+            self._flow.on_failure(locked.place, began_at=began_at, now=self._loop.time())
             self._fail(locked, str(error))
             feed.settle(locked, Acknowledgment.RELEASE)
         else:
@@ -237,7 +246,7 @@ class Delivery:
     def _on_response(self, feed: Feed, locked: Locked, response: Response, began_at: float) -> None:
         status = response.status
         if 200 <= status < 300:
-            self._flow.on_success()
+            self._flow.on_success(self._loop.time() - began_at)
             self._finish(feed, locked)
         elif status == GONE:
             self._reports.on_gone("the receiver responded with status 410, which disables the subscription")
@@ -245,7 +254,7 @@ class Delivery:
         else:
             wait_s = retry_after_s(response.retry_after, time.time())
             if status in OVERLOADED:
-                self._flow.on_overload(began_at=began_at, now=self._loop.time(), retry_after_s=wait_s)
+                self._flow.on_failure(locked.place, began_at=began_at, now=self._loop.time(), retry_after_s=wait_s)
             self._fail(locked, f"status {status}{'; redirects are not followed' if status < 400 else ''}")
             # It stays locked meanwhile, so that no other gateway sends it too early.
             self._loop.call_later(wait_s, feed.settle, locked, Acknowledgment.RELEASE)

@@ -33,7 +33,6 @@ class Feed:
 
     def __init__(self, consumer: Consumer, connect: Callable[[], Session]) -> None:
         self.partitions: Collection[int] = ()
-        self.waiting = 0  # records in the consumer's queue
         self._consumer, self._connect = consumer, connect
         self._held: dict[Place, Locked] = {}
         self._settled: dict[Place, Acknowledgment] = {}

@@ -1,12 +1,26 @@
-"""How many requests a receiver gets at once, and when. As in TCP, the limit grows with successes and halves at an overload."""
+"""How many requests a receiver gets at once, and when. As in TCP, the limit grows with successes and halves at an overload.
 
+A record that crashes or blocks its handler gets the same 502 or timeout as each record does at an overload. Only their number
+tells the two apart: the first few records that fail are blamed themselves, and successes renew that tolerance.
+"""
+
+from collections import deque
 from email.utils import mktime_tz, parsedate_tz
+from itertools import islice
+
+from quorumlog.admin.subscriptions.member import Locked, Place
+
+from .waiting import Source, Waiting
 
 LIMIT_AT_START = 4
 PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 30.0
 RETRY_AFTER_MAX_S = 3600.0
 OVERLOADED = frozenset({429, 502, 503, 504})
 STOCK_MAX = 500
+TOLERATED_MAX = 16  # records
+TOLERATED_PER_SUCCESS = 0.1
+BLAMED_MAX = 1_000
+SLOW_S = 1.0
 
 
 class Flow:
@@ -20,6 +34,12 @@ class Flow:
         self._reduced_at = float("-inf")
         self._pause_s = 0.0
         self._second, self._finished, self._finished_before = 0, 0, 0
+        self._tolerance = float(TOLERATED_MAX)
+        self._blamed: deque[Place] = deque(maxlen=BLAMED_MAX)
+        self._has_just_failed = False
+        self._is_slow = False  # the last successful request was
+        self._open: dict[Locked, float] = {}  # with the times at which their requests began, in order
+        self._open_retries = 0
 
     @property
     def limit(self) -> int:
@@ -29,20 +49,57 @@ class Flow:
         """How many requests may begin now."""
         return 0 if now < self.paused_until else max(0, self.limit - open_requests)
 
+    def begin(self, waiting: Waiting[Source], now: float) -> tuple[Source, Locked] | None:
+        """Takes the record whose request may begin now. Retries get half of the requests at most, because they may hang."""
+        if not waiting or len(self._open) >= self.limit_max or not self.room(len(self._open) - self._hanging(now), now):
+            return None
+        taken = waiting.take(may_retry=self._open_retries < max(1, self.limit_max // 2), prefers_new=self._has_just_failed)
+        if taken is not None:
+            self._open[taken[1]] = now
+            self._open_retries += taken[1].is_retry
+        return taken
+
+    def end(self, locked: Locked) -> None:
+        del self._open[locked]
+        self._open_retries -= locked.is_retry
+
+    def _hanging(self, now: float) -> int:
+        """The slow requests that do not count against the limit, because their records may be the cause."""
+        if self._tolerance < 1 or self._is_slow:
+            return 0
+        slow = [locked for locked, began_at in islice(self._open.items(), TOLERATED_MAX) if now - began_at > SLOW_S]
+        return min(len(slow), int(self._tolerance) + sum(one.is_retry for one in slow))
+
     def stock(self, now: float) -> int:
         """How many records should wait for a request: about those of a second, so that other gateways get the rest."""
         self._turn(now)
-        return 0 if now < self.paused_until else min(STOCK_MAX, max(self.limit, self._finished, self._finished_before))
+        if now < self.paused_until:
+            return int(self.paused_until - now <= PAUSE_MAX_S)  # a new record must be here when the pause ends
+        return min(STOCK_MAX, max(self.limit, self._finished, self._finished_before))
 
     def on_finished(self, now: float) -> None:
         """A record is delivered, or is left out by the filter."""
         self._turn(now)
         self._finished += 1
 
-    def on_success(self) -> None:
+    def on_success(self, duration_s: float = 0.0) -> None:
         """The limit doubles with each round of requests until the first overload, and then grows by one."""
-        self._pause_s = 0.0
+        self._pause_s, self._has_just_failed, self._is_slow = 0.0, False, duration_s > SLOW_S
+        self._tolerance = min(TOLERATED_MAX, self._tolerance + TOLERATED_PER_SUCCESS)
         self._limit = min(self.limit_max, self._limit + (1 / self._limit if self._has_met_overload else 1))
+
+    def on_failure(self, place: Place, *, began_at: float, now: float, retry_after_s: float = 0.0) -> None:
+        """A status of OVERLOADED, or no response. With Retry-After, the receiver itself says that it is overloaded."""
+        self._has_just_failed = True
+        if retry_after_s:
+            self.on_overload(began_at=began_at, now=now, retry_after_s=retry_after_s)
+        elif place in self._blamed:
+            return
+        elif self._tolerance >= 1:
+            self._tolerance -= 1
+            self._blamed.append(place)
+        else:
+            self.on_overload(began_at=began_at, now=now)
 
     def on_overload(self, *, began_at: float, now: float, retry_after_s: float = 0.0) -> None:
         """Requests that were open together count once. At a limit of one, the pause between requests doubles."""

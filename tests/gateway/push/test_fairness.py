@@ -1,0 +1,88 @@
+"""`Flow` and `Waiting` between a model of a share group and a model of a receiver, on virtual time."""
+
+from collections import Counter
+
+import pytest
+
+from quorumlog.admin.subscriptions.member import Locked, Place, Record
+from quorumlog.web.gateway.push.flow import PAUSE_MAX_S, TOLERATED_MAX, Flow
+from quorumlog.web.gateway.push.waiting import Waiting
+
+STEP_S, BACKOFF_S, TIMEOUT_S = 0.25, 5, 15
+
+
+def push(written_at, respond, *, seconds, concurrency=32):
+    """The delay of each accepted offset, and the attempts. `respond(offset, now)` returns a duration, and success."""
+    flow, waiting, requests = Flow(concurrency), Waiting(), {}
+    due, attempts, delays = dict(enumerate(written_at)), Counter(), {}
+    for now in (step * STEP_S for step in range(int(seconds / STEP_S))):
+        for locked, (began_at, duration_s, is_accepted) in list(requests.items()):
+            if now < began_at + duration_s:
+                continue
+            del requests[locked]
+            flow.end(locked)
+            if is_accepted:
+                flow.on_success(duration_s)
+                delays[locked.place.offset] = now - written_at[locked.place.offset]
+            else:
+                flow.on_failure(locked.place, began_at=began_at, now=now)
+                due[locked.place.offset] = now + BACKOFF_S * 2 ** (locked.attempt - 1)
+        if (wanted := flow.stock(now) - waiting.stock_of("node")) > 0:
+            for offset in sorted(one for one in due if due[one] <= now)[:wanted]:
+                del due[offset]
+                attempts[offset] += 1
+                waiting.add("node", Locked(Place(0, offset), attempts[offset], Record()))
+        while taken := flow.begin(waiting, now):
+            requests[taken[1]] = now, *respond(taken[1].place.offset, now)
+        assert len(requests) <= concurrency
+    return delays, attempts
+
+
+@pytest.mark.parametrize("duration_s", [0, TIMEOUT_S])
+@pytest.mark.parametrize(("bad", "concurrency", "first_at"), [(1, 32, 0), (8, 32, 3), (15, 32, 5), (8, 4, 60)])
+def test_a_few_records_that_always_fail_delay_no_other(bad, concurrency, first_at, duration_s):
+    good = range(first_at, 590, 7)
+
+    def respond(offset, _):
+        return (duration_s, False) if offset < bad else (0, True)
+
+    delays, attempts = push([*[0] * bad, *good], respond, seconds=600, concurrency=concurrency)
+    assert len(delays) == len(good)
+    assert max(delays.values()) <= 1
+    assert min(attempts[one] for one in range(bad)) >= 5
+
+
+def test_after_a_pause_a_new_record_precedes_many_that_have_failed():
+    delays, _ = push([*[0] * 30, 200], lambda offset, _: (0, offset == 30), seconds=300)
+    assert delays[30] <= PAUSE_MAX_S + 1
+
+
+def test_a_receiver_that_fails_for_all_records_gets_few_of_them():
+    _, attempts = push([0] * 300, lambda *_: (0, False), seconds=600)
+    assert attempts.total() <= 2 * (2 * TOLERATED_MAX + 600 / PAUSE_MAX_S + 10)
+
+
+def test_an_overloaded_receiver_gets_what_it_can_take():
+    arrivals = Counter()
+
+    def respond(_, now):
+        arrivals[now] += 1
+        return 0, arrivals[now] <= 8
+
+    delays, attempts = push([0] * 1000, respond, seconds=200)
+    assert len(delays) == 1000
+    assert attempts.total() < 1200
+
+
+def test_a_slow_receiver_with_one_thread_is_not_buried():
+    free_at = 0
+
+    def respond(_, now):
+        nonlocal free_at
+        free_at = max(free_at, now) + 2
+        return min(free_at - now, TIMEOUT_S), free_at - now <= TIMEOUT_S
+
+    delays, attempts = push([0] * 500, respond, seconds=2000)
+    assert len(delays) == 500
+    assert attempts.total() < 800
+    assert max(attempts.values()) < 10
