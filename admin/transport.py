@@ -205,6 +205,12 @@ class Transport:
         self._contact = None
         return self.contact()
 
+    def prefer_another_contact(self) -> None:
+        """For a caller that gets only errors from this one. A user who may not describe the quorum sees no other sign."""
+        addresses, present = list(dict.fromkeys(self._known_addresses())), self.contact().address
+        after = addresses.index(present) + 1 if present in addresses else 0
+        self._contact = make_contact(addresses[after:] + addresses[:after], self._examine)
+
     def learn_addresses(self, addresses: Mapping[int, str]) -> None:
         """Keep the addresses of brokers, by id."""
         self._addresses.update(addresses)

@@ -8,6 +8,7 @@ from quorumlog.wire import requests
 from quorumlog.wire.acls import Operation, ResourceType
 
 from ...kafka.services import Basics
+from .freshness import check_fresh
 
 
 def check_may_subscribe(services: Basics, client: Client, resource: ResourceChanges) -> None:
@@ -26,4 +27,5 @@ def describe_subscription(
     if shows_secrets := SECRET in (names or ()):
         services.authorizer.require(client, Operation.ALTER_CONFIGS, ResourceType.GROUP, name)
         services.authorizer.require(client, Operation.READ, ResourceType.GROUP, name)
+        check_fresh(services)  # a gateway takes the response as the confirmation that it may go on
     return describe_subscription_config(services.image, name, names=names, shows_secrets=shows_secrets)

@@ -13,7 +13,7 @@ from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, Resour
 from quorumlog.admin.settings.oauth import TokenError
 from quorumlog.admin.subscriptions import control, stored
 from quorumlog.admin.subscriptions.status import status_of
-from quorumlog.web.gateway.push import AllowList, Pusher
+from quorumlog.web.gateway.push import AllowList, Pusher, pusher
 from quorumlog.wire.client.conversation import Request
 from quorumlog.wire.codes import ApiKey
 from tests.cluster.listeners import cluster_with
@@ -41,18 +41,18 @@ class Trial:
 
     def __init__(self, cluster, stack):
         self.cluster, self.stack, self.name = cluster, stack, f"ann{next(NUMBERS)}"
-        name, pusher = self.name, f"{self.name}-gateway"
+        name, gateway = self.name, f"{self.name}-gateway"
         self.root, self.hook = stack.enter_context(Admin(cluster.bootstrap_servers)), stack.enter_context(Hook())
         self.reading = rule(name, Operation.READ, ResourceType.TOPIC, name)
-        self.listing = rule(pusher, Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER, "kafka-cluster")
+        self.listing = rule(gateway, Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER, "kafka-cluster")
         others = [
-            *(rule(one, Operation.ALL, ResourceType.GROUP, name) for one in (name, pusher)),
+            *(rule(one, Operation.ALL, ResourceType.GROUP, name) for one in (name, gateway)),
             rule(name, Operation.ALL, ResourceType.TOPIC, f"dlq.{name}"),
-            rule(pusher, Operation.READ, ResourceType.TOPIC, name),
+            rule(gateway, Operation.READ, ResourceType.TOPIC, name),
         ]
         self.root.acls.create([self.reading, self.listing, *others])
         self.root.topics.create(name, partitions=1)
-        self.user, self.pusher = self.login(name), self.login(pusher)
+        self.user, self.pusher = self.login(name), self.login(gateway)
         control.create(self.user, control.SubscriptionSpec(name, name, control.Endpoint(self.hook.url), backoff_ms=10))
 
     def login(self, name):
@@ -94,3 +94,15 @@ def test_a_connection_stays_open_if_the_identity_provider_has_no_new_token(trial
         monkeypatch.undo()
         line.renew_login(30)
         assert line.send(Request(ApiKey.METADATA, {"topics": []}), 30).brokers
+
+
+def test_a_gateway_pushes_only_while_it_can_confirm_its_subscriptions(trial, monkeypatch):
+    monkeypatch.setattr(pusher, "CONFIRMED_S", 2)
+    trial.start_gateway()
+    trial.root.acls.delete([trial.listing])
+    until(lambda: not trial.status().gateways)
+    trial.write("one")
+    assert "cannot read the subscriptions" in until(lambda: trial.status().last_failure).reason
+    assert (trial.status().backlog, trial.hook.requests) == (1, [])
+    trial.root.acls.create([trial.listing])
+    assert trial.hook.wait_for(1)[0].body == b"one"

@@ -14,8 +14,10 @@ from standardwebhooks import Webhook, WebhookVerificationError
 
 from quorumlog.admin import Admin, Unavailable
 from quorumlog.cli.main import quorumlog
+from quorumlog.node.handlers.shared import subscriptions
 from quorumlog.testing import Cluster
 from quorumlog.web.gateway.push import AllowList, Pusher, delivery, feed, pusher
+from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.gateway.push.receivers import LOOPBACK, Hook, resolve, response, until
 
 NUMBERS = itertools.count()
@@ -326,3 +328,23 @@ def test_transactions_compression_tombstones_and_huge_headers(trial):
     trial.wait_for(backlog=0, failed=1)
     assert sorted(hook.bodies()) == ["", "committed" * 100_000]
     assert "allowed are 65536" in trial.failure()
+
+
+@pytest.mark.slow
+def test_a_gateway_turns_from_nodes_with_old_metadata_to_another(monkeypatch):
+    asked = []
+
+    def check_fresh(services):
+        asked.append(services.config.node_id)
+        if asked[-1] == asked[0]:
+            raise ClusterError(ErrorCode.not_leader_or_follower, "it has lost touch with the controller")
+
+    monkeypatch.setattr(subscriptions, "check_fresh", check_fresh)
+    monkeypatch.setattr(pusher, "REQUEST_S", 0.2)
+    with Cluster(nodes=3) as cluster, contextlib.ExitStack() as stack:
+        trial = Trial(cluster, stack)
+        hook = trial.subscribe()
+        trial.write("one")
+        with Pusher(cluster.bootstrap_servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1):
+            hook.wait_for(1)
+    assert len(set(asked)) > 1

@@ -37,7 +37,7 @@ THREADS_MAX = 256  # one for each leader, and one more
 
 
 class Delivery:
-    """The `Pusher` awaits `run`, replaces `subscription` and `secrets` when they change, and calls `stop`."""
+    """The `Pusher` awaits `run`, calls `confirm` again and again, and at last `stop`."""
 
     def __init__(self, admin: Admin, subscription: Subscription, secrets: Secrets, receiver: Receiver, reports: Reports) -> None:
         self.subscription, self.secrets = subscription, secrets
@@ -53,8 +53,23 @@ class Delivery:
         self._unreachable_since: float | None = None
         self._needs_attention = asyncio.Event()
         self._is_stopped = False
+        self._expiry: asyncio.TimerHandle | None = None
+        self._confirmed_until = 0.0
+
+    def confirm(self, subscription: Subscription, secrets: Secrets, *, until: float) -> None:
+        """Without another confirmation, it stops at that time: the subscription may be paused or deleted by then."""
+        self.subscription, self.secrets, self._confirmed_until = subscription, secrets, until
+        if self._expiry is not None:
+            self._expiry.cancel()
+        self._expiry = self._loop.call_at(until, self._on_expiry)
+
+    def _on_expiry(self) -> None:
+        self._reports.on_failure("a gateway has stopped pushing, because it cannot read the subscriptions; its log has the cause")
+        self.stop()
 
     def stop(self) -> None:
+        if self._expiry is not None:
+            self._expiry.cancel()
         self._is_stopped = True
         self._needs_attention.set()
 
@@ -193,7 +208,7 @@ class Delivery:
     # --- the requests
 
     def _dispatch(self) -> None:
-        if self._tasks is None or self._is_stopped:
+        if self._tasks is None or self._is_stopped or self._loop.time() >= self._confirmed_until:
             return
         self._flow.limit_max = self.subscription.concurrency_max
         while taken := self._flow.begin(self._waiting, self._loop.time()):

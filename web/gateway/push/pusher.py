@@ -1,6 +1,7 @@
 """Keeps a `Delivery` running for each subscription of the cluster that is running."""
 
 import asyncio
+import contextlib
 import logging
 import threading
 from collections.abc import Mapping
@@ -27,6 +28,7 @@ from .reports import Reports
 
 POLL_S = 1.0
 POLLED_MAX = 100  # subscriptions in that time
+CONFIRMED_S = 25.0  # from the start of a poll; with the 2 s for which a node trusts its image, below the 30 s of the manual
 REQUEST_S = 5.0
 STOP_S = 15.0
 log = logging.getLogger(__name__)
@@ -82,17 +84,29 @@ class Pusher:
             self._ended.set_exception(error)
 
     async def _run(self) -> None:
-        while not self._stopping.is_set():
-            await self._store_reports()
-            if (wanted := await asyncio.to_thread(self._read)) is not None:
-                self._adjust(wanted)
-            await asyncio.to_thread(self._stopping.wait, self._poll_s * max(1, len(self._running) / POLLED_MAX))
-        self._adjust({})
-        await asyncio.gather(*(one.task for one in self._running.values()))
+        await asyncio.gather(self._keep_polling(), self._keep_reporting())  # slow writes must not delay a confirmation
+        if self._running:
+            await asyncio.wait([one.task for one in self._running.values()])
         await self._store_reports()
 
+    async def _keep_polling(self) -> None:
+        while not self._stopping.is_set():
+            until = asyncio.get_running_loop().time() + CONFIRMED_S
+            if (wanted := await asyncio.to_thread(self._read)) is not None:
+                self._adjust(wanted, until)
+            else:
+                with contextlib.suppress(AdminError):
+                    await asyncio.to_thread(self._admin.transport.prefer_another_contact)
+            await asyncio.to_thread(self._stopping.wait, self._poll_s * max(1, len(self._running) / POLLED_MAX))
+        for one in self._running.values():
+            one.delivery.stop()
+
+    async def _keep_reporting(self) -> None:
+        while not await asyncio.to_thread(self._stopping.wait, self._poll_s):
+            await self._store_reports()
+
     def _read(self) -> Wanted | None:
-        """None if the cluster does not respond. The deliveries go on then."""
+        """None if the cluster does not respond, or refuses. The deliveries go on until their last confirmation expires."""
         try:
             found, errors = read_subscriptions(self._admin, subscription_names(self._admin))
             secrets, more = read_secrets(self._admin, [name for name, one in found.items() if one.state == RUNNING])
@@ -110,16 +124,17 @@ class Pusher:
             log.warning("%s", new)
         self._complaints = complaints
 
-    def _adjust(self, wanted: Wanted) -> None:
+    def _adjust(self, wanted: Wanted, until: float) -> None:
         for name, (delivery, _, _) in self._running.items():
             if name in wanted and _identity(wanted[name][0]) == _identity(delivery.subscription):
-                delivery.subscription, delivery.secrets = wanted[name]
+                delivery.confirm(*wanted[name], until=until)
             else:
                 delivery.stop()
         for name in wanted.keys() - self._running.keys():
             subscription, secrets = wanted[name]
             receiver, reports = Receiver(subscription.url, self._allowed, self._resolve), Reports()
             delivery = Delivery(self._admin, subscription, secrets, receiver, reports)
+            delivery.confirm(subscription, secrets, until=until)
             self._running[name] = Running(delivery, reports, asyncio.create_task(delivery.run()))
 
     async def _store_reports(self) -> None:
