@@ -13,7 +13,7 @@ from quorumlog.metadata.features.core import STORAGE_SETTINGS, USERS
 from quorumlog.metadata.features.delays import WAITING_RECORDS
 from quorumlog.metadata.features.journeys import cargoes
 from quorumlog.metadata.features.mirror import MIRROR_STATE
-from quorumlog.metadata.features.shares import SUBSCRIPTION_SECRETS
+from quorumlog.metadata.features.shares import SUBSCRIPTION_HEADERS, SUBSCRIPTION_SECRETS
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE, TIERING
 from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC
 from quorumlog.wire.wording import NAMED_MAX, some_of
@@ -67,11 +67,16 @@ def _tiered(admin: Admin, topics: Collection[str]) -> list[str]:
     return [topic.name for topic, settings in described if any(one.value == "true" for one in settings.values())]
 
 
+def _with_authorization(admin: Admin, topics: Collection[str]) -> list[str]:
+    return [one.name for one in visible_subscriptions(admin) if one.topic in topics and one.needs_authorization]
+
+
 FINDERS: Mapping[Cargo, Finder] = {
     STORAGE_SETTINGS: _with_storage_settings,
     TIERING: _tiered,
     USERS: lambda admin, _: admin.users.all(),
     MIRROR_STATE: lambda admin, _: [one.name for one in admin.configs.resources(Kind.MIRROR)],
     SUBSCRIPTION_SECRETS: lambda admin, topics: [one.name for one in visible_subscriptions(admin) if one.topic in topics],
+    SUBSCRIPTION_HEADERS: _with_authorization,
     WAITING_RECORDS: _waiting,
 }

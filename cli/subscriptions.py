@@ -58,6 +58,13 @@ endpoint_options = together(
         type=click.IntRange(1, 256),
         help="Maximum number of open requests of each gateway.  [default: 32]",
     ),
+    click.option(
+        "--authorization-file",
+        "authorization",
+        type=UserPath(dir_okay=False, path_type=Path),
+        callback=lambda _context, _option, file: _secret_in(file, "--authorization-file"),
+        help="A file with the value of the header Authorization, such as: Bearer TOKEN",
+    ),
 )
 
 
@@ -149,12 +156,25 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
 @click.option("--url", help="Where each record is posted.")
 @endpoint_options
 @click.option("--no-filter", is_flag=True, help="Push all records.")
+@click.option("--no-authorization", is_flag=True, help="Send no header Authorization.")
 @admin_option
 @output_option
-def alter(name: str, conditions: tuple[tuple[str, str], ...], no_filter: bool, admin: Admin, output: str, **given: Any) -> None:
+def alter(
+    name: str,
+    conditions: tuple[tuple[str, str], ...],
+    no_filter: bool,
+    no_authorization: bool,
+    admin: Admin,
+    output: str,
+    **given: Any,
+) -> None:
     """Change the URL, the filter or the limits. Example: quorumlog subscriptions alter billing --concurrency 4"""
     if conditions and no_filter:
         raise click.UsageError("give either --filter or --no-filter")
+    if no_authorization:
+        if given["authorization"]:
+            raise click.UsageError("give either --authorization-file or --no-authorization")
+        given["authorization"] = ""
     endpoint = control.Endpoint(filter=conditions if conditions or no_filter else None, **given)
     if not endpoint.settings():
         raise click.UsageError("give a setting to change, such as --url")
@@ -216,11 +236,11 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> No
         _print_result(name, "deleted", output)
 
 
-def _secret_in(file: Path | None) -> str | None:
+def _secret_in(file: Path | None, option: str = "--secret-file") -> str | None:
     if file is None:
         return None
     if not (secret := read_text(file).strip()):
-        raise click.BadParameter(f"{file} is empty", param_hint="--secret-file")
+        raise click.BadParameter(f"{file} is empty", param_hint=option)
     return secret
 
 
@@ -236,7 +256,7 @@ def _lines(status: Status) -> dict[str, str]:
         "state": status.state + (", but no gateway with --push-allow reaches the URL" if is_waiting else ""),
         "topic": status.topic + (", in order by key" if status.is_ordered else ""),
         "filter": " ".join(status.filter) or "none",
-        "url": status.url,
+        "url": status.url + (" (with an Authorization header)" if status.needs_authorization else ""),
         "gateways": f"{status.gateways}, each with up to {status.concurrency_max} requests",
         "backlog": f"{_backlog(status)}; {status.in_flight:,} in flight, {status.backing_off:,} backing off",
         "failed": (

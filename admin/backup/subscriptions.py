@@ -6,6 +6,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, if_offered, if_permitted
 from quorumlog.admin.subscriptions.control import Endpoint
 from quorumlog.admin.subscriptions.stored import (
+    AUTHORIZATION_REQUIRED,
     Subscription,
     find_subscription,
     resource_of,
@@ -23,7 +24,9 @@ def read_subscriptions(admin: Admin) -> Subscriptions:
 
 def _settings(one: Subscription) -> dict[str, str]:
     endpoint = Endpoint(one.url, one.filter, one.content_type, one.timeout_ms, one.concurrency_max)
-    return {ID: one.id, TOPIC: one.topic, TOPIC_ID: one.topic_id} | {key: str(text) for key, text in endpoint.settings().items()}
+    settings = {ID: one.id, TOPIC: one.topic, TOPIC_ID: one.topic_id, **endpoint.settings()}
+    settings[AUTHORIZATION_REQUIRED] = "true" if one.needs_authorization else None
+    return {key: str(text) for key, text in settings.items() if text is not None}
 
 
 def plan_subscriptions(admin: Admin, stored: Subscriptions, topics: Mapping[str, str]) -> tuple[Subscriptions, list[str]]:

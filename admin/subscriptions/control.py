@@ -19,8 +19,11 @@ from quorumlog.admin.shares import SHARE
 from quorumlog.wire.codes import ErrorCode
 
 from .stored import (
+    AUTHORIZATION,
+    AUTHORIZATION_REQUIRED,
     OLD_SECRET,
     OLD_UNTIL,
+    OLDER_SECRETS,
     PAUSED,
     RUNNING,
     SECRET,
@@ -47,6 +50,7 @@ class Endpoint:
     content_type: str | None = None
     timeout_ms: int | None = None
     concurrency_max: int | None = None
+    authorization: str | None = field(default=None, repr=False)  # the value of that header; an empty one removes it
 
     def settings(self) -> Values:
         given = {
@@ -56,7 +60,13 @@ class Endpoint:
             "timeout.ms": self.timeout_ms,
             "concurrency.max": self.concurrency_max,
         }
-        return {name: value for name, value in given.items() if value is not None}
+        settings: dict[str, str | int | None] = {name: value for name, value in given.items() if value is not None}
+        if self.authorization is not None:
+            settings |= {
+                AUTHORIZATION: self.authorization or None,
+                AUTHORIZATION_REQUIRED: "true" if self.authorization else None,
+            }
+        return settings
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +115,12 @@ def create(admin: Admin, spec: SubscriptionSpec) -> str:
 
 def alter(admin: Admin, name: str, endpoint: Endpoint) -> None:
     """The position, the state and the secret stay."""
-    admin.configs.alter(resource_of(name), {"topic": read_subscription(admin, name).topic, **endpoint.settings()})
+    held = read_subscription(admin, name)
+    if held.needs_authorization and endpoint.authorization is None and _origin(endpoint.url or held.url) != _origin(held.url):
+        raise InvalidInput(
+            f"subscription {name!r} would send its Authorization header to another server: give it again, or remove it"
+        )
+    admin.configs.alter(resource_of(name), {"topic": held.topic, **endpoint.settings()})
 
 
 def pause(admin: Admin, name: str) -> None:
@@ -121,16 +136,20 @@ def resume(admin: Admin, name: str) -> None:
 
 
 def rotate(admin: Admin, name: str, *, overlap_ms: int, secret: str | None = None, validate_only: bool = False) -> str:
-    """Returns the new secret. The present one signs, too, for `overlap_ms`."""
+    """Returns the new secret. The present one signs, too, for `overlap_ms`. Earlier ones keep their overlaps."""
     topic, secret = read_subscription(admin, name).topic, secret or _new_secret()
     held, errors = read_secrets(admin, [name])
     if errors:
         raise errors[name]
-    old = held[name].current if name in held and overlap_ms else None
-    if old == secret:
-        raise InvalidInput(f"subscription {name!r} has this secret already")
-    until_ms = old and round(time.time() * 1000) + overlap_ms
-    changes = {"topic": topic, SECRET: secret, OLD_SECRET: old, OLD_UNTIL: until_ms}
+    now_s = time.time()
+    overlaps = [(end_ms, old) for end_ms, old in held[name].overlaps_at(now_s) if old != secret] if name in held else []
+    if name in held and overlap_ms:
+        if held[name].current == secret:
+            raise InvalidInput(f"subscription {name!r} has this secret already")
+        overlaps.insert(0, (round(now_s * 1000) + overlap_ms, held[name].current))
+    until_ms, newest = overlaps[0] if overlaps else (None, None)
+    older = " ".join(f"{end_ms}:{old}" for end_ms, old in overlaps[1:])
+    changes = {"topic": topic, SECRET: secret, OLD_SECRET: newest, OLD_UNTIL: until_ms, OLDER_SECRETS: older or None}
     admin.configs.alter(resource_of(name), changes, validate_only=validate_only)
     return secret
 
@@ -179,6 +198,10 @@ def _prepare_group(admin: Admin, spec: SubscriptionSpec, topic: Topic) -> None:
     admin.configs.alter(Resource.group(spec.name), settings)
     if offsets:
         admin.shares.reset(spec.name, offsets)
+
+
+def _origin(url: str) -> list[str]:
+    return url.lower().split("/")[:3]
 
 
 def _bound_to(topic: Topic) -> Values:

@@ -32,6 +32,7 @@ class Status:
     backing_off: int
     failed: int
     last_failure: Failure | None
+    needs_authorization: bool = False
 
 
 def statuses_of(admin: Admin, subscriptions: Sequence[Subscription]) -> list[Status]:
@@ -62,4 +63,5 @@ def status_of(admin: Admin, subscription: Subscription) -> Status:
         backing_off=sum(one.backing_off for one in deliveries),
         failed=sum(one.failed for one in deliveries),
         last_failure=subscription.last_failure,
+        needs_authorization=subscription.needs_authorization,
     )

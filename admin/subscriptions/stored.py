@@ -14,6 +14,7 @@ from quorumlog.wire.codes import ErrorCode
 
 RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
 SECRET, OLD_SECRET, OLD_UNTIL = "signing.secret", "signing.old.secret", "signing.old.until.ms"
+OLDER_SECRETS, AUTHORIZATION, AUTHORIZATION_REQUIRED = "signing.older.secrets", "authorization.header", "authorization.required"
 FAILURE_CHARACTERS_MAX = 500
 
 
@@ -38,18 +39,25 @@ class Subscription:
     timeout_ms: int
     concurrency_max: int
     last_failure: Failure | None
+    needs_authorization: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Secrets:
-    """After a rotation, the old secret signs, too, for a time."""
+    """After a rotation, the old secret signs, too, for a time. `older` has the ends and the secrets of earlier rotations."""
 
     current: str = field(repr=False)
     old: str = field(default="", repr=False)
     old_until_ms: int = 0
+    older: tuple[tuple[int, str], ...] = field(default=(), repr=False)
+    authorization: str = field(default="", repr=False)
+
+    def overlaps_at(self, now_s: float) -> list[tuple[int, str]]:
+        """The old secrets that still sign, each after its end in Unix milliseconds."""
+        return [(end_ms, one) for end_ms, one in ((self.old_until_ms, self.old), *self.older) if one and now_s * 1000 < end_ms]
 
     def valid_at(self, now_s: float) -> list[str]:
-        return [self.current, self.old] if self.old and now_s * 1000 < self.old_until_ms else [self.current]
+        return [self.current, *(secret for _, secret in self.overlaps_at(now_s))]
 
 
 def resource_of(name: str) -> Resource:
@@ -99,9 +107,10 @@ def read_subscription(admin: Admin, name: str) -> Subscription:
 
 def read_secrets(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Secrets], dict[str, AdminError]]:
     """As `read_subscriptions`. Needs ALTER_CONFIGS and READ for the groups."""
-    described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names), (SECRET, OLD_SECRET, OLD_UNTIL)))
+    keys = SECRET, OLD_SECRET, OLD_UNTIL, OLDER_SECRETS, AUTHORIZATION
+    described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names), keys))
     values = {one.name: values_of(settings) for one, settings in described.items()}
-    found = {name: Secrets(one[SECRET], one[OLD_SECRET], int(one[OLD_UNTIL])) for name, one in values.items() if one.get(SECRET)}
+    found = {name: _secrets(one) for name, one in values.items() if one.get(SECRET)}
     return found, {one.name: error for one, error in errors.items()}
 
 
@@ -111,6 +120,11 @@ def report_failure(admin: Admin, subscription: Subscription, reason: str, *, dis
     state = {"state": DISABLED} if disables else {}
     report = {"id": subscription.id, "url": subscription.url, "last.failure": f"{round(time.time() * 1000)} {text}", **state}
     admin.configs.alter(resource_of(subscription.name), report)
+
+
+def _secrets(values: Mapping[str, str]) -> Secrets:
+    older = tuple((int(end_ms), secret) for end_ms, secret in (one.split(":") for one in values.get(OLDER_SECRETS, "").split()))
+    return Secrets(values[SECRET], values[OLD_SECRET], int(values[OLD_UNTIL]), older, values.get(AUTHORIZATION, ""))
 
 
 def _subscription(name: str, values: Mapping[str, str]) -> Subscription:
@@ -127,4 +141,5 @@ def _subscription(name: str, values: Mapping[str, str]) -> Subscription:
         timeout_ms=int(values["timeout.ms"]),
         concurrency_max=int(values["concurrency.max"]),
         last_failure=Failure(int(at_ms), reason) if at_ms else None,
+        needs_authorization=bool(values.get(AUTHORIZATION_REQUIRED)),
     )

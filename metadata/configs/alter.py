@@ -33,7 +33,7 @@ from .mirror import EXISTING, MIRROR_SETTINGS, PAUSED, RUNNING, SECRETS, check_m
 from .protection import check_settings_are_safe
 from .setting import Setting, SettingType, layers, setting_named, split_list
 from .share import QUEUE_SETTINGS, SHARE_GROUP_SETTINGS
-from .subscription import SIGNING_SECRETS, SUBSCRIPTION_SETTINGS, check_subscription_config
+from .subscription import HIDDEN, SUBSCRIPTION_SETTINGS, check_subscription_config
 from .tenant import tenant_settings
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
 from .unknown import unknown_setting
@@ -55,7 +55,7 @@ def checked(setting: Setting, value: str | None) -> str:
     """A value as it is kept. Raises INVALID_CONFIG."""
     if value is None:
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} needs a value")
-    is_secret = setting.name in SECRETS or setting.name in SIGNING_SECRETS
+    is_secret = setting.name in SECRETS or setting.name in HIDDEN
     parsed = value if is_secret else setting.parse(value)  # a secret keeps its blanks, and no refusal quotes it
     if (size := len(value.encode(errors="replace"))) > TEXT_BYTES_MAX:  # a list that has grown: no response could contain it
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} would have {size} bytes; allowed are {TEXT_BYTES_MAX}")

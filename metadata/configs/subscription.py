@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
-from ..features.shares import SUBSCRIPTIONS
+from ..features.shares import AUTHORIZATION_REQUIRED, LATER_SUBSCRIPTION_SETTINGS, SUBSCRIPTION_ADDITIONS, SUBSCRIPTIONS
 from ..image import Image
 from ..internal_topics import is_internal
 from ..persistent import Map
@@ -20,10 +20,15 @@ from .tenant import tenants_of
 RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
 ID, TOPIC, TOPIC_ID, URL, FILTER, STATE, FAILURE = "id", "topic", "topic.id", "url", "filter", "state", "last.failure"
 SECRET, OLD_SECRET = "signing.secret", "signing.old.secret"
+OLDER_SECRETS, AUTHORIZATION = "signing.older.secrets", "authorization.header"
 SIGNING_SECRETS = (SECRET, OLD_SECRET)
+HIDDEN = (*SIGNING_SECRETS, OLDER_SECRETS, AUTHORIZATION)
+OLD_SECRETS_MAX = 10
 SUBSCRIPTIONS_MAX, TENANT_SUBSCRIPTIONS_MAX = 1_000, 100
 NAME = re.compile(r"[a-zA-Z0-9._-]{1,200}")
 SECRET_FORM = re.compile(r"whsec_([A-Za-z0-9+/]{4}){8,21}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
+OLDER_SECRET_FORM = re.compile(rf"[0-9]{{1,16}}:{SECRET_FORM.pattern}")
+AUTHORIZATION_FORM = re.compile(r"[!-~]([ -~]{0,7998}[!-~])?")
 HOST = re.compile(r"([a-z0-9_-]{1,63}\.)*[a-z0-9_-]{1,63}\.?|[0-9a-f:.]+")
 
 
@@ -54,6 +59,9 @@ SUBSCRIPTION_SETTINGS = table_of(
         _text(SECRET, "Signs each request. It is shown only on request, with ALTER_CONFIGS.", "", ""),
         _text(OLD_SECRET, "The secret before a rotation. It signs, too.", "", ""),
         _number("signing.old.until.ms", 0, "When the old secret stops signing, in Unix milliseconds.", 0, 2**53),
+        _text(OLDER_SECRETS, "Secrets before that one, each as UNTIL_MS:SECRET, separated by blanks.", "", ""),
+        _text(AUTHORIZATION, "The header Authorization of each request. It is hidden like the signing secret.", "", ""),
+        _text(AUTHORIZATION_REQUIRED, "Set with that header. It stays if a backup leaves the header out.", "true", "true"),
         Setting(STATE, SettingType.STRING, PAUSED, "disabled: by the receiver.", choices=(RUNNING, PAUSED, DISABLED)),
         _text(FAILURE, "What a gateway has reported last.", r"[0-9]{1,15} [ -~]{1,500}", "Unix milliseconds and a text"),
     ]
@@ -65,16 +73,16 @@ def check_subscription_config(before: Image, image: Image, name: str, keys: Coll
     if (given := image.subscription_configs.get(name)) is None:
         return
     SUBSCRIPTIONS.check_level(image)
+    if not LATER_SUBSCRIPTION_SETTINGS.isdisjoint(given):
+        SUBSCRIPTION_ADDITIONS.check_level(image)
     if not NAME.fullmatch(name):
         raise _invalid(name, "a name has 1 to 200 of a-z A-Z 0-9 . _ -")
     if name not in before.subscription_configs:
         _check_count(image, name)
     if missing := [key for key in (ID, TOPIC, TOPIC_ID, URL) if key not in given]:
         raise _invalid(name, f"it does not exist, or lacks {missing[0]}")
-    if not all(SECRET_FORM.fullmatch(given[key]) for key in SIGNING_SECRETS if key in given):
-        raise _invalid(name, "a secret is whsec_ and 24 to 64 bytes in base64")
-    if given.get(STATE) == RUNNING and SECRET not in given:
-        raise _invalid(name, "it has no secret: run `quorumlog subscriptions rotate`")
+    _check_secrets(name, given)
+    _check_authorization(name, given)
     if is_internal(given[TOPIC]):
         raise _invalid(name, f"{given[TOPIC]} is internal")
     _check_url(name, given[URL])
@@ -88,6 +96,29 @@ def _check_count(image: Image, name: str) -> None:
     tenant = tenants_of(image).owner(name)
     if tenant is not None and sum(one.startswith(tenant.prefix) for one in image.subscription_configs) > TENANT_SUBSCRIPTIONS_MAX:
         raise _invalid(name, f"tenant {tenant.name!r} can have {TENANT_SUBSCRIPTIONS_MAX} subscriptions")
+
+
+def _check_secrets(name: str, given: Mapping[str, str]) -> None:
+    if not all(SECRET_FORM.fullmatch(given[key]) for key in SIGNING_SECRETS if key in given):
+        raise _invalid(name, "a secret is whsec_ and 24 to 64 bytes in base64")
+    if not all(map(OLDER_SECRET_FORM.fullmatch, older := given.get(OLDER_SECRETS, "").split())):
+        raise _invalid(name, f"its {OLDER_SECRETS} are not UNTIL_MS:SECRET, separated by blanks")
+    if len(older) >= OLD_SECRETS_MAX:
+        raise _invalid(name, f"at most {OLD_SECRETS_MAX} old secrets can sign: wait until an overlap ends, or rotate without one")
+    if given.get(STATE) == RUNNING and SECRET not in given:
+        raise _invalid(name, "it has no secret: run `quorumlog subscriptions rotate`")
+
+
+def _check_authorization(name: str, given: Mapping[str, str]) -> None:
+    if AUTHORIZATION not in given:
+        if AUTHORIZATION_REQUIRED in given and given.get(STATE) == RUNNING:
+            raise _invalid(name, "its Authorization header is missing: run `quorumlog subscriptions alter --authorization-file`")
+    elif not AUTHORIZATION_FORM.fullmatch(given[AUTHORIZATION]):
+        raise _invalid(name, "an Authorization header is one line of up to 8,000 ASCII characters, such as Bearer TOKEN")
+    elif given[AUTHORIZATION].lower().startswith("authorization:"):
+        raise _invalid(name, "give only the value of the Authorization header, without its name")
+    elif AUTHORIZATION_REQUIRED not in given:
+        raise _invalid(name, f"{AUTHORIZATION} needs {AUTHORIZATION_REQUIRED}")
 
 
 def _check_url(name: str, url: str) -> None:
@@ -125,7 +156,7 @@ def _invalid(name: str, reason: str) -> ClusterError:
 def with_paused_subscriptions(image: Image) -> Image:
     """For a backup, which must have no secret. A restored cluster must not call the receivers of its origin unasked."""
     paused = {
-        name: Map({key: value for key, value in given.set(STATE, PAUSED).items() if key not in SIGNING_SECRETS})
+        name: Map({key: value for key, value in given.set(STATE, PAUSED).items() if key not in HIDDEN})
         for name, given in image.subscription_configs.items()
     }
     return replace(image, subscription_configs=Map(paused))
@@ -139,6 +170,6 @@ def describe_subscription_config(
     if given is None:
         return []
     return [
-        describe_own(one, given, SettingSource.GROUP, is_hidden=one.name in SIGNING_SECRETS and not shows_secrets)
+        describe_own(one, given, SettingSource.GROUP, is_hidden=one.name in HIDDEN and not shows_secrets)
         for one in selected(SUBSCRIPTION_SETTINGS, names)
     ]

@@ -10,7 +10,7 @@ from .growth import ORDERED_GROWTH
 from .internal import INTERNAL
 from .mirror import MIRRORED_RULES, MIRRORS
 from .schemas import VALIDATION
-from .shares import DEAD_LETTERS, JOB_QUEUES, SHARE_GROUPS, SUBSCRIPTIONS
+from .shares import DEAD_LETTERS, JOB_QUEUES, SHARE_GROUPS, SUBSCRIPTION_ADDITIONS, SUBSCRIPTIONS
 from .tenants import TENANTS
 from .tiering import TIERS
 
@@ -25,6 +25,7 @@ FEATURES = (
     ORDERED_GROWTH,
     SUBSCRIPTIONS,  # before share groups: a refused downgrade names the first user, and a subscription has such a group
     JOB_QUEUES,
+    SUBSCRIPTION_ADDITIONS,
     SHARE_GROUPS,
     TENANTS,
     TIERS,

@@ -112,6 +112,18 @@ SUBSCRIPTION_SECRETS = Cargo(
     translation=None,
 )
 
+AUTHORIZATION_REQUIRED = "authorization.required"
+_ALTER = left("run `quorumlog subscriptions alter --authorization-file`")
+SUBSCRIPTION_HEADERS = Cargo(
+    name="Authorization headers of push subscriptions",
+    stored_in=(),
+    needs=(SUBSCRIPTION_STATE,),
+    mirror=SUBSCRIPTION_SECRETS.mirror,
+    bucket=_ALTER,
+    files=_ALTER,
+    translation=None,
+)
+
 SUBSCRIPTIONS = Declaration(
     name="push subscriptions",
     level=3,
@@ -121,4 +133,22 @@ SUBSCRIPTIONS = Declaration(
     conflicts={},
     downgrade=Downgrade(lambda image: image.subscription_configs, "delete the subscriptions"),
     cargoes=(SUBSCRIPTION_STATE, SUBSCRIPTION_SECRETS),
+)
+
+LATER_SUBSCRIPTION_SETTINGS = frozenset({AUTHORIZATION_REQUIRED, "signing.older.secrets"})
+
+SUBSCRIPTION_ADDITIONS = Declaration(
+    name="subscriptions with an Authorization header or several old secrets",
+    level=4,
+    settings=(),
+    switch=None,
+    state=None,
+    conflicts={},
+    downgrade=Downgrade(
+        lambda image: (
+            name for name, given in image.subscription_configs.items() if not LATER_SUBSCRIPTION_SETTINGS.isdisjoint(given)
+        ),
+        "delete the subscriptions",
+    ),
+    cargoes=(SUBSCRIPTION_HEADERS,),
 )

@@ -5,13 +5,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from quorumlog.metadata.features.cargo import Cargo, Outcome, Way
 from quorumlog.metadata.features.journeys import cargoes
 from quorumlog.metadata.features.mirror import MIRROR_STATE
-from quorumlog.metadata.features.shares import SUBSCRIPTION_SECRETS
+from quorumlog.metadata.features.shares import AUTHORIZATION_REQUIRED, SUBSCRIPTION_HEADERS, SUBSCRIPTION_SECRETS
 from quorumlog.metadata.image import Image
 from quorumlog.wire.wording import some_of
 
 FINDERS: Mapping[Cargo, Callable[[Image], Iterable[str]]] = {
     MIRROR_STATE: lambda image: {one.mirror for one in image.mirrored.values()},
     SUBSCRIPTION_SECRETS: lambda image: image.subscription_configs,
+    SUBSCRIPTION_HEADERS: lambda image: (
+        name for name, one in image.subscription_configs.items() if AUTHORIZATION_REQUIRED in one
+    ),
 }
 
 

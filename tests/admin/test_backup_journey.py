@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin import Admin, AdminError, TopicPartition
 from quorumlog.admin.backup.catalogue import Catalogue
 from quorumlog.admin.backup.files import TopicWriter
 from quorumlog.admin.backup.steps import STEPS
@@ -22,6 +22,7 @@ from quorumlog.admin.growth import begin_growth, finish_growth
 from quorumlog.admin.left_behind import FINDERS
 from quorumlog.admin.records.letters import REPLAYED, read_letters
 from quorumlog.admin.records.renumbering import Numbering
+from quorumlog.admin.subscriptions import control
 from quorumlog.admin.subscriptions.stored import read_secrets, read_subscription
 from quorumlog.metadata.features.cargo import Outcome, Way
 from quorumlog.metadata.features.journeys import cargoes
@@ -100,6 +101,7 @@ def test_a_subscription_comes_back_paused_and_without_its_secret(cluster: Cluste
     cluster.create_topic("orders")
     send(cluster, "orders", *"abc")
     ask(cluster, "subscriptions create billing --topic orders --url http://127.0.0.1:1/never-pushed --filter type=a*")
+    control.alter(admin, "billing", endpoint := control.Endpoint(authorization="Bearer whsec_"))
     admin.topics.delete_records({TopicPartition("orders", 0): 2})
     secrets = "left out: signing secrets of push subscriptions (billing)"
     assert secrets in ask(cluster, f"backup create {tmp_path}").stderr
@@ -107,13 +109,17 @@ def test_a_subscription_comes_back_paused_and_without_its_secret(cluster: Cluste
     assert secrets not in ask(cluster, f"backup restore {tmp_path} --topic orders --prefix old-").stderr
     assert read_subscription(admin, "billing").state == "running"
     with Cluster(nodes=1) as new, Admin(new.bootstrap_servers) as restored:
-        assert secrets in ask(new, f"backup restore {tmp_path} --rename orders=sales").stderr
+        assert secrets in (notes := ask(new, f"backup restore {tmp_path} --rename orders=sales").stderr)
+        assert "left out: Authorization headers of push subscriptions (billing)" in notes
         found = read_subscription(restored, "billing")
         assert (found.state, found.filter, found.topic) == ("paused", (("type", "a*"),), "sales")
         assert found.topic_id == str(restored.topics.describe("sales").id)
         assert read_secrets(restored, ["billing"]) == ({}, {})
         assert [one.offset for one in restored.shares.starts(["billing"])["billing"].values()] == [1]
         ask(new, "subscriptions rotate billing")
+        with pytest.raises(AdminError, match="its Authorization header is missing"):
+            control.resume(restored, "billing")
+        control.alter(restored, "billing", endpoint)
         ask(new, "subscriptions resume billing")
 
 

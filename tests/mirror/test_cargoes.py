@@ -59,7 +59,10 @@ def test_below_level_4_waiting_records_are_refused_before_anything_is_deleted(ol
 
 
 def test_a_subscription_arrives_paused_with_its_queue_its_dead_letters_and_its_secret(old, new):
-    secret = control.create(old.client, control.SubscriptionSpec("hooks", "orders", control.Endpoint("http://127.0.0.1:1/")))
+    endpoint = control.Endpoint("http://127.0.0.1:1/", authorization="Bearer a")
+    control.create(old.client, control.SubscriptionSpec("hooks", "orders", endpoint))
+    for _ in range(2):
+        secret = control.rotate(old.client, "hooks", overlap_ms=3_600_000)
     create(new, "move", old, "--topics", ".*", "--groups", ".*")
     old.client.shares.reset("hooks", {ORDERS: 1})
     until(lambda: new.client.shares.starts(["hooks"])["hooks"])
@@ -71,6 +74,7 @@ def test_a_subscription_arrives_paused_with_its_queue_its_dead_letters_and_its_s
     assert new.client.configs.describe(Resource.group("hooks")) == old.client.configs.describe(Resource.group("hooks"))
     assert stored.read_subscription(new.client, "hooks").topic_id == str(new.client.topics.describe("orders").id)
     assert stored.read_secrets(new.client, ["hooks"])[0]["hooks"].current == secret
+    assert stored.read_secrets(new.client, ["hooks"]) == stored.read_secrets(old.client, ["hooks"])
 
 
 def test_rules_follow_also_after_a_restart_and_those_of_the_destination_stay(old, new):

@@ -1,11 +1,12 @@
 """What a push subscription needs beyond the permissions for the settings of its group."""
 
 from quorumlog.metadata.configs.setting import ConfigDescription
-from quorumlog.metadata.configs.subscription import SECRET, TOPIC, describe_subscription_config
+from quorumlog.metadata.configs.subscription import AUTHORIZATION, SECRET, TOPIC, describe_subscription_config
 from quorumlog.metadata.requests import ResourceChanges
 from quorumlog.security.client import Client
 from quorumlog.wire import requests
 from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...kafka.services import Basics
 from .freshness import check_fresh
@@ -28,4 +29,7 @@ def describe_subscription(
         services.authorizer.require(client, Operation.ALTER_CONFIGS, ResourceType.GROUP, name)
         services.authorizer.require(client, Operation.READ, ResourceType.GROUP, name)
         check_fresh(services)  # a gateway takes the response as the confirmation that it may go on
+        if AUTHORIZATION in services.image.subscription_configs.get(name, ()) and AUTHORIZATION not in (names or ()):
+            # An older gateway would push without the header, until each record has used up its attempts.
+            raise ClusterError(ErrorCode.invalid_request, f"subscription {name!r} has {AUTHORIZATION}: upgrade this program")
     return describe_subscription_config(services.image, name, names=names, shows_secrets=shows_secrets)

@@ -163,6 +163,24 @@ def test_after_a_rotation_both_secrets_sign_for_the_overlap(trial):
     third = trial.run("rotate", "--overlap", "0s", "--output", "json")["secret"]
     until(lambda: is_signed_by(third))
     assert not is_signed_by(second)
+    fourth = trial.run("rotate", "--output", "json")["secret"]
+    until(lambda: is_signed_by(fourth))
+    assert [is_signed_by(one) for one in (trial.secret, second, third)] == [True, False, True]
+
+
+def test_the_authorization_header_reaches_only_its_receiver(trial, tmp_path):
+    (file := tmp_path / "header").write_text("Bearer hunter2\r\n", encoding="utf-16")
+    hook = trial.subscribe("--authorization-file", str(file))
+    trial.write("one", headers={"authorization": "of the record"})
+    assert hook.wait_for(1)[0].headers.get_all("authorization") == ["Bearer hunter2"]
+    assert "hunter2" not in trial.run("describe") + str(trial.status())
+    assert "another server" in trial.run("alter", "--url", hook.url.replace("hook", "other"), status=1)
+    for text, reason in [("a\nb: hunter2", "one line"), ("hunter2é", "ASCII"), ("Authorization: hunter2", "without its name")]:
+        file.write_text(text, encoding="utf-8")
+        assert reason in (refusal := trial.run("alter", "--authorization-file", str(file), status=1))
+        assert "hunter2" not in refusal
+    trial.run("alter", "--no-authorization")
+    until(lambda: trial.write("more") or "authorization" not in hook.requests[-1].headers)
 
 
 def test_a_creation_that_is_refused_leaves_no_subscription(trial):

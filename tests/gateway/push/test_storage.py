@@ -1,5 +1,6 @@
 """What the cluster stores of a subscription, and who may change and see it. Only one test has a gateway, and so a receiver."""
 
+import time
 from dataclasses import replace
 from functools import reduce
 
@@ -32,7 +33,8 @@ def spec(name, topic, url=URL, **more):
 
 def test_a_snapshot_has_the_secret_and_a_back_up_has_none():
     image = Image("c")
-    for key, value in {"url": URL, "state": "running", "signing.secret": "whsec_a", "signing.old.secret": "whsec_b"}.items():
+    hidden = ("signing.secret", "signing.old.secret", "signing.older.secrets", "authorization.header")
+    for key, value in {"url": URL, "state": "running", **dict.fromkeys(hidden, "whsec_a")}.items():
         image = replay(image, ConfigRecord(ResourceKind.SUBSCRIPTION, "s", key, value))
     assert load_image(dump_image(image)).subscription_configs == image.subscription_configs
     assert "whsec" not in repr(image)
@@ -52,6 +54,35 @@ def test_a_tenant_cannot_take_all_subscriptions_of_the_cluster():
     with pytest.raises(ClusterError, match="tenant 'shop' can have 100 subscriptions"):
         created(full, "shop.more")
     assert len(created(created(full, "shop.0"), "bank.0").subscription_configs) == TENANT_SUBSCRIPTIONS_MAX + 1
+
+
+def test_each_secret_keeps_its_own_overlap_and_none_is_described():
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        endpoint = control.Endpoint(URL, authorization="Bearer whsec")
+        secrets = [control.create(admin, control.SubscriptionSpec("s", cluster.create_topic("orders"), endpoint))]
+        secrets += [control.rotate(admin, "s", overlap_ms=hours * 3_600_000) for hours in range(10, 0, -1)]
+        held = stored.read_secrets(admin, ["s"])[0]["s"]
+        for hours in range(11):
+            assert {*held.valid_at(time.time() + (hours + 0.5) * 3600)} == {secrets[-1], *secrets[: 10 - hours]}
+        assert "whsec" not in f"{admin.configs.describe(stored.resource_of('s'))} {held} {endpoint}"
+        with pytest.raises(AdminError, match="at most 10 old secrets"):
+            control.rotate(admin, "s", overlap_ms=1000)
+        with pytest.raises(AdminError, match="upgrade this program"):
+            admin.configs.describe(stored.resource_of("s"), [stored.SECRET])
+        with pytest.raises(AdminError, match="level 3 has no subscriptions with"):
+            admin.features.update(3, Direction.SAFE_DOWNGRADE)
+
+
+def test_level_3_refuses_what_it_cannot_store():
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        control.create(admin, spec("s", cluster.create_topic("orders")))
+        admin.features.update(3, Direction.SAFE_DOWNGRADE)
+        for overlap_ms in (3_600_000, 0):
+            control.rotate(admin, "s", overlap_ms=overlap_ms)
+        with pytest.raises(AdminError, match="needs level 4"):
+            control.rotate(admin, "s", overlap_ms=1000)
+        with pytest.raises(AdminError, match="needs level 4"):
+            control.alter(admin, "s", control.Endpoint(authorization="Bearer a"))
 
 
 def test_the_controller_refuses_what_would_evade_the_checks():

@@ -19,5 +19,11 @@ def test_each_permitted_pair_of_features_occurs_on_one_topic_and_each_feature_on
 
 
 def test_each_declared_feature_is_drawn_or_named_here() -> None:
-    others = (declared.INTERNAL, declared.MIRRORS, declared.MIRRORED_RULES, declared.SUBSCRIPTIONS)
+    others = (
+        declared.INTERNAL,
+        declared.MIRRORS,
+        declared.MIRRORED_RULES,
+        declared.SUBSCRIPTIONS,
+        declared.SUBSCRIPTION_ADDITIONS,
+    )
     assert {one.name for one in declared.FEATURES} - SETTINGS.keys() == {one.name for one in others}

@@ -243,6 +243,8 @@ class Delivery:
             self._fail(locked, f"its key and headers need {message.header_bytes} bytes; allowed are {HEADER_BYTES_MAX}")
             feed.settle(locked, Acknowledgment.REJECT)
             return
+        if self.secrets.authorization:
+            message = message._replace(headers=[*message.headers, ("authorization", self.secrets.authorization)])
         try:
             response = await self._receiver.post(message, self.subscription.timeout_ms / 1000)
         except Unreachable as error:
