@@ -12,7 +12,7 @@ from quorumlog.admin.json_values import plain
 from quorumlog.admin.records.positions import Goal, goal
 from quorumlog.admin.subscriptions import control
 from quorumlog.admin.subscriptions.status import Status, status_of, statuses_of
-from quorumlog.admin.subscriptions.stored import RUNNING, read_subscription, visible_subscriptions
+from quorumlog.admin.subscriptions.stored import DENIED, RUNNING, read_subscription, visible_subscriptions
 from quorumlog.admin.text import read_text
 from quorumlog.admin.units import age, duration_ms
 from quorumlog.admin.wording import counted
@@ -153,7 +153,7 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
 
 @subscriptions.command()
 @name_argument
-@click.option("--url", help="Where each record is posted.")
+@click.option("--url", help="Where each record is posted. This also makes you the owner.")
 @endpoint_options
 @click.option("--no-filter", is_flag=True, help="Push all records.")
 @click.option("--no-authorization", is_flag=True, help="Send no header Authorization.")
@@ -248,16 +248,25 @@ def _backlog(status: Status) -> str:
     return "unknown size" if status.backlog is None else f"{status.backlog:,} record{'s' * (status.backlog != 1)}"
 
 
+def _state(status: Status) -> str:
+    if status.state == DENIED:
+        return "denied: its owner is deleted, or lacks READ on the topic or the group"
+    if status.state == RUNNING and status.gateways == 0:
+        return "running, but no gateway with --push-allow reaches the URL"
+    return status.state
+
+
 def _lines(status: Status) -> dict[str, str]:
     failure = status.last_failure
-    is_waiting = status.state == RUNNING and not status.gateways
+    gateways = "unknown" if status.gateways is None else status.gateways
     return {
         "subscription": status.name,
-        "state": status.state + (", but no gateway with --push-allow reaches the URL" if is_waiting else ""),
+        "state": _state(status),
+        "owner": status.owner or "none",
         "topic": status.topic + (", in order by key" if status.is_ordered else ""),
         "filter": " ".join(status.filter) or "none",
         "url": status.url + (" (with an Authorization header)" if status.needs_authorization else ""),
-        "gateways": f"{status.gateways}, each with up to {status.concurrency_max} requests",
+        "gateways": f"{gateways}, each with up to {status.concurrency_max} requests",
         "backlog": f"{_backlog(status)}; {status.in_flight:,} in flight, {status.backing_off:,} backing off",
         "failed": (
             f"{status.failed:,} after {counted(status.attempts, 'attempt')}; they go to {status.dead_letters or 'no topic'}"

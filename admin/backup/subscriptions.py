@@ -13,7 +13,7 @@ from quorumlog.admin.subscriptions.stored import (
     subscription_names,
     visible_subscriptions,
 )
-from quorumlog.metadata.configs.subscription import ID, PAUSED, STATE, TOPIC, TOPIC_ID
+from quorumlog.metadata.configs.subscription import ID, OWNER, PAUSED, STATE, TOPIC, TOPIC_ID
 
 Subscriptions = dict[str, dict[str, str]]  # their settings, by name
 
@@ -24,7 +24,7 @@ def read_subscriptions(admin: Admin) -> Subscriptions:
 
 def _settings(one: Subscription) -> dict[str, str]:
     endpoint = Endpoint(one.url, one.filter, one.content_type, one.timeout_ms, one.concurrency_max)
-    settings = {ID: one.id, TOPIC: one.topic, TOPIC_ID: one.topic_id, **endpoint.settings()}
+    settings = {ID: one.id, TOPIC: one.topic, TOPIC_ID: one.topic_id, OWNER: one.owner, **endpoint.settings()}
     settings[AUTHORIZATION_REQUIRED] = "true" if one.needs_authorization else None
     return {key: str(text) for key, text in settings.items() if text is not None}
 
@@ -35,7 +35,11 @@ def plan_subscriptions(admin: Admin, stored: Subscriptions, topics: Mapping[str,
     for name, settings in stored.items():
         if settings[TOPIC] in topics:
             wanted = settings | {TOPIC: topics[settings[TOPIC]], STATE: PAUSED}
-            if reason := _obstacle(admin, name, wanted):
+            reason = _obstacle(admin, name, wanted)
+            if reason and wanted.pop(OWNER, None) and not _obstacle(admin, name, wanted):
+                notes.append(f"not restored: the owner of subscription {name!r}: {reason}")
+                reason = None
+            if reason:
                 notes.append(f"not restored: subscription {name!r}: {reason}")
             else:
                 planned[name] = wanted

@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
-from quorumlog.admin.errors import AdminError, InvalidInput, Refused, if_permitted
+from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Refused, if_permitted
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.needed import KEEPING_ALL
 from quorumlog.admin.records.positions import LATEST, Goal
@@ -114,7 +114,7 @@ def create(admin: Admin, spec: SubscriptionSpec) -> str:
 
 
 def alter(admin: Admin, name: str, endpoint: Endpoint) -> None:
-    """The position, the state and the secret stay."""
+    """The position, the state and the secret stay. A user that gives the URL becomes the owner."""
     held = read_subscription(admin, name)
     if held.needs_authorization and endpoint.authorization is None and _origin(endpoint.url or held.url) != _origin(held.url):
         raise InvalidInput(
@@ -163,12 +163,15 @@ def delete(admin: Admin, name: str) -> None:
 
 
 def _delete_group(admin: Admin, name: str) -> None:
+    """A user who may no longer describe the topic cannot see the members, and just tries."""
     deadline = time.monotonic() + LEAVING_S
-    while (group := admin.groups.find(name)) is not None:
+    while True:
+        group = if_permitted(lambda: admin.groups.find(name))
         try:
-            if not group.members or time.monotonic() > deadline:
-                admin.groups.delete(name)
-                break
+            if group is None or not group.members or time.monotonic() > deadline:
+                with contextlib.suppress(NotFound):
+                    admin.groups.delete(name)
+                return
         except Refused as error:  # a gateway that had not seen the pause may have joined
             if error.code is not ErrorCode.non_empty_group or time.monotonic() > deadline:
                 raise

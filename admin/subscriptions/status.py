@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource, values_of
+from quorumlog.admin.errors import if_permitted
 from quorumlog.admin.transport import in_parallel
 
 from .control import DEAD_LETTER_TOPIC
@@ -13,7 +14,10 @@ from .stored import Failure, Subscription
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """`backlog` counts unfinished records, and is None if a leader does not respond. `failed` have become dead letters."""
+    """`backlog` counts unfinished records, and is None if a leader does not respond. `failed` have become dead letters.
+
+    `backlog` and `gateways` can also be None for a user who may not describe the topic.
+    """
 
     name: str
     topic: str
@@ -26,13 +30,14 @@ class Status:
     is_ordered: bool
     attempts: int
     dead_letters: str | None
-    gateways: int
+    gateways: int | None
     backlog: int | None
     in_flight: int
     backing_off: int
     failed: int
     last_failure: Failure | None
     needs_authorization: bool = False
+    owner: str | None = None
 
 
 def statuses_of(admin: Admin, subscriptions: Sequence[Subscription]) -> list[Status]:
@@ -42,7 +47,8 @@ def statuses_of(admin: Admin, subscriptions: Sequence[Subscription]) -> list[Sta
 def status_of(admin: Admin, subscription: Subscription) -> Status:
     name = subscription.name
     settings = values_of(admin.configs.describe(Resource.group(name)))
-    group = admin.groups.find(name)
+    groups = if_permitted(lambda: admin.groups.find_each([name]))
+    group = groups[name] if groups else None
     lags = [one.lag for place, one in admin.shares.starts([name])[name].items() if place.topic == subscription.topic]
     deliveries = [one for one in admin.shares.deliveries(name) if one.topic == subscription.topic] if group else []
     return Status(
@@ -57,11 +63,12 @@ def status_of(admin: Admin, subscription: Subscription) -> Status:
         is_ordered=settings["share.ordering"] == "key",
         attempts=int(settings["share.delivery.count.limit"]),
         dead_letters=settings[DEAD_LETTER_TOPIC] or None,
-        gateways=len(group.members) if group else 0,
+        gateways=len(group.members if group else ()) if groups else None,
         backlog=sum(lag or 0 for lag in lags) if lags and None not in lags else None,
         in_flight=sum(one.in_flight for one in deliveries),
         backing_off=sum(one.backing_off for one in deliveries),
         failed=sum(one.failed for one in deliveries),
         last_failure=subscription.last_failure,
         needs_authorization=subscription.needs_authorization,
+        owner=subscription.principal,
     )

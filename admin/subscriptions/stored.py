@@ -3,7 +3,7 @@
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from urllib.parse import parse_qsl
+from urllib.parse import parse_qsl, unquote
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Kind, Resource, values_of
@@ -13,6 +13,7 @@ from quorumlog.admin.suggest import unknown
 from quorumlog.wire.codes import ErrorCode
 
 RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
+DENIED = "denied"  # it would run, but its owner may not read
 SECRET, OLD_SECRET, OLD_UNTIL = "signing.secret", "signing.old.secret", "signing.old.until.ms"
 OLDER_SECRETS, AUTHORIZATION, AUTHORIZATION_REQUIRED = "signing.older.secrets", "authorization.header", "authorization.required"
 FAILURE_CHARACTERS_MAX = 500
@@ -40,6 +41,12 @@ class Subscription:
     concurrency_max: int
     last_failure: Failure | None
     needs_authorization: bool = False
+    owner: str | None = None  # as the nodes write it
+
+    @property
+    def principal(self) -> str | None:
+        """Of its owner, such as User:ann."""
+        return self.owner and unquote(self.owner.split()[0])
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,4 +149,5 @@ def _subscription(name: str, values: Mapping[str, str]) -> Subscription:
         concurrency_max=int(values["concurrency.max"]),
         last_failure=Failure(int(at_ms), reason) if at_ms else None,
         needs_authorization=bool(values.get(AUTHORIZATION_REQUIRED)),
+        owner=values.get("owner") or None,
     )

@@ -18,6 +18,7 @@ from .setting import ConfigDescription, Setting, SettingSource, SettingType, des
 from .tenant import tenants_of
 
 RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
+OWNER, DENIED = "owner", "denied"  # security/subscriptions.py
 ID, TOPIC, TOPIC_ID, URL, FILTER, STATE, FAILURE = "id", "topic", "topic.id", "url", "filter", "state", "last.failure"
 SECRET, OLD_SECRET = "signing.secret", "signing.old.secret"
 OLDER_SECRETS, AUTHORIZATION = "signing.older.secrets", "authorization.header"
@@ -46,6 +47,7 @@ SUBSCRIPTION_SETTINGS = table_of(
         _text(TOPIC, "The topic that is pushed.", r"[a-zA-Z0-9._-]{1,249}", "the name of a topic"),
         _text(TOPIC_ID, "Its id. A later topic of the same name is not pushed.", r"[0-9a-f-]{36}", "a UUID"),
         _text(URL, "Where the records are posted.", r"https?://[!-~]{1,2000}", "an http or https URL in ASCII, without blanks"),
+        _text(OWNER, "The user that has chosen the URL. The nodes set it.", r"[!-~]+ [!-~]+( account)?", "PRINCIPAL ADDRESS"),
         _text(FILTER, "The headers that a record needs.", r"[!-~]{0,2000}", "NAME=VALUE&..., as the query of a URL"),
         _text(
             "content.type",
@@ -163,12 +165,9 @@ def with_paused_subscriptions(image: Image) -> Image:
 
 
 def describe_subscription_config(
-    image: Image, name: str, *, names: Iterable[str] | None, shows_secrets: bool
+    given: Mapping[str, str], *, names: Iterable[str] | None, shows_secrets: bool
 ) -> list[ConfigDescription]:
-    """The entries of DescribeConfigs: none for a subscription that does not exist."""
-    given = image.subscription_configs.get(name)
-    if given is None:
-        return []
+    """The entries of DescribeConfigs."""
     return [
         describe_own(one, given, SettingSource.GROUP, is_hidden=one.name in HIDDEN and not shows_secrets)
         for one in selected(SUBSCRIPTION_SETTINGS, names)

@@ -135,10 +135,10 @@ SUBSCRIPTIONS = Declaration(
     cargoes=(SUBSCRIPTION_STATE, SUBSCRIPTION_SECRETS),
 )
 
-LATER_SUBSCRIPTION_SETTINGS = frozenset({AUTHORIZATION_REQUIRED, "signing.older.secrets"})
+LATER_SUBSCRIPTION_SETTINGS = frozenset({AUTHORIZATION_REQUIRED, "owner", "signing.older.secrets"})
 
 SUBSCRIPTION_ADDITIONS = Declaration(
-    name="subscriptions with an Authorization header or several old secrets",
+    name="subscriptions with an owner, an Authorization header or several old secrets",
     level=4,
     settings=(),
     switch=None,

@@ -14,7 +14,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ...kafka.services import ControllerServices
 from .decisions import decided, text_weight
-from .subscriptions import check_may_subscribe
+from .subscriptions import authorized_subscription
 from .tenants import check_may_manage_tenants
 from .timeouts import UNSTATED_S
 
@@ -66,7 +66,7 @@ async def alter(
                 _check_topic_name(resource.resource_name)
             changes = changes_of(resource, kind)
             if kind is ResourceKind.SUBSCRIPTION:
-                check_may_subscribe(services, client, changes)
+                changes = authorized_subscription(services, client, changes)
             if kind is ResourceKind.TENANT:
                 check_may_manage_tenants(services, client)
             if kind is ResourceKind.MIRROR:

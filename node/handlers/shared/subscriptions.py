@@ -1,9 +1,20 @@
 """What a push subscription needs beyond the permissions for the settings of its group."""
 
 from quorumlog.metadata.configs.setting import ConfigDescription
-from quorumlog.metadata.configs.subscription import AUTHORIZATION, SECRET, TOPIC, describe_subscription_config
-from quorumlog.metadata.requests import ResourceChanges
+from quorumlog.metadata.configs.subscription import (
+    AUTHORIZATION,
+    OWNER,
+    RUNNING,
+    SECRET,
+    STATE,
+    TOPIC,
+    URL,
+    describe_subscription_config,
+)
+from quorumlog.metadata.features.shares import SUBSCRIPTION_ADDITIONS
+from quorumlog.metadata.requests import ConfigChange, ConfigOperation, ResourceChanges
 from quorumlog.security.client import Client
+from quorumlog.security.subscriptions import owner_of, state_of, why_denied
 from quorumlog.wire import requests
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -12,12 +23,33 @@ from ...kafka.services import Basics
 from .freshness import check_fresh
 
 
-def check_may_subscribe(services: Basics, client: Client, resource: ResourceChanges) -> None:
-    """A gateway reads with its own permissions, so the client must be able to read the same itself. Raises ClusterError."""
-    for change in resource.changes:
-        if change.key == TOPIC and change.value is not None:
-            services.authorizer.require(client, Operation.READ, ResourceType.GROUP, resource.name)
-            services.authorizer.require(client, Operation.READ, ResourceType.TOPIC, change.value.strip())  # as it is stored
+def authorized_subscription(services: Basics, client: Client, resource: ResourceChanges) -> ResourceChanges:
+    """The changes for the controller, with the owner. Raises ClusterError.
+
+    A gateway reads with its own permissions, so the client must be able to read the same itself.
+    """
+    authorizer, name = services.authorizer, resource.name
+    given = {one.key: None if one.operation is ConfigOperation.DELETE else (one.value or "").strip() for one in resource.changes}
+    if TOPIC in given and given[TOPIC] is None:  # the controller accepts this only if the whole subscription goes
+        return resource if OWNER in given else _with(resource, ConfigChange(OWNER, ConfigOperation.DELETE, None))
+    if topic := given.get(TOPIC):
+        authorizer.require(client, Operation.READ, ResourceType.GROUP, name)
+        authorizer.require(client, Operation.READ, ResourceType.TOPIC, topic)
+    owner, held = owner_of(client, services.image), dict(services.image.subscription_configs.get(name, {}))
+    if OWNER in given:
+        if given[OWNER] != owner:  # as a restore does; with this permission, a client can also create users and ACLs
+            authorizer.require(client, Operation.ALTER, ResourceType.CLUSTER)
+    elif topic and authorizer.is_enforced and services.image.level >= SUBSCRIPTION_ADDITIONS.level:
+        if URL in given or OWNER not in held:
+            return _with(resource, ConfigChange(OWNER, ConfigOperation.SET, owner))
+        if given.get(STATE) == RUNNING and (reason := why_denied(authorizer, name, held)):
+            remedy = "to become its owner, give its URL again with `quorumlog subscriptions alter`"
+            raise ClusterError(ErrorCode.policy_violation, f"subscription {name!r}: {reason}; {remedy}")
+    return resource
+
+
+def _with(resource: ResourceChanges, change: ConfigChange) -> ResourceChanges:
+    return ResourceChanges(resource.kind, resource.name, (*resource.changes, change), replaces=resource.replaces)
 
 
 def describe_subscription(
@@ -32,4 +64,7 @@ def describe_subscription(
         if AUTHORIZATION in services.image.subscription_configs.get(name, ()) and AUTHORIZATION not in (names or ()):
             # An older gateway would push without the header, until each record has used up its attempts.
             raise ClusterError(ErrorCode.invalid_request, f"subscription {name!r} has {AUTHORIZATION}: upgrade this program")
-    return describe_subscription_config(services.image, name, names=names, shows_secrets=shows_secrets)
+    if (given := services.image.subscription_configs.get(name)) is None:
+        return []
+    shown = given.set(STATE, state_of(services.authorizer, name, given))
+    return describe_subscription_config(shown, names=names, shows_secrets=shows_secrets)

@@ -8,8 +8,9 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import Producer
 
-from quorumlog.admin import Admin, connection
+from quorumlog.admin import Admin, AdminError, connection
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
+from quorumlog.admin.backup import subscriptions as backup
 from quorumlog.admin.settings.oauth import TokenError
 from quorumlog.admin.subscriptions import control, stored
 from quorumlog.admin.subscriptions.status import status_of
@@ -106,3 +107,56 @@ def test_a_gateway_pushes_only_while_it_can_confirm_its_subscriptions(trial, mon
     assert (trial.status().backlog, trial.hook.requests) == (1, [])
     trial.root.acls.create([trial.listing])
     assert trial.hook.wait_for(1)[0].body == b"one"
+
+
+def test_records_wait_while_the_owner_may_not_read_them(trial):
+    trial.start_gateway()
+    control.rotate(trial.root, trial.name, overlap_ms=0)
+    control.resume(trial.root, trial.name)
+    trial.root.acls.delete([trial.reading])
+    assert (trial.status().state, trial.status().owner) == ("denied", f"User:{trial.name}")
+    until(lambda: not trial.status().gateways)
+    trial.write("private")
+    with pytest.raises(AdminError, match=f"its owner User:{trial.name} lacks READ on topic"):
+        control.resume(trial.root, trial.name)
+    assert (trial.status().backlog, trial.hook.requests) == (1, [])
+    trial.root.acls.create([trial.reading])
+    assert trial.hook.wait_for(1)[0].body == b"private"
+
+
+def test_a_user_lists_and_deletes_its_subscription_without_the_topic(trial):
+    trial.start_gateway()
+    trial.root.acls.delete([trial.reading])
+    assert [status_of(trial.user, one).state for one in stored.visible_subscriptions(trial.user)] == ["denied"]
+    control.delete(trial.user, trial.name)
+    assert (stored.find_subscription(trial.root, trial.name), trial.root.groups.find(trial.name)) == (None, None)
+
+
+def test_the_subscription_of_a_deleted_user_stops_until_another_takes_it(trial):
+    trial.root.users.delete(trial.name)
+    assert trial.status().state == "denied"
+    control.alter(trial.root, trial.name, control.Endpoint(trial.hook.url))
+    assert (trial.status().state, trial.status().owner) == ("running", "User:ANONYMOUS")
+
+
+def test_a_user_can_neither_name_another_owner_nor_remove_itself(trial):
+    for owner, topic in itertools.product(["User:ANONYMOUS 127.0.0.1", "", None], [{}, {"topic": trial.name}, {"topic": None}]):
+        with pytest.raises(AdminError, match=r"CLUSTER_AUTHORIZATION_FAILED|INVALID_CONFIG"):
+            trial.user.configs.alter(stored.resource_of(trial.name), {"owner": owner, **topic})
+    assert trial.status().owner == f"User:{trial.name}"
+
+
+def test_a_subscription_of_an_older_version_runs_and_gets_its_owner_with_the_next_change(trial):
+    trial.root.configs.alter(stored.resource_of(trial.name), {"topic": trial.name, "owner": None})
+    assert (trial.status().state, trial.status().owner) == ("running", None)
+    control.resume(trial.user, trial.name)
+    assert trial.status().owner == f"User:{trial.name}"
+
+
+def test_a_restore_keeps_the_owner_or_says_that_it_cannot(trial):
+    saved = backup.read_subscriptions(trial.root)
+    for admin, owner, count in [(trial.root, trial.name, 0), (trial.pusher, f"{trial.name}-gateway", 1)]:
+        control.delete(trial.root, trial.name)
+        planned, notes = backup.plan_subscriptions(admin, saved, {trial.name: trial.name})
+        backup.restore_subscriptions(admin, planned)
+        assert (trial.status().owner, len(notes)) == (f"User:{owner}", count)

@@ -18,13 +18,13 @@ MAX_AGE_S = 2.0
 
 @dataclass(frozen=True, slots=True)
 class PushSubscription:
-    """`backlog` is null if a leader does not respond. `failed` counts the dead letters."""
+    """`backlog` is null if a leader does not respond, `gateways` if the topic is hidden. `failed` counts the dead letters."""
 
     name: str
     topic: str
     url: str
     state: str
-    gateways: int
+    gateways: int | None
     backlog: Int64 | None
     failed: Int64
     last_failure: str | None

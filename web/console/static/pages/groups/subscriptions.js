@@ -4,9 +4,9 @@ import { html } from "../../lib/ui.js";
 import { Badge, Card, Empty, Loaded, Notice, Page, Sentence, Table, Text } from "../../parts/index.js";
 import { Link } from "../topics/shared.js";
 
-const TONES = { running: "good", disabled: "bad" };
+const TONES = { running: "good", disabled: "bad", denied: "bad" };
 const RECENT_S = 600; // gateways report a lasting failure at least twice in this time
-const state = (one) => (one.state === "running" && !one.gateways ? "no gateway" : one.state);
+const state = (one) => (one.state === "running" && one.gateways === 0 ? "no gateway" : one.state);
 const number = (title, field) => ({ title, number: true, value: (one) => one[field], cell: (one) => count(one[field]) });
 const COLUMNS = [
   { title: "Subscription", value: (one) => one.name, cell: (one) => html`<${Link} main page="group" name=${one.name} />` },

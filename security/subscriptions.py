@@ -1,0 +1,47 @@
+"""The owner of a push subscription. A gateway reads with its own permissions, but only while the owner could read the same.
+
+The setting `owner` has the principal (percent-encoded), its address, and the word `account` if it is a user of the cluster.
+"""
+
+from collections.abc import Mapping
+from urllib.parse import quote, unquote
+
+from quorumlog.metadata.access.entries import ScramMechanism
+from quorumlog.metadata.configs.subscription import DENIED, OWNER, PAUSED, RUNNING, STATE, TOPIC
+from quorumlog.metadata.image import Image
+from quorumlog.wire.acls import Operation, ResourceType
+
+from .authorizer import Authorizer
+from .client import Client
+from .principal import Principal
+
+
+def owner_of(client: Client, image: Image) -> str:
+    """The value of the setting for a subscription of this client."""
+    owner = f"{quote(str(client.principal), safe=':=,@')} {client.host}"
+    return f"{owner} account" if _has_account(client.principal, image) else owner
+
+
+def why_denied(authorizer: Authorizer, name: str, given: Mapping[str, str]) -> str | None:
+    """None if the owner may read, or if there is none."""
+    if OWNER not in given or not authorizer.is_enforced:
+        return None
+    principal, host, *account = given[OWNER].split()
+    kind, _, user = unquote(principal).partition(":")
+    owner = Client(host, principal=Principal(user, kind))
+    if account and not _has_account(owner.principal, authorizer.image()):
+        return f"its owner {owner.principal} does not exist"
+    for resource_type, resource in ((ResourceType.TOPIC, given[TOPIC]), (ResourceType.GROUP, name)):
+        if not authorizer.allows(owner, Operation.READ, resource_type, resource):
+            return f"its owner {owner.principal} lacks READ on {resource_type.name.lower()} {resource!r}"
+    return None
+
+
+def state_of(authorizer: Authorizer, name: str, given: Mapping[str, str]) -> str:
+    """`denied` is never stored, so it ends when the permission returns. Gateways of all versions push only what is `running`."""
+    state = given.get(STATE, PAUSED)
+    return DENIED if state == RUNNING and why_denied(authorizer, name, given) else state
+
+
+def _has_account(principal: Principal, image: Image) -> bool:
+    return any((principal.name, mechanism) in image.access.credentials for mechanism in ScramMechanism)
