@@ -11,6 +11,7 @@ from quorumlog.admin import Servers
 from quorumlog.admin.settings.choice import PropertySource, choose
 from quorumlog.cli.listening import listening_options, serve_until_stopped
 from quorumlog.cli.options import connection_option_without_login
+from quorumlog.cli.running import metrics_address, metrics_option
 from quorumlog.cli.stopping import StopRequested, StopSignals
 
 if TYPE_CHECKING:
@@ -28,9 +29,15 @@ PORT = 19082
     help="Deliver push subscriptions, only to these addresses: 10.2.0.0/16, 127.0.0.1:8080, public:443. Repeatable.",
 )
 @click.option("--push-config", metavar="FILE", help="Client properties with the user that reads the subscribed topics.")
+@metrics_option
 @connection_option_without_login
 def gateway(
-    registry: str | None, push_allow: tuple[str, ...], push_config: str | None, bootstrap_servers: Servers, **listening: Any
+    registry: str | None,
+    push_allow: tuple[str, ...],
+    push_config: str | None,
+    metrics: str | None,
+    bootstrap_servers: Servers,
+    **listening: Any,
 ) -> None:
     """Produce and consume over HTTP, until Ctrl-C: REST Proxy v2, CloudEvents and server-sent events.
 
@@ -41,6 +48,8 @@ def gateway(
     quorumlog gateway --host 0.0.0.0 --tls-cert gateway.pem --command-config client.properties
     quorumlog gateway --push-allow public:443
     """
+    if metrics and not push_allow:
+        raise click.UsageError("--metrics needs --push-allow: the metrics are those of push subscriptions")
     with StopSignals() as signals, contextlib.suppress(StopRequested), contextlib.ExitStack() as stack:
         from quorumlog.web.gateway.server import Gateway  # --help need not load the server
         from quorumlog.web.settings import Listening
@@ -50,7 +59,10 @@ def gateway(
         running = stack.enter_context(Gateway(settings))
         checks = [signals.check, running.check]
         if push_allow or push_config:
-            checks.append(stack.enter_context(_pusher(bootstrap_servers, push_allow, push_config)).check)
+            pusher = _pusher(bootstrap_servers, push_allow, push_config)
+            if metrics:
+                _serve_metrics(pusher, metrics)
+            checks.append(stack.enter_context(pusher).check)
         serve_until_stopped("gateway", settings, running.url, *checks)
 
 
@@ -65,3 +77,14 @@ def _pusher(servers: Servers, allowed: tuple[str, ...], config: str | None) -> "
     elif servers.security.uses_sasl:
         raise click.UsageError("with SASL, --push-allow needs --push-config FILE, with the user that reads the topics")
     return Pusher(servers, AllowList(allowed))
+
+
+def _serve_metrics(pusher: "Pusher", address: str) -> None:
+    """Not on the gateway's port: its callers must not see the names of each other's subscriptions."""
+    from prometheus_client import start_http_server
+
+    host, port = metrics_address(address)
+    try:
+        start_http_server(port, host, pusher.metrics.registry)
+    except OSError as error:
+        raise click.ClickException(f"--metrics: cannot listen on {address}: {error.strerror}") from error

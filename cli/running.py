@@ -50,11 +50,14 @@ def until_end_option(name: str, text: str) -> Callable[[Command], Command]:
 
 def serve_metrics(address: str | None, serve: Callable[[str, int], Callable[[Progress], None]]) -> Callable[[Progress], None]:
     """Serve the metrics if --metrics has an address. Returns what updates them. Raises UsageError."""
-    if not address:
-        return lambda _progress: None
+    return serve(*metrics_address(address)) if address else lambda _progress: None
+
+
+def metrics_address(address: str) -> tuple[str, int]:
+    """Raises UsageError."""
     if (found := split_address(address)) is None:
         raise click.UsageError(f"--metrics: {address!r} is not HOST:PORT, such as 127.0.0.1:9465")
-    return serve(*found)
+    return found
 
 
 @contextlib.contextmanager

@@ -251,6 +251,8 @@ def _backlog(status: Status) -> str:
 def _state(status: Status) -> str:
     if status.state == DENIED:
         return "denied: its owner is deleted, or lacks READ on the topic or the group"
+    if status.state == RUNNING and status.gateways != 0 and (outage := status.outage):
+        return f"running, but the receiver has accepted no {outage.of} for {age(max(0, time.time() - outage.since_ms / 1000))}"
     if status.state == RUNNING and status.gateways == 0:
         return "running, but no gateway with --push-allow reaches the URL"
     return status.state

@@ -14,6 +14,7 @@ from quorumlog.wire import reports
 from quorumlog.wire.ids import TopicPartition
 
 from .state import Condition, PartitionState, State, read_state
+from .subscriptions import subscription_warnings
 
 TOPICS_MAX = 500  # whose settings are requested
 MIRROR_LAG_S = 60  # from which a lag is a warning
@@ -71,6 +72,7 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     mirrors = [] if state.complaint else [one for one in visible_mirrors(admin) if one.state != ENDED or one.topics]
     reasons += [f"mirror {one.name}: {stop}" for one in mirrors for stop in one.stops()]
     warnings += [f"mirror {one.name}: {text}" for one in mirrors for text in _mirror_warnings(one)]
+    warnings += subscription_warnings(admin, state)
     lags = {one.name: MirrorLag(one.lag_records, one.lag_ms / 1000) for one in mirrors}
     return replace(found, healthy=not reasons, reasons=reasons, warnings=warnings, mirrors=lags)
 

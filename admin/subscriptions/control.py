@@ -24,6 +24,7 @@ from .stored import (
     OLD_SECRET,
     OLD_UNTIL,
     OLDER_SECRETS,
+    OUTAGE,
     PAUSED,
     RUNNING,
     SECRET,
@@ -120,19 +121,20 @@ def alter(admin: Admin, name: str, endpoint: Endpoint) -> None:
         raise InvalidInput(
             f"subscription {name!r} would send its Authorization header to another server: give it again, or remove it"
         )
-    admin.configs.alter(resource_of(name), {"topic": held.topic, **endpoint.settings()})
+    ended = {OUTAGE: None} if endpoint.url else {}
+    admin.configs.alter(resource_of(name), {"topic": held.topic, **ended, **endpoint.settings()})
 
 
 def pause(admin: Admin, name: str) -> None:
     """The gateways notice it within seconds, and finish their open requests."""
     read_subscription(admin, name)
-    admin.configs.alter(resource_of(name), {"state": PAUSED})
+    admin.configs.alter(resource_of(name), {"state": PAUSED, OUTAGE: None})
 
 
 def resume(admin: Admin, name: str) -> None:
     """Also if it is disabled, or if its topic was created again."""
     topic = admin.topics.describe(read_subscription(admin, name).topic)
-    admin.configs.alter(resource_of(name), {**_bound_to(topic), "state": RUNNING, "last.failure": None})
+    admin.configs.alter(resource_of(name), {**_bound_to(topic), "state": RUNNING, "last.failure": None, OUTAGE: None})
 
 
 def rotate(admin: Admin, name: str, *, overlap_ms: int, secret: str | None = None, validate_only: bool = False) -> str:

@@ -9,7 +9,7 @@ from quorumlog.admin.errors import if_permitted
 from quorumlog.admin.transport import in_parallel
 
 from .control import DEAD_LETTER_TOPIC
-from .stored import Failure, Subscription
+from .stored import Failure, Outage, Subscription
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +38,7 @@ class Status:
     last_failure: Failure | None
     needs_authorization: bool = False
     owner: str | None = None
+    outage: Outage | None = None
 
 
 def statuses_of(admin: Admin, subscriptions: Sequence[Subscription]) -> list[Status]:
@@ -71,4 +72,5 @@ def status_of(admin: Admin, subscription: Subscription) -> Status:
         last_failure=subscription.last_failure,
         needs_authorization=subscription.needs_authorization,
         owner=subscription.principal,
+        outage=subscription.outage,
     )

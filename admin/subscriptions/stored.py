@@ -16,6 +16,7 @@ RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
 DENIED = "denied"  # it would run, but its owner may not read
 SECRET, OLD_SECRET, OLD_UNTIL = "signing.secret", "signing.old.secret", "signing.old.until.ms"
 OLDER_SECRETS, AUTHORIZATION, AUTHORIZATION_REQUIRED = "signing.older.secrets", "authorization.header", "authorization.required"
+OUTAGE, CONNECTIONS, REQUESTS = "outage", "connections", "requests"
 FAILURE_CHARACTERS_MAX = 500
 
 
@@ -23,6 +24,14 @@ FAILURE_CHARACTERS_MAX = 500
 class Failure:
     at_ms: int
     reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Outage:
+    """The receiver has accepted none `of` the CONNECTIONS or REQUESTS since that time."""
+
+    since_ms: int
+    of: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +51,7 @@ class Subscription:
     last_failure: Failure | None
     needs_authorization: bool = False
     owner: str | None = None  # as the nodes write it
+    outage: Outage | None = None
 
     @property
     def principal(self) -> str | None:
@@ -125,8 +135,16 @@ def report_failure(admin: Admin, subscription: Subscription, reason: str, *, dis
     """For a gateway. Each report is a write to the metadata. It is refused if the id or the URL is another one by now."""
     text = reason.encode("unicode_escape").decode()[:FAILURE_CHARACTERS_MAX]
     state = {"state": DISABLED} if disables else {}
-    report = {"id": subscription.id, "url": subscription.url, "last.failure": f"{round(time.time() * 1000)} {text}", **state}
-    admin.configs.alter(resource_of(subscription.name), report)
+    _report(admin, subscription, {"last.failure": f"{round(time.time() * 1000)} {text}", **state})
+
+
+def report_outage(admin: Admin, subscription: Subscription, outage: Outage | None) -> None:
+    """As `report_failure`. None ends an outage. Below level 4, it is refused."""
+    _report(admin, subscription, {OUTAGE: None if outage is None else f"{outage.since_ms} {outage.of}"})
+
+
+def _report(admin: Admin, subscription: Subscription, values: Mapping[str, str | None]) -> None:
+    admin.configs.alter(resource_of(subscription.name), {"id": subscription.id, "url": subscription.url, **values})
 
 
 def _secrets(values: Mapping[str, str]) -> Secrets:
@@ -136,6 +154,7 @@ def _secrets(values: Mapping[str, str]) -> Secrets:
 
 def _subscription(name: str, values: Mapping[str, str]) -> Subscription:
     at_ms, _, reason = values["last.failure"].partition(" ")
+    since_ms, _, of = values.get(OUTAGE, "").partition(" ")
     return Subscription(
         name=name,
         id=values["id"],
@@ -150,4 +169,5 @@ def _subscription(name: str, values: Mapping[str, str]) -> Subscription:
         last_failure=Failure(int(at_ms), reason) if at_ms else None,
         needs_authorization=bool(values.get(AUTHORIZATION_REQUIRED)),
         owner=values.get("owner") or None,
+        outage=Outage(int(since_ms), of) if since_ms else None,
     )

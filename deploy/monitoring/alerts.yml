@@ -114,6 +114,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "mirror {{ $labels.mirror }} on {{ $labels.instance }} is behind or fails, and a failover would lose data"
+      - alert: SubscriptionFails
+        expr: max by (job, group, state) (quorumlog_subscription_state{state=~"failing|disabled|denied"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "push subscription {{ $labels.group }} is {{ $labels.state }}, and delivers nothing"
+      - alert: SubscriptionUnserved
+        expr: >-
+          max by (job, group) (quorumlog_subscription_state{state="running"})
+          and sum by (job, group) (quorumlog_share_lag) > 0
+          unless sum by (job, group) (quorumlog_share_records{state=~"acquired|backing_off"}) > 0
+          unless sum by (job, group) (rate(quorumlog_share_outcomes_total[5m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "no gateway takes the records of push subscription {{ $labels.group }}"
       - alert: DeadLettersWait
         expr: quorumlog_share_records{state="archiving"} > 0
         for: 10m

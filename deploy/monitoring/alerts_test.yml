@@ -144,6 +144,21 @@ tests:
       - {series: 'quorumlog_mirror_lag_seconds{instance="node-1:9292", mirror="standby"}', values: "0+60x10"}
     promql_expr_test:
       - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="MirrorBehind"}', value: 1}]}
+  - name: SubscriptionFails
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_subscription_state{instance="node-1:9292", group="billing", state="failing"}', values: "1x10"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="SubscriptionFails"}', value: 1}]}
+  - name: SubscriptionUnserved
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_subscription_state{instance="node-1:9292", group="billing", state="running"}', values: "1x25"}
+      - {series: 'quorumlog_share_lag{instance="node-2:9292", group="billing"}', values: "7x25"}
+      - {series: 'quorumlog_share_outcomes_total{instance="node-2:9292", group="billing"}', values: "0+1x10 10x15"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+      - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="SubscriptionUnserved"}', value: 1}]}
   - name: DeadLettersWait
     interval: 1m
     input_series:

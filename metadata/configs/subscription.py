@@ -20,6 +20,8 @@ from .tenant import tenants_of
 RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
 OWNER, DENIED = "owner", "denied"  # security/subscriptions.py
 ID, TOPIC, TOPIC_ID, URL, FILTER, STATE, FAILURE = "id", "topic", "topic.id", "url", "filter", "state", "last.failure"
+OUTAGE = "outage"
+REPORTED = (FAILURE, OUTAGE)  # by the gateways of this cluster
 SECRET, OLD_SECRET = "signing.secret", "signing.old.secret"
 OLDER_SECRETS, AUTHORIZATION = "signing.older.secrets", "authorization.header"
 SIGNING_SECRETS = (SECRET, OLD_SECRET)
@@ -66,6 +68,12 @@ SUBSCRIPTION_SETTINGS = table_of(
         _text(AUTHORIZATION_REQUIRED, "Set with that header. It stays if a backup leaves the header out.", "true", "true"),
         Setting(STATE, SettingType.STRING, PAUSED, "disabled: by the receiver.", choices=(RUNNING, PAUSED, DISABLED)),
         _text(FAILURE, "What a gateway has reported last.", r"[0-9]{1,15} [ -~]{1,500}", "Unix milliseconds and a text"),
+        _text(
+            OUTAGE,
+            "Since when the receiver accepts nothing.",
+            r"[0-9]{1,15} (connections|requests)",
+            "Unix milliseconds, and connections or requests",
+        ),
     ]
 )
 
@@ -146,7 +154,7 @@ def _check_change(name: str, old: Mapping[str, str], new: Mapping[str, str], key
     if old and (old[ID], old[TOPIC]) != (new[ID], new[TOPIC]):
         raise _invalid(name, f"it exists already; its {ID} and its {TOPIC} cannot change")
     # The node that takes a request checks the permission READ for the topic that it names, whatever that node's image has.
-    harmless = {FAILURE} if new.get(STATE) == RUNNING else {FAILURE, STATE}
+    harmless = {*REPORTED} if new.get(STATE) == RUNNING else {*REPORTED, STATE}
     if TOPIC not in keys and any(old.get(key) != new.get(key) for key in SUBSCRIPTION_SETTINGS.keys() - harmless):
         raise _invalid(name, f"this change must give {TOPIC} again")
 

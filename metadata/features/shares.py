@@ -135,10 +135,10 @@ SUBSCRIPTIONS = Declaration(
     cargoes=(SUBSCRIPTION_STATE, SUBSCRIPTION_SECRETS),
 )
 
-LATER_SUBSCRIPTION_SETTINGS = frozenset({AUTHORIZATION_REQUIRED, "owner", "signing.older.secrets"})
+LATER_SUBSCRIPTION_SETTINGS = frozenset({AUTHORIZATION_REQUIRED, "outage", "owner", "signing.older.secrets"})
 
 SUBSCRIPTION_ADDITIONS = Declaration(
-    name="subscriptions with an owner, an Authorization header or several old secrets",
+    name="subscriptions with an owner, an outage, an Authorization header or several old secrets",
     level=4,
     settings=(),
     switch=None,
@@ -148,7 +148,7 @@ SUBSCRIPTION_ADDITIONS = Declaration(
         lambda image: (
             name for name, given in image.subscription_configs.items() if not LATER_SUBSCRIPTION_SETTINGS.isdisjoint(given)
         ),
-        "delete the subscriptions",
+        "pause (for an outage) or delete the subscriptions",
     ),
     cargoes=(SUBSCRIPTION_HEADERS,),
 )

@@ -90,6 +90,14 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
         gauge("broker.probation", "1 while this node counts as slow"),
         gauge("metadata.index", "Last entry of the metadata log that this node has applied", kafka="last-applied-record-offset"),
     ),
+    "Push subscriptions": (
+        gauge(
+            "subscription.state",
+            "1 for each subscription. `state` is `running`, `failing` (its receiver accepts nothing), `paused`, `disabled` or "
+            "`denied` (active controller only). [Gateways](push.md#monitoring) have further metrics",
+            labels=("group", "state"),
+        ),
+    ),
     "Tenants": (
         counter("tenant.produced", "Size of the produce requests of a tenant's users", BYTES, labels=("tenant",)),
         counter("tenant.fetched", "Records that a tenant's users have fetched", BYTES, labels=("tenant",)),

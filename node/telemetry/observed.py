@@ -3,13 +3,17 @@
 Each function returns observers by the metric's name, as `declared.py` has it. The features have their own.
 """
 
+import threading
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from quorumlog.metadata.access.quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE
+from quorumlog.metadata.configs.subscription import OUTAGE, RUNNING
 from quorumlog.metadata.image import NO_LEADER, Image
 from quorumlog.partitions.dedup.dedup import Dedup
 from quorumlog.partitions.partition import Partition, Role
+from quorumlog.security.authorizer import Authorizer
+from quorumlog.security.subscriptions import state_of
 from quorumlog.wire.catalogue import api_name
 from quorumlog.wire.values import Value
 
@@ -58,6 +62,7 @@ def observers(sources: Sources) -> dict[str, Observe]:
         **_of_dedup(services),
         **_of_tenant_rates(services),
         **{name: observe for feature in sources.features for name, observe in feature.observers().items()},
+        "subscription.state": _subscription_states(services, sources.is_controller),
         "registry.requests": by_label("status", lambda: {str(one): count for one, count in dict(answers).items()}),
         "processor.wait": single(lambda: sources.starvation.waited_s),
         "starved": single(lambda: int(sources.starvation.is_starved)),
@@ -185,6 +190,18 @@ def _of_cluster(services: Services, is_controller: Callable[[], bool]) -> dict[s
         "broker.probation": single(lambda: int(services.image.is_on_probation(services.config.node_id))),
         "metadata.index": single(lambda: services.image.index),
     }
+
+
+def _subscription_states(services: Services, is_controller: Callable[[], bool]) -> Observe:
+    """With an authorizer of its own: other threads read the metrics, and must not write to the cache of the node's."""
+    authorizer, lock = Authorizer(lambda: services.image, services.authorizer.policy), threading.Lock()
+
+    def observe(name: str, given: Mapping[str, str]) -> Observation:
+        with lock:
+            state = state_of(authorizer, name, given)
+        return Observation(1, {"group": name, "state": "failing" if state == RUNNING and OUTAGE in given else state})
+
+    return lambda: [observe(*one) for one in services.image.subscription_configs.items()] if is_controller() else []
 
 
 def _of_disk(services: Services, compactor: Compactor, scrubber: Scrubber) -> dict[str, Observe]:

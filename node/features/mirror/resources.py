@@ -67,8 +67,7 @@ async def copy_subscriptions(now: Round) -> None:
     secrets = await _own_settings(now, SUBSCRIPTION, [name for name in visible if visible[name]], subscription.HIDDEN)
     image, topics, theirs, ours = now.image, now.topics(), Settings(), Settings()
     for name, settings in visible.items():
-        held = dict(image.subscription_configs.get(name, {}))
-        held.pop(subscription.FAILURE, None)
+        held = _without_reports(image.subscription_configs.get(name, {}))
         if held and held[subscription.TOPIC] not in topics:
             continue
         ours[name], topic = held, settings.get(subscription.TOPIC, "")
@@ -76,12 +75,14 @@ async def copy_subscriptions(now: Round) -> None:
             if name not in secrets:
                 now.differences.append(f"subscription {name}: its secret needs READ and ALTER_CONFIGS on its group at the source")
             here = {subscription.TOPIC_ID: str(image.topics[topic].topic_id), subscription.STATE: subscription.PAUSED}
-            theirs[name] = (
-                {key: value for key, value in settings.items() if key != subscription.FAILURE} | here | secrets.get(name, {})
-            )
+            theirs[name] = _without_reports(settings) | here | secrets.get(name, {})
             if held.get(subscription.ID) not in (None, settings.get(subscription.ID)):
                 del theirs[name]  # the source has created it again, so it is deleted first
     await _follow(now, ResourceKind.SUBSCRIPTION, theirs, ours)
+
+
+def _without_reports(settings: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in settings.items() if key not in subscription.REPORTED}
 
 
 async def _selected(now: Round, resource_type: int, held: Mapping[str, object]) -> list[str]:

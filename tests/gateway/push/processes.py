@@ -38,10 +38,10 @@ def url_of(hook):
     return f"http://{LOOPBACK}:{hook.port}/"
 
 
-def gateway(servers, hooks, log):
+def gateway(servers, hooks, log, *options):
     allowed = ",".join(f"{LOOPBACK}:{hook.port}" for hook in hooks)
     main = "from quorumlog.cli.main import main; main()"
-    return Process(["-c", main, "gateway", "-b", servers, "--port", 0, "--push-allow", allowed], log)
+    return Process(["-c", main, "gateway", "-b", servers, "--port", 0, "--push-allow", allowed, *options], log)
 
 
 def receiver(hook, secret, accepted, failing_share, log):

@@ -10,9 +10,11 @@ from hypothesis import strategies as st
 
 from quorumlog.admin import InvalidInput
 from quorumlog.admin.subscriptions.member import Locked, Place, Record
+from quorumlog.admin.subscriptions.stored import Outage
 from quorumlog.web.gateway.push.allow import AllowList
 from quorumlog.web.gateway.push.flow import PAUSE_MAX_S, Flow, retry_after_s
 from quorumlog.web.gateway.push.message import is_wanted, message_of
+from quorumlog.web.gateway.push.outages import Outages
 from quorumlog.web.gateway.push.reports import Reports
 
 SUBSCRIPTION = SimpleNamespace(name="s", topic="t", topic_id="id", content_type="text/plain")
@@ -123,6 +125,28 @@ def test_trouble_of_the_cluster_is_reported_only_if_it_lasts():
     assert reports.take(120) is None
     reports.on_trouble("no leader", 140)
     assert reports.take(140) == ("no leader", False)
+
+
+def test_failures_that_last_are_an_outage_which_any_gateway_can_end():
+    first, second, outage = Outages(), Outages(), Outage(100_000, "requests")
+    second.on_accepted(99)
+    first.on_refused(100, is_retry=False)
+    assert first.to_store(None, 114) is None
+    first.on_refused(115, is_retry=True)
+    assert [first.to_store(None, now) for now in (115, 116)] == [outage, None]
+    second.on_connected(120)
+    assert [second.to_store(one, 120) for one in (outage, Outage(100_000, "connections"))] == [outage, None]
+    second.on_accepted(121)
+    assert second.to_store(outage, 121) is None
+
+
+def test_one_record_that_fails_among_accepted_ones_is_no_outage():
+    outages = Outages()
+    outages.on_refused(100, is_retry=False)
+    outages.on_accepted(101)
+    for now in (105, 115, 135):
+        outages.on_refused(now, is_retry=True)
+        assert outages.to_store(None, now) is None
 
 
 def headers_of(**fields):

@@ -29,6 +29,7 @@ class PushSubscription:
     failed: Int64
     last_failure: str | None
     last_failure_age_s: float | None
+    is_failing: bool
 
 
 @router.get("/subscriptions")
@@ -45,4 +46,6 @@ def list_subscriptions(viewer: Viewing) -> list[PushSubscription]:
 def _subscription(one: Status) -> PushSubscription:
     failure = one.last_failure
     reason, age_s = (failure.reason, max(0.0, time.time() - failure.at_ms / 1000)) if failure else (None, None)
-    return PushSubscription(one.name, one.topic, one.url, one.state, one.gateways, one.backlog, one.failed, reason, age_s)
+    return PushSubscription(
+        one.name, one.topic, one.url, one.state, one.gateways, one.backlog, one.failed, reason, age_s, one.outage is not None
+    )

@@ -3,7 +3,7 @@
 Pusher (which subscriptions run) -> Delivery (one of them) -> Feed (locked records from one node)
                                                            -> message_of -> Receiver.post -> Flow (how many at once)
 
-`allow`, `flow`, `waiting` and `message` compute, without I/O. Change here: what a receiver gets, and when.
+`allow`, `flow`, `waiting`, `reports`, `outages` and `message` compute, without I/O. Change here: what a receiver gets, and when.
 """
 
 from .allow import AllowList

@@ -22,6 +22,8 @@ from quorumlog.admin.subscriptions.stored import RUNNING, Secrets, Subscription,
 from .feed import Feed
 from .flow import OVERLOADED, PAUSE_MAX_S, PAUSE_MIN_S, Flow, retry_after_s
 from .message import HEADER_BYTES_MAX, is_wanted, message_of
+from .metrics import NO_RESPONSE, UNREACHABLE, Metrics
+from .outages import Outages
 from .receiver import NoResponse, Receiver, Response, Unreachable
 from .reports import Reports
 from .waiting import Waiting
@@ -39,9 +41,12 @@ THREADS_MAX = 256  # one for each leader, and one more
 class Delivery:
     """The `Pusher` awaits `run`, calls `confirm` again and again, and at last `stop`."""
 
-    def __init__(self, admin: Admin, subscription: Subscription, secrets: Secrets, receiver: Receiver, reports: Reports) -> None:
+    def __init__(
+        self, admin: Admin, subscription: Subscription, secrets: Secrets, receiver: Receiver, reports: Reports, metrics: Metrics
+    ) -> None:
         self.subscription, self.secrets = subscription, secrets
-        self._admin, self._receiver, self._reports = admin, receiver, reports
+        self._admin, self._receiver, self._reports, self._metrics = admin, receiver, reports, metrics
+        self.outages = Outages()
         self._threads = ThreadPoolExecutor(THREADS_MAX, "push")
         self._flow = Flow(subscription.concurrency_max)
         self._loop = asyncio.get_running_loop()
@@ -81,11 +86,12 @@ class Delivery:
                     await self._receiver.probe()
                 except Unreachable as error:
                     if not await self.in_thread(self._has_members):
-                        self._reports.on_failure(str(error))
+                        self._on_unreachable(error, self._loop.time())
                     await self._wait(pause_s)
                     pause_s = min(PAUSE_MAX_S, 2 * pause_s)
                 else:
                     pause_s, self._unreachable_since, self._flow = RETRY_S, None, Flow(self.subscription.concurrency_max)
+                    self.outages.on_connected(time.time())
                     await self._take_part()
         finally:
             self._receiver.close()
@@ -102,9 +108,12 @@ class Delivery:
                 self._on_unreachable(error, self._loop.time())
             else:
                 self._unreachable_since = None
+                self.outages.on_connected(time.time())
 
     def _on_unreachable(self, error: Unreachable, began_at: float) -> None:
         self._unreachable_since = self._unreachable_since or began_at
+        self.outages.on_unreachable(time.time())
+        self._metrics.count(self.subscription.name, UNREACHABLE)
         self._reports.on_failure(str(error))
 
     # --- the group
@@ -254,6 +263,8 @@ class Delivery:
         except NoResponse as error:
             self._unreachable_since = None
             self._flow.on_failure(locked.place, began_at=began_at, now=self._loop.time())
+            self.outages.on_refused(time.time(), is_retry=locked.is_retry)
+            self._metrics.count(self.subscription.name, NO_RESPONSE)
             self._fail(locked, str(error))
             feed.settle(locked, Acknowledgment.RELEASE)
         else:
@@ -261,15 +272,20 @@ class Delivery:
             self._on_response(feed, locked, response, began_at)
 
     def _on_response(self, feed: Feed, locked: Locked, response: Response, began_at: float) -> None:
-        status = response.status
+        status, duration_s, wall_s = response.status, self._loop.time() - began_at, time.time()
+        self._metrics.on_response(
+            self.subscription.name, status, duration_s=duration_s, age_s=wall_s - locked.record.timestamp / 1000
+        )
         if 200 <= status < 300:
-            self._flow.on_success(self._loop.time() - began_at)
+            self._flow.on_success(duration_s)
+            self.outages.on_accepted(wall_s)
             self._finish(feed, locked)
         elif status == GONE:
             self._reports.on_gone("the receiver responded with status 410, which disables the subscription")
             self.stop()
         else:
-            wait_s = retry_after_s(response.retry_after, time.time())
+            wait_s = retry_after_s(response.retry_after, wall_s)
+            self.outages.on_refused(wall_s, is_retry=locked.is_retry)
             if status in OVERLOADED:
                 self._flow.on_failure(locked.place, began_at=began_at, now=self._loop.time(), retry_after_s=wait_s)
             self._fail(locked, f"status {status}{'; redirects are not followed' if status < 400 else ''}")

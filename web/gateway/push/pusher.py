@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import logging
 import threading
+import time
 from collections.abc import Mapping
 from concurrent.futures import Future
 from typing import NamedTuple, Self
@@ -17,12 +18,14 @@ from quorumlog.admin.subscriptions.stored import (
     read_secrets,
     read_subscriptions,
     report_failure,
+    report_outage,
     subscription_names,
 )
 from quorumlog.host.loop import run as run_loop
 
 from .allow import AllowList
 from .delivery import Delivery
+from .metrics import Metrics
 from .receiver import Receiver, Resolver, resolve_by_system
 from .reports import Reports
 
@@ -47,6 +50,7 @@ class Pusher:
     def __init__(
         self, servers: Servers | str, allow_list: AllowList, *, resolve: Resolver = resolve_by_system, poll_s: float = POLL_S
     ) -> None:
+        self.metrics = Metrics()
         self._admin = Admin(servers, client_id=CLIENT_ID, timeout_s=REQUEST_S)
         self._allowed, self._resolve, self._poll_s = allow_list, resolve, poll_s
         self._running: dict[str, Running] = {}
@@ -94,6 +98,7 @@ class Pusher:
             until = asyncio.get_running_loop().time() + CONFIRMED_S
             if (wanted := await asyncio.to_thread(self._read)) is not None:
                 self._adjust(wanted, until)
+                self.metrics.confirmed_at.set_to_current_time()
             else:
                 with contextlib.suppress(AdminError):
                     await asyncio.to_thread(self._admin.transport.prefer_another_contact)
@@ -104,6 +109,7 @@ class Pusher:
     async def _keep_reporting(self) -> None:
         while not await asyncio.to_thread(self._stopping.wait, self._poll_s):
             await self._store_reports()
+            await self._store_outages()
 
     def _read(self) -> Wanted | None:
         """None if the cluster does not respond, or refuses. The deliveries go on until their last confirmation expires."""
@@ -133,7 +139,8 @@ class Pusher:
         for name in wanted.keys() - self._running.keys():
             subscription, secrets = wanted[name]
             receiver, reports = Receiver(subscription.url, self._allowed, self._resolve), Reports()
-            delivery = Delivery(self._admin, subscription, secrets, receiver, reports)
+            delivery = Delivery(self._admin, subscription, secrets, receiver, reports, self.metrics)
+            self.metrics.add(name)
             delivery.confirm(subscription, secrets, until=until)
             self._running[name] = Running(delivery, reports, asyncio.create_task(delivery.run()))
 
@@ -153,8 +160,16 @@ class Pusher:
                         continue
             if has_ended:
                 del self._running[name]
+                self.metrics.remove(name)
                 if (error := task.exception()) is not None:  # a bug that one subscription meets must not stop the others
                     log.error("the delivery of subscription %s has failed, and begins again", name, exc_info=error)
+
+    async def _store_outages(self) -> None:
+        for delivery, _, _ in list(self._running.values()):
+            subscription = delivery.subscription
+            if (outage := delivery.outages.to_store(subscription.outage, time.time())) != subscription.outage:
+                with contextlib.suppress(AdminError):  # it is tried again
+                    await asyncio.to_thread(report_outage, self._admin, subscription, outage)
 
 
 def _identity(subscription: Subscription) -> tuple[str, ...]:

@@ -4,9 +4,11 @@ import { html } from "../../lib/ui.js";
 import { Badge, Card, Empty, Loaded, Notice, Page, Sentence, Table, Text } from "../../parts/index.js";
 import { Link } from "../topics/shared.js";
 
-const TONES = { running: "good", disabled: "bad", denied: "bad" };
+const TONES = { running: "good", disabled: "bad", denied: "bad", failing: "bad" };
 const RECENT_S = 600; // gateways report a lasting failure at least twice in this time
-const state = (one) => (one.state === "running" && one.gateways === 0 ? "no gateway" : one.state);
+const served = (one) => (one.gateways === 0 ? "no gateway" : "running");
+const running = (one) => (one.is_failing ? "failing" : served(one));
+const state = (one) => (one.state === "running" ? running(one) : one.state);
 const number = (title, field) => ({ title, number: true, value: (one) => one[field], cell: (one) => count(one[field]) });
 const COLUMNS = [
   { title: "Subscription", value: (one) => one.name, cell: (one) => html`<${Link} main page="group" name=${one.name} />` },

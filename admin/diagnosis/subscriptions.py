@@ -1,0 +1,41 @@
+"""The push subscriptions that should deliver, and do not. They are warnings: a user's receiver is no part of the cluster."""
+
+from collections import defaultdict
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import AdminError, if_offered, partly
+from quorumlog.admin.subscriptions.stored import DENIED, DISABLED, RUNNING, Subscription, visible_subscriptions
+from quorumlog.admin.wording import some_of
+
+from .state import State
+
+STOPPED = {
+    DISABLED: "disabled, because the receiver responded with status 410",
+    DENIED: "stopped, because the owner is deleted or lacks READ",
+}
+
+
+def subscription_warnings(admin: Admin, state: State) -> list[str]:
+    """One for each cause. None while a request would wait for a node or a coordinator."""
+    if state.complaint or state.summary.leaderless or any(node.state == "no answer" for node in state.summary.nodes):
+        return []
+    try:
+        subscriptions = if_offered(lambda: visible_subscriptions(admin)) or []
+        running = [one.name for one in subscriptions if one.state == RUNNING]
+        groups = partly(lambda: admin.groups.find_each(running))[0] if running else {}
+    except AdminError as error:
+        return [f"the push subscriptions cannot be read: {error}"]
+    unserved = {name for name, group in groups.items() if group is None or not group.members}
+    names = defaultdict[str, list[str]](list)
+    for one in subscriptions:
+        if cause := _cause(one, has_gateway=one.name not in unserved):
+            names[cause].append(one.name)
+    return [f"subscription{'s' * (len(some) > 1)} {some_of(some)}: {cause}" for cause, some in names.items()]
+
+
+def _cause(subscription: Subscription, *, has_gateway: bool) -> str | None:
+    if subscription.state != RUNNING:
+        return STOPPED.get(subscription.state)
+    if subscription.outage is not None:
+        return f"the receiver accepts no {subscription.outage.of}"
+    return None if has_gateway else "no gateway reaches the receiver"
