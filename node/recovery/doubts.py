@@ -30,14 +30,16 @@ def unchecked_commits(found: Survey, partitions: Sequence[Copied]) -> Doubt | No
 
 def expired_markers(found: Survey, partitions: Sequence[Copied]) -> Doubt | None:
     """About delayed records and deletions of keys, which can outlast the markers of this cluster's transactions."""
-    if TRANSACTIONS_TOPIC not in found.image.topics:
-        return None
     mirrored = {one.place for one in found.sources if one.topic in found.image.mirrored}
+    logs = [one.log for one in found.sources if one.log and one.place in found.forgotten_ms and one.place not in mirrored]
+    committed_ms = max((log.committed_ms or 0 for log in logs), default=0)
+    if TRANSACTIONS_TOPIC not in found.image.topics and not committed_ms:
+        return None
     confirmed_ms = {place: time_ms for place, time_ms in _confirmed_ms(found).items() if place not in mirrored}
     if found.reach is None:
         return _doubt(found.forgotten_ms | _compacted_ms(partitions), confirmed_ms)
-    # If the horizons themselves are out of date, only a marker shows that there were later decisions.
-    decided_ms = max({one.progress.doubted_ms for one in partitions} - {maxsize}, default=0)
+    # If the horizons themselves are out of date, only a marker or its recorded time shows that there were later decisions.
+    decided_ms = max({one.progress.doubted_ms for one in partitions} - {maxsize} | {committed_ms})
     behind = {place: time_ms for place, time_ms in confirmed_ms.items() if found.reach.is_behind(place) or time_ms < decided_ms}
     return _doubt(found.forgotten_ms, behind)
 

@@ -185,11 +185,12 @@ async def survey(old: ObjectStore, plan: Plan) -> Survey:
 def _forgotten_ms(source: Source, config: TopicConfig) -> Iterator[int]:
     """A delayed record can outlast the marker of its transaction, and so can the deletion of a key."""
     manifest, backup = source.manifest, source.backup
-    if manifest and manifest.start_offset and (config.quorumlog_delay_enable or manifest.delays_end > manifest.start_offset):
+    if manifest and manifest.start_offset and (config.quorumlog_delay_enable or manifest.has_traces_of_delays):
         yield manifest.segments[0].uploaded_ms if manifest.segments else manifest.written_ms
-    if backup and backup.start_offset and config.quorumlog_delay_enable:
+    if backup and backup.start_offset and (config.quorumlog_delay_enable or backup.had_delays):
         yield backup.written_ms
-    if backup and backup.compacted_to and source.topic != OFFSETS_TOPIC:  # no transaction deletes an offset
+    # A log that was copied does not know how far it is compacted. No transaction deletes an offset.
+    if backup and (backup.compacted_to or backup.committed_ms) and source.topic != OFFSETS_TOPIC:
         yield backup.written_ms - config.delete_retention_ms
 
 

@@ -73,13 +73,15 @@ class PartitionBackup:
     # From level 4 on:
     compacted_to: Offset = 0  # the pieces may lack records that those below this offset have replaced
     event_ids: tuple[str, ...] = ()  # keys of the objects with the ids of such records
+    committed_ms: int | None = None  # no commit marker of the log was newer, even if it is gone (last_commit.py)
+    had_delays: bool = False  # the log has had entries of delayed records
 
     @property
     def size(self) -> int:
         return sum(piece.size for piece in self.pieces)
 
     def encode(self) -> bytes:
-        more = [self.compacted_to, *self.event_ids] if self.compacted_to or self.event_ids else []
+        more = [] if self.committed_ms is None else [self.compacted_to, self.committed_ms, self.had_delays, *self.event_ids]
         fields = [self.start_offset, self.end_offset, self.written_ms, self.pieces, *more]
         return sealed([json.dumps(fields).encode()], LIST_MAGIC)
 
@@ -88,8 +90,11 @@ def decode_backup(data: Buffer) -> PartitionBackup:
     """Raises CorruptObject."""
     try:
         start_offset, end_offset, written_ms, pieces, *more = json.loads(bytes(opened(data, LIST_MAGIC)))
-        compacted_to, *event_ids = more or [0]
-        return PartitionBackup(start_offset, end_offset, written_ms, tuple(map(Piece._make, pieces)), compacted_to, (*event_ids,))
+        compacted_to, committed_ms, had_delays, *event_ids = more or [0, None, False]
+        pieces = tuple(map(Piece._make, pieces))
+        return PartitionBackup(
+            start_offset, end_offset, written_ms, pieces, compacted_to, (*event_ids,), committed_ms, had_delays
+        )
     except (ValueError, TypeError) as error:
         raise CorruptObject(str(error)) from error
 

@@ -12,8 +12,9 @@ from functools import lru_cache
 from typing import NamedTuple
 from uuid import UUID
 
+from quorumlog.wire.batches import BatchHeader, Buffer
 from quorumlog.wire.ids import Offset
-from quorumlog.wire.records.markers import NOTE_BYTES_MAX
+from quorumlog.wire.records.markers import NOTE_BYTES_MAX, read_marker
 
 Place = tuple[UUID, int]  # topic id, partition
 _HEAD, _TOPIC = struct.Struct(">9sqqqiq"), struct.Struct(">16sH")
@@ -45,6 +46,14 @@ def decode_note(data: bytes, bucket_id: UUID) -> CommitNote | None:
     if not data.startswith(_signature(bucket_id)):
         return None
     return CommitNote._make((*_HEAD.unpack_from(data)[1:], _places(data[_HEAD.size :])))
+
+
+def commit_time_ms(buffer: Buffer, position: int, header: BatchHeader) -> int:
+    """The time of the batch at this position if it is a commit marker; otherwise 0."""
+    if not (header.is_control and header.is_transactional):
+        return 0
+    marker = read_marker(memoryview(buffer)[position : position + header.size], header)
+    return header.newest_timestamp if marker is not None and marker.is_commit else 0
 
 
 def _signature(bucket_id: UUID) -> bytes:

@@ -8,7 +8,7 @@ cost more for a longer log. All numbers are big-endian, and both kinds of object
               for each leader epoch: epoch int32, first offset int64
               for each page: stamp, end offset of its last entry int64
               the entries after the last page
-              only with the seal QLM2, which needs level 4: `waiting_from` and `delays_end`, int64 each
+              only with the seal QLM2, which needs level 4: `waiting_from`, `delays_end` and `committed_ms`, int64 each
     page      entries
     entry     base offset int64, end offset int64, stamp, bytes of batches uint32, bytes of the object uint32,
               CRC-32C in the object's seal uint32, max timestamp int64 (ms, -1: none), uploaded ms int64
@@ -36,7 +36,7 @@ _HEAD = struct.Struct(">iqqqqHIII")
 EPOCH = struct.Struct(">iq")
 _PAGE = struct.Struct(">iqq")
 _ENTRY = struct.Struct(">qqiqIIIqq")
-_DELAYS = struct.Struct(">qq")
+_DELAYS = struct.Struct(">qqq")
 _END = attrgetter("end_offset")
 
 EpochStart = tuple[LeaderEpoch, Offset]
@@ -88,6 +88,7 @@ class Manifest:
     segments: tuple[RemoteSegment, ...] = ()  # also those of the pages
     waiting_from: Offset = 0  # no entry below has a delayed record that waits
     delays_end: Offset = 0  # no object has an entry of delayed records from this offset on
+    committed_ms: int = 0  # of the newest commit marker that was uploaded beside such entries, even if it has expired
 
     @property
     def size(self) -> int:
@@ -101,6 +102,10 @@ class Manifest:
     @property
     def has_delays(self) -> bool:
         return self.delays_end > self.start_offset
+
+    @property
+    def has_traces_of_delays(self) -> bool:
+        return self.has_delays or self.committed_ms > 0
 
     def summary(self) -> RemoteLog:
         """What the metadata records of it."""
@@ -160,8 +165,8 @@ class Manifest:
         parts += (EPOCH.pack(*epoch) for epoch in self.epochs)
         parts += (_PAGE.pack(*page.stamp, page.end_offset) for page in self.pages)
         parts += (_ENTRY.pack(*segment) for segment in unpaged)
-        if self.has_delays:
-            return sealed([*parts, _DELAYS.pack(self.waiting_from, self.delays_end)], DELAYS_MAGIC)
+        if self.has_traces_of_delays:
+            return sealed([*parts, _DELAYS.pack(self.waiting_from, self.delays_end, self.committed_ms)], DELAYS_MAGIC)
         return sealed(parts, MANIFEST_MAGIC)
 
 
@@ -170,8 +175,8 @@ def decode_head(data: Buffer) -> Manifest:
     if bytes(data[-SEAL.size :]).startswith(DELAYS_MAGIC):
         view = opened(data, DELAYS_MAGIC)
         head = _decode_head(view[: -_DELAYS.size])
-        waiting_from, delays_end = _DELAYS.unpack(view[-_DELAYS.size :])
-        return replace(head, waiting_from=waiting_from, delays_end=delays_end)
+        waiting_from, delays_end, committed_ms = _DELAYS.unpack(view[-_DELAYS.size :])
+        return replace(head, waiting_from=waiting_from, delays_end=delays_end, committed_ms=committed_ms)
     return _decode_head(opened(data, MANIFEST_MAGIC))
 
 

@@ -23,6 +23,7 @@ from quorumlog.wire.values import Value
 from ..delays.entries import is_entry
 from ..log.index import IndexEntry
 from ..producers.aborted import AbortedTransaction
+from .commits import commit_time_ms
 from .layout import Stamp
 from .manifest import EPOCH, EpochStart, RemoteSegment, tables
 from .sealed import CorruptObject, crc_of, opened, sealed
@@ -54,6 +55,7 @@ class Packed(Value, frozen=True):
     segment: RemoteSegment
     epochs: tuple[EpochStart, ...]
     delays_end: Offset  # of its last entry of delayed records, or 0
+    committed_ms: int  # of its newest commit marker, or 0
 
 
 def pack(
@@ -69,7 +71,7 @@ def pack(
     index: list[IndexEntry] = []
     epochs: list[EpochStart] = []
     size, end_offset, newest, has_gaps, epoch, indexed_to = 0, base_offset, NO_TIMESTAMP, False, -1, 0
-    delays_end = 0
+    delays_end = committed_ms = 0
     for buffer in buffers:
         for position, header in iterate_headers(buffer):
             if size + position >= indexed_to:
@@ -80,6 +82,8 @@ def pack(
                 epochs.append((epoch, header.base_offset))
             if is_entry(header):
                 delays_end = header.next_offset
+            elif header.is_control:
+                committed_ms = max(committed_ms, commit_time_ms(buffer, position, header))
             has_gaps |= header.base_offset > end_offset
             end_offset, newest = header.next_offset, max(newest, header.newest_timestamp)
         size += len(buffer)
@@ -87,7 +91,7 @@ def pack(
     trailer = _TRAILER.pack(size, len(producers), len(index), len(epochs), len(aborted), has_gaps)
     data = sealed([*buffers, producers, b"".join(rows), trailer], MAGIC)
     segment = RemoteSegment(base_offset, end_offset, *stamp, size, len(data), crc_of(data), newest, wall_ms)
-    return Packed(data, segment, (*epochs,), delays_end)
+    return Packed(data, segment, (*epochs,), delays_end, committed_ms)
 
 
 def unpack(data: Buffer, segment: RemoteSegment) -> Contents:

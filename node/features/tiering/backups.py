@@ -10,7 +10,6 @@ made the last one outdated. partitions/remote/backup.py has the keys and formats
 import asyncio
 import logging
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from itertools import count
 
@@ -22,7 +21,7 @@ from quorumlog.metadata.configs.subscription import with_paused_subscriptions
 from quorumlog.metadata.configs.topic import TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.features.compaction import CLEANUP_POLICY
 from quorumlog.metadata.image import Image
-from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC
+from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, is_internal
 from quorumlog.metadata.levels import JOURNEYS
 from quorumlog.metadata.machine import dump_image
 from quorumlog.partitions.partition import Partition
@@ -43,6 +42,7 @@ from quorumlog.partitions.remote.backup import (
     parse_backup_key,
     parse_metadata_key,
 )
+from quorumlog.partitions.remote.last_commit import LastCommit
 from quorumlog.partitions.remote.layout import Stamp
 from quorumlog.partitions.remote.sealed import CorruptObject, crc_of, sealed
 from quorumlog.wire.batches import iterate_headers
@@ -176,13 +176,10 @@ class Backups:
         """For a stop, which need not wait until a new leader has written the same records again. Raises ObjectStoreError."""
 
         async def read(led: LedBackup) -> None:
-            store, partition = self._bucket.store, led.partition
-            listed = await store.list(backup_folder(partition.topic_id, partition.tp.partition))
-            newest = max((key for one in listed if (key := parse_backup_key(one.key)) and key.kind == LIST), default=None)
+            partition, newest = led.partition, await self._newest_list(led.partition)
             last_epoch = partition.reader.epoch_at(partition.log_end_offset - 1) if partition.size else -1
             if newest is not None and last_epoch <= newest.stamp.leader_epoch < led.leader_epoch:
-                with suppress(NoSuchObject, CorruptObject):
-                    led.former = decode_backup(await store.get(str(newest)))
+                led.former = await self._read_list(newest)
 
         await each(read, [led for led in self.led if led.saved is None])
 
@@ -252,12 +249,13 @@ class Backups:
             led.saved = None
             led.lane.has_urgent |= partition.damage is None
             return
+        last_commit = LastCommit(await self._previous(led), has_delays=partition.config.quorumlog_delay_enable)
         if saved is None or self._is_outdated(saved, partition):
             saved = self._blank(partition)
         elif (saved.backup.start_offset, saved.backup.end_offset) == (partition.log_start_offset, partition.high_watermark):
             led.saved = replace(saved, backup=replace(saved.backup, written_ms=self._clock.wall_ms()))
             return
-        backup = await self._extended(saved, led)
+        backup = await self._extended(saved, led, last_commit)
         key = self._key(led, LIST)
         await self._bucket.store.put(str(key), backup.encode())
         kept, folder = {*backup.event_ids, *(one.key for one in backup.pieces)}, backup_folder(key.topic_id, key.partition)
@@ -269,6 +267,28 @@ class Backups:
         except NoSuchObject:
             led.saved = None
             raise
+
+    async def _previous(self, led: LedBackup) -> PartitionBackup | None:
+        """The backup that the next one replaces. A new leader reads it only if its log can have lost markers that matter."""
+        if led.saved is not None:
+            return led.saved.backup
+        if not self._may_lose_markers(led.partition) or (newest := await self._newest_list(led.partition)) is None:
+            return None
+        return await self._read_list(newest)
+
+    def _may_lose_markers(self, partition: Partition) -> bool:
+        image = self._cluster.image
+        return image.level >= JOURNEYS and TRANSACTIONS_TOPIC in image.topics and not is_internal(partition.tp.topic)
+
+    async def _newest_list(self, partition: Partition) -> BackupKey | None:
+        listed = await self._bucket.store.list(backup_folder(partition.topic_id, partition.tp.partition))
+        return max((key for one in listed if (key := parse_backup_key(one.key)) and key.kind == LIST), default=None)
+
+    async def _read_list(self, key: BackupKey) -> PartitionBackup | None:
+        try:
+            return decode_backup(await self._bucket.store.get(str(key)))
+        except (NoSuchObject, CorruptObject):
+            return None
 
     def _blank(self, partition: Partition) -> Saved:
         start, wall_ms = partition.log_start_offset, self._clock.wall_ms()
@@ -289,7 +309,7 @@ class Backups:
         has_passed = bool(backup.pieces) and partition.compaction.cleaned_to > backup.end_offset
         return has_passed and self._clock.wall_ms() - backup.written_ms >= partition.config.delete_retention_ms // 2
 
-    async def _extended(self, saved: Saved, led: LedBackup) -> PartitionBackup:
+    async def _extended(self, saved: Saved, led: LedBackup, last_commit: LastCommit) -> PartitionBackup:
         """With all committed batches. Raises ClusterError."""
         partition = led.partition
         pieces = [piece for piece in saved.backup.pieces if piece.end_offset > partition.log_start_offset]
@@ -309,6 +329,7 @@ class Backups:
                 raise ObjectStoreError(f"the backup of {partition.tp} takes longer than half of its delete.retention.ms")
             if offset < (touched_to := min(partition.compaction.touched_to, partition.high_watermark)):
                 end, compacted_to = max(end, touched_to), max(compacted_to, touched_to)
+            last_commit.read(buffers)
             data, key = sealed(buffers, PIECE_MAGIC), str(self._key(led, PIECE))
             newest = max(header.newest_timestamp for buffer in buffers for _, header in iterate_headers(buffer))
             await self._bucket.store.put(key, data)
@@ -323,7 +344,13 @@ class Backups:
             event_ids = saved.backup.event_ids + await self._save_event_ids(led, first, compacted_to)
         else:  # all of them: a log that was restored or copied does not know how far it is compacted
             event_ids = await self._save_event_ids(led, 0, backup.end_offset)
-        return replace(backup, compacted_to=compacted_to, event_ids=event_ids)
+        return self._with_last_commit(replace(backup, compacted_to=compacted_to, event_ids=event_ids), partition, last_commit)
+
+    def _with_last_commit(self, backup: PartitionBackup, partition: Partition, last: LastCommit) -> PartitionBackup:
+        time_ms, retention_ms = last.seen_ms, partition.config.delete_retention_ms
+        if self._may_lose_markers(partition):
+            time_ms = last.possible_ms(backup.start_offset, delete_retention_ms=retention_ms, wall_ms=self._clock.wall_ms())
+        return replace(backup, committed_ms=time_ms, had_delays=last.had_delays)
 
     async def _save_event_ids(self, led: LedBackup, start: Offset, end: Offset) -> tuple[str, ...]:
         """Of a range in which records may be gone. A restore reads the other ids from the records."""

@@ -186,8 +186,8 @@ class LedLog(Duty):
 
     @property
     def may_have_delays(self) -> bool:
-        """Whether its objects have entries of delayed records, or that is not known."""
-        return (manifest := self._current()) is None or manifest.has_delays
+        """Whether its objects have the formats for delayed records, or that is not known."""
+        return (manifest := self._current()) is None or manifest.has_traces_of_delays
 
     # --- as an `Upload`
 
@@ -233,8 +233,12 @@ class LedLog(Duty):
         if now >= self._trim_at or manifest is None:
             return now >= self._trim_at
         is_outdated = manifest.stamp != NO_STAMP and (manifest.start_offset < self._tier.start_offset or now >= self._sweep_at)
-        is_outdated |= self._tier.stranded_from is not None
+        is_outdated |= self._tier.stranded_from is not None or self._have_delays_ended(manifest)
         return self._shared.bucket.is_ours and (is_outdated or self._should_upload(self._tier.upload_offset, now))
+
+    def _have_delays_ended(self, manifest: Manifest) -> bool:
+        """Whether the manifest can return to the format that a downgrade needs."""
+        return manifest.committed_ms > 0 and not manifest.has_delays and not self.partition.config.quorumlog_delay_enable
 
     def _note_waiting(self, now: float) -> None:
         marks, uploaded_to = self._marks, self._tier.upload_offset
@@ -300,12 +304,16 @@ class LedLog(Duty):
             return
         moved_to = await self._move_stranded()
         new = old.starting_at(self._tier.start_offset)
+        if self._have_delays_ended(new):
+            new = replace(new, committed_ms=0)
         objects = await self._read_objects(new.end_offset)
         if not objects and (new is old or old.stamp == NO_STAMP) and not 0 < moved_to <= new.end_offset:
             return
         await each(self._put_object, objects)
         for packed in objects:
             new = replace(new.with_segment(packed.segment, packed.epochs), delays_end=packed.delays_end or new.delays_end)
+            if new.has_delays:
+                new = replace(new, committed_ms=max(new.committed_ms, packed.committed_ms))
         del objects
         if new.has_delays and new.end_offset >= moved_to:
             new = replace(new, waiting_from=self._tier.waiting_from(new.end_offset))

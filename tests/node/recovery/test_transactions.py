@@ -8,7 +8,9 @@ from unittest.mock import patch
 
 import pytest
 
+from quorumlog.node.features.tiering.feature import TieredStorage
 from quorumlog.node.recovery import restoration
+from quorumlog.partitions.remote.manifest import DELAYS_MAGIC
 from quorumlog.wire.lineage import inherited
 from tests.fakes.virtual_time import run
 from tests.node.cluster import TOPIC, cluster_of, on_nodes
@@ -355,3 +357,94 @@ async def test_a_clean_stop_leaves_no_doubt_about_earlier_levels_or_expired_mark
     await cluster[1].stop()
     async with restored(cluster.objects.objects) as new:
         assert (await committed(new, "a"), new.report.left_out) == ([b"1", b"2"], [])
+
+
+async def leave_a_timer(cluster, writer, topic):
+    await writer.send(topic, later(b"timer", 3_600_000))
+    await commit(writer, b"2", "a")
+    assert await delete_records(cluster[1], topic, 10_000) == 0
+
+
+async def leave_a_timer_and_disable_delays(cluster, writer, topic):
+    await leave_a_timer(cluster, writer, topic)
+    await cluster.configure(TOPIC, topic, {"quorumlog.delay.enable": "false"})
+
+
+async def leave_a_cancellation(cluster, writer, topic):
+    await cluster[1].produce(topic, [later(b"timer", 3_600_000, deliver_id="x")])
+    await writer.send(topic, record(b"", deliver_cancel="x"))
+    await commit(writer, b"2", "a")
+    for _ in range(2):  # the second one deletes the last entry
+        assert await delete_records(cluster[1], topic, 10_000) == 0
+
+
+async def leave_a_deletion(cluster, writer, topic):
+    await writer.send(topic, record(None))
+    await commit(writer, b"2", "a")
+    await writer.send(topic, record(b"aborted"))
+    await writer.end(is_commit=False)
+    for request in "1234":
+        await cluster.configure(TOPIC, topic, {"quorumlog.compaction.request": request, "delete.retention.ms": "1000"})
+        await asyncio.sleep(20)
+
+
+@pytest.mark.parametrize(
+    ("topic", "leave", "is_marker_uploaded"),
+    [
+        ("b", leave_a_timer, True),
+        ("b", leave_a_cancellation, True),
+        ("c", leave_a_timer, False),
+        ("c", leave_a_timer_and_disable_delays, True),
+        ("c", leave_a_deletion, True),
+        ("c", leave_a_deletion, False),
+    ],
+)
+def test_a_transaction_without_any_marker_or_later_horizon_is_reported(topic, leave, is_marker_uploaded):
+    @on_nodes(1, **BUCKET, shutdown_timeout_ms="100")
+    async def scenario(cluster):
+        ids, writer = await begin(cluster)
+        if leave is not leave_a_deletion:
+            await cluster.configure(TOPIC, topic, DELAYS | ({"cleanup.policy": "compact,delete"} if topic == "c" else {}))
+        await commit(writer, b"1", "ac")
+        stuck = [block(cluster.objects, text) for text in ("horizons", ids["a"])]
+        own_uploads = asyncio.Event() if is_marker_uploaded else block(cluster.objects, ids[topic])
+        await leave(cluster, writer, topic)
+        await cluster[1].stop()
+        own_uploads.set()
+        await cluster[1].start()
+        await asyncio.sleep(10)
+        async with restored(cluster.objects.objects) as new:
+            (doubt,) = new.report.left_out
+            assert await committed(new, "a") == [b"1"]
+            assert re.search(f"{topic}-0 can have delayed records or deletions .* uploads of .*a-0", doubt)
+        for uploads in stuck:
+            uploads.set()
+        await asyncio.sleep(10)
+        await cluster[1].node.feature(TieredStorage).tiering.flushes.step("flush")
+        async with restored(cluster.objects.objects) as new:
+            assert (await committed(new, "a"), new.report.left_out) == ([b"1", b"2"], [])
+
+    scenario()
+
+
+@on_nodes(1, **BUCKET)
+async def test_a_new_leader_casts_no_doubt_on_markers_that_expired_after_their_horizons(cluster):
+    _, writer = await begin(cluster)
+    await leave_a_deletion(cluster, writer, "c")
+    await cluster[1].stop()
+    await cluster[1].start()
+    await asyncio.sleep(10)
+    async with restored(cluster.objects.objects) as new:
+        assert new.report.left_out == []
+
+
+@on_nodes(1, **BUCKET)
+async def test_a_manifest_returns_to_the_format_of_level_3_when_delays_end(cluster):
+    _, writer = await begin(cluster)
+    await cluster.configure(TOPIC, "b", DELAYS)
+    await leave_a_cancellation(cluster, writer, "b")
+    await asyncio.sleep(10)
+    await cluster.configure(TOPIC, "b", {"quorumlog.delay.enable": "false"})
+    await asyncio.sleep(10)
+    assert await downgrade(cluster) is None
+    assert not [key for key, data in cluster.objects.objects.items() if DELAYS_MAGIC in data]

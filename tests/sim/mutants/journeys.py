@@ -150,4 +150,11 @@ JOURNEYS: tuple[Mutant, ...] = (
         seeds=200,
         judge="everything",
     ),
+    Mutant(
+        name="forgets-the-last-commit",
+        breaks="A restore reports a transaction that may be incomplete, even if all its markers are gone.",
+        needs="A timer that outlasts its marker, while the uploads of another partition and of the horizons are stuck.",
+        edits=(edit("quorumlog.node.recovery.doubts:expired_markers", "d1907c782cbe", ("log.committed_ms or 0", "0")),),
+        judge="unit",
+    ),
 )

@@ -1,6 +1,10 @@
 """The unit test that finds each planted bug of the judge `unit`. Each test puts one part into the very situation."""
 
 UNIT_TESTS = {
+    "forgets-the-last-commit": (
+        "node/recovery/test_transactions.py::"
+        "test_a_transaction_without_any_marker_or_later_horizon_is_reported[b-leave_a_timer-True]"
+    ),
     "keeps-old-acknowledgments": "partitions/test_replica.py::test_follower_counts_only_after_its_log_matched",
     "forgets-a-proposal": "partitions/test_replica.py::test_unanswered_proposal_goes_on_counting",
     "believes-an-old-flush": "partitions/test_partition.py::test_truncation_during_a_flush_limits_what_it_proves",
