@@ -8,11 +8,12 @@ from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import NamedTuple, TypeVar
 
+from quorumlog.host.ports import NEVER
 from quorumlog.wire.batches import BatchError, Buffer, read_header
 from quorumlog.wire.ids import Offset
 
 from ..log.residence import Prefetched
-from ..log.retention import is_expired
+from ..log.retention import kept_until_ms
 from ..log.scan import DamagedBatch
 from ..partition import Partition
 from ..results import Appended, CacheMiss, Damage
@@ -177,17 +178,19 @@ class Schedule:
         return Decision(Entry(Kind.MOVED, items)) if items else None
 
     def _overdue_end(self, oldest: Offset, wall_ms: int) -> Offset:
-        """The end of the segment with the oldest waiting record, if it is worth the copy to free that segment; otherwise 0."""
+        return self._log.segment_at(oldest).next_offset if wall_ms > self.next_move_ms() else 0
+
+    def next_move_ms(self) -> float:
+        """After this time, it is worth the copy to free the segment with the oldest waiting record."""
         log, config, size = self._log, self._log.config, self.table.size + RECORD_OVERHEAD * self.table.count
-        segment = log.segment_at(oldest)
-        if segment is log.active:
-            return 0
+        if (oldest := self.table.oldest()) is None or (segment := log.segment_at(oldest)) is log.active:
+            return NEVER
         if sum(one.size for one in log.segments if one.base_offset >= segment.base_offset) > segment.size + GARBAGE_RATIO * size:
-            return segment.next_offset
-        age_ms = wall_ms - segment.created_ms
-        is_late = config.is_compacted and age_ms > config.max_compaction_lag_ms
-        is_late |= config.is_deleting and is_expired(segment, config, wall_ms)
-        return segment.next_offset if is_late and age_ms * MOVED_BYTES_PER_MS > size else 0
+            return 0
+        compacted_ms = segment.created_ms + config.max_compaction_lag_ms if config.is_compacted else NEVER
+        expired_ms = kept_until_ms(segment, config) if config.is_deleting else NEVER
+        affordable_ms: float = segment.created_ms + size / MOVED_BYTES_PER_MS
+        return max(min(compacted_ms, expired_ms), affordable_ms)
 
 
 def _some(items: Iterable[Item], bytes_max: int) -> list[Item]:

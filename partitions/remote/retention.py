@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from quorumlog.host.ports import NEVER
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.ids import Offset
 
@@ -27,9 +28,32 @@ def keeps_only_a_tail(config: TopicConfig) -> bool:
 
 
 def is_locally_expired(segment: Segment, config: TopicConfig, wall_ms: int) -> bool:
+    return wall_ms > _local_until_ms(segment, config)
+
+
+def _local_until_ms(segment: Segment, config: TopicConfig) -> float:
     """Timestamps in the future do not keep a segment on the disk (KAFKA-20609)."""
     limit_ms = local_limits(config)[0]
-    return limit_ms >= 0 and wall_ms - min(segment.newest_ms, segment.written_ms) > limit_ms
+    return min(segment.newest_ms, segment.written_ms) + limit_ms if limit_ms >= 0 else NEVER
+
+
+def next_local_expiry_ms(segments: Sequence[Segment], config: TopicConfig) -> float:
+    """When the active segment expires or `local_start` rises, if all records are uploaded."""
+    first, active = segments[0], segments[-1]
+    rolls_ms = _local_until_ms(active, config) if active.size > 0 else NEVER
+    if first is active:
+        return rolls_ms
+    is_excess = 0 <= local_limits(config)[1] <= sum(segment.size for segment in segments[1:])
+    event_ids_ms = first.written_ms + config.quorumlog_dedup_window_ms if config.quorumlog_dedup_window_ms else 0
+    return min(rolls_ms, max(event_ids_ms, 0 if is_excess else _local_until_ms(first, config)))
+
+
+def next_total_expiry_ms(manifest: Manifest, segments: Sequence[Segment], config: TopicConfig, wall_ms: int) -> float:
+    """When time alone can next raise `total_start`. What has expired and is still there waits for another change."""
+    if not config.is_deleting or config.retention_ms < 0:
+        return NEVER
+    newest = [one.newest_ms for one in manifest.segments[:1]] + [one.newest_ms for one in segments]
+    return min((one + config.retention_ms for one in newest if one + config.retention_ms >= wall_ms), default=NEVER)
 
 
 def local_start(segments: Sequence[Segment], config: TopicConfig, *, uploaded_to: Offset, wall_ms: int) -> Offset:

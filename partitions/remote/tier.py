@@ -18,7 +18,7 @@ from ..log.log import Log
 from ..log.segment import Segment
 from ..results import CacheMiss
 from .manifest import Manifest, RemoteSegment
-from .retention import total_start
+from .retention import next_total_expiry_ms, total_start
 from .segment_object import Contents
 
 
@@ -135,6 +135,10 @@ class Tier:
     def retained_from(self, manifest: Manifest, config: TopicConfig, *, limit: Offset, wall_ms: int) -> Offset:
         """The log start that the retention of `config` requires, at most `limit`."""
         return total_start(manifest.starting_at(self.start_offset), self._log.segments, config, limit=limit, wall_ms=wall_ms)
+
+    def next_expiry_ms(self, manifest: Manifest, wall_ms: int) -> float:
+        """When time alone can next raise `retained_from`."""
+        return next_total_expiry_ms(manifest.starting_at(self.start_offset), self._log.segments, self._log.config, wall_ms)
 
     def producers_before(self, offset: Offset) -> bytes:
         """The snapshot of the producers for an object that ends at this offset."""

@@ -29,6 +29,7 @@ PREFERRED_S = 10.0  # a reading is kept for so long if the newer ones agree with
 VALID_S = 60.0  # a reading of a node that has stopped responding counts for so long
 EQUAL_MS = 20  # clocks that may differ by so little count as equal
 OUTVOTED_MS = 3_000
+JUMP_MS = 400
 
 
 class Reading(NamedTuple):
@@ -52,6 +53,7 @@ class Clocks:
         self._node_id, self._clock, self._peers, self._cluster = node_id, clock, peers, cluster
         self._readings: dict[NodeId, Reading] = {}
         self._failed_at: dict[NodeId, float] = {}
+        self._offsets_ms = 0.0, 0.0  # from the monotonic clock, at the last jump
         self._is_outdated = asyncio.Event()
         self.is_known = asyncio.Event()  # another clock was read, or no other node is in service
         peers.serve_call(METHOD, self._on_call)
@@ -68,6 +70,14 @@ class Clocks:
         times = sorted([own_ms, *(one.most_ms(now) for one in self._readings.values())])
         median_ms = times[len(times) // 2]
         return 1 + (own_ms if -OUTVOTED_MS <= median_ms - own_ms <= EQUAL_MS else median_ms)  # clocks round down
+
+    def take_jump(self) -> bool:
+        """Whether the wall clock or `earliest_ms` has jumped or drifted since this was last true."""
+        now_ms = 1000 * self._clock.now()
+        offsets_ms = self._clock.wall_ms() - now_ms, self.earliest_ms() - now_ms
+        if has_jumped := math.dist(offsets_ms, self._offsets_ms) > JUMP_MS:
+            self._offsets_ms = offsets_ms
+        return has_jumped
 
     def forget(self) -> None:
         """Read the clocks again before the time is used."""

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from weakref import WeakKeyDictionary
 
+from quorumlog.host.sleep import sleep
 from quorumlog.metadata.features.declaration import Declaration
 from quorumlog.metadata.features.delays import DELAY_WAITING_MAX, DELAYS
 from quorumlog.partitions.checks.inspection import Inspected
@@ -16,12 +17,13 @@ from ...leading.duties import Duties
 from ...leading.reports import Reporter
 from ...leading.write import Step
 from ...measures.metrics import BYTES, PARTITION, SECONDS, Observation, Observe, counter, gauge, labels_of
+from ...replication.agenda import Agenda
 from ...replication.effects import Listener
 from ...tasks import wait_at_most
 from ..feature import Feature, Parts
 from .clocks import TIMEOUT_S, Clocks
 from .reports import WaitingReports
-from .runner import Lasting, Runner
+from .runner import CHECK_S, Lasting, Runner
 
 logger = logging.getLogger(__name__)
 
@@ -42,6 +44,7 @@ class Delays(Feature, Step, Listener):
         self.clocks = Clocks(parts.config.node_id, leading.clock, parts.peers, leading.cluster)
         self.runners: Duties[Runner] = leading.roster.duties(self._begin, _may_have_records, on_followers=True)
         self._lasting = WeakKeyDictionary[Partition, Lasting]()
+        self._changes, self._agenda = parts.changes, Agenda(parts.changes)
         self._is_reading_clocks = False
         self._report_at = 0.0
         leading.replicas.effects.subscribe(self)
@@ -52,7 +55,11 @@ class Delays(Feature, Step, Listener):
             self._is_reading_clocks = True
             self._leading.tasks.spawn(self._read_clocks(), "clocks of other nodes")
         lasting = self._lasting.setdefault(partition, Lasting())
-        return Runner(partition, lasting, self._leading, self.clocks, self.runners.review)
+        return Runner(partition, lasting, self._leading, self.clocks, self._on_change)
+
+    def _on_change(self, partition: Partition) -> None:
+        self._changes.note(partition)  # tenants count the waiting records
+        self.runners.review(partition)
 
     def on_follower_flushed(self, partition: Partition) -> None:
         """A replica that catches up can get its first entry after the setting was switched off."""
@@ -60,10 +67,24 @@ class Delays(Feature, Step, Listener):
             self.runners.review(partition)
 
     async def _read_clocks(self) -> None:
+        waking = self._leading.tasks.spawn(self._wake_runners(), "changes for delayed records")
         while self.runners:
             await self.clocks.read_once()
+        waking.cancel()
         self.clocks.forget()
         self._is_reading_clocks = False
+
+    async def _wake_runners(self) -> None:
+        """A runner sleeps until a commit or its next deadline. Settings, new segments and clocks can move that deadline."""
+        while True:
+            await sleep(CHECK_S)
+            if self.clocks.take_jump():
+                self._agenda.review_all()
+            async for part in self._agenda.in_parts():
+                for partition in part:
+                    self._agenda.postpone(partition)
+                    if (runner := self.runners.get(partition)) is not None:
+                        runner.wake()
 
     async def stop(self) -> None:
         self.runners.close()

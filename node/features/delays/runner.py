@@ -24,7 +24,8 @@ from ...leading.leading import Leading
 from ...tasks import wait_at_most
 from .clocks import Clocks
 
-CHECK_S = 1.0  # clocks can jump, segments age, and a follower's high watermark rises without a notification
+CHECK_S = 1.0  # for what has no notification, such as a follower's high watermark
+IDLE_S = 3600.0
 RETRY_S = 0.1
 
 
@@ -40,12 +41,12 @@ class Runner(Duty):
     """Lives for one leader epoch of a replica. It has a task from the time when the log has an entry."""
 
     def __init__(
-        self, partition: Partition, lasting: Lasting, leading: Leading, clocks: Clocks, on_idle: Callable[[Partition], None]
+        self, partition: Partition, lasting: Lasting, leading: Leading, clocks: Clocks, on_change: Callable[[Partition], None]
     ) -> None:
-        """`on_idle` is called while the log has no entry."""
+        """`on_change` is called when the size of the waiting records has changed, or the log has lost its last entry."""
         self.partition, self.lasting, self._schedule = partition, lasting, Schedule(partition, lasting.table)
         lasting.table = self._schedule.table
-        self._leading, self._clock, self._clocks, self._on_idle = leading, leading.clock, clocks, on_idle
+        self._leading, self._clock, self._clocks, self._on_change = leading, leading.clock, clocks, on_change
         self._task: asyncio.Task[None] | None = None
         self._woken = asyncio.Event()
         self._admitted = 0  # delayed records that the table may not have yet
@@ -96,7 +97,7 @@ class Runner(Duty):
             await sleep(RETRY_S / 5)
 
     async def _run(self) -> None:
-        partition = self.partition
+        partition, reported = self.partition, None
         while True:
             self._woken.clear()
             wait_s = CHECK_S
@@ -104,8 +105,11 @@ class Runner(Duty):
                 self._admitted, self._is_current, self.next_due_ms = 0, True, self._schedule.table.next_due_ms()
                 if partition.role is Role.LEADER and partition.mirror is None:  # until then, the source decides
                     wait_s = self._lead()
-                if not partition.has_delayed_records:
-                    self._on_idle(partition)
+                elif partition.high_watermark >= partition.log_end_offset:
+                    wait_s = IDLE_S
+                if (state := (self.promised_bytes, partition.has_delayed_records)) != reported:
+                    reported = state
+                    self._on_change(partition)
             if wait_s <= 0:
                 await sleep(0)
             elif await wait_at_most(self._woken, wait_s) and partition.role is not Role.LEADER:
@@ -130,7 +134,7 @@ class Runner(Duty):
             return CHECK_S
         if not self._clocks.is_known.is_set():
             return RETRY_S / 5
-        now_ms = self._clocks.earliest_ms()
+        now_ms, may_tidy = self._clocks.earliest_ms(), self._clock.now() >= self._tidy_at
         if self._was_tidying:  # moves take turns with deliveries
             decision = self._schedule.decide(now_ms) or self._tidy()
         else:
@@ -138,7 +142,10 @@ class Runner(Duty):
         if decision is not None:
             self._was_tidying = decision.entry.kind in (Kind.MOVED, Kind.FLOOR)
             return self._append(decision)
-        return CHECK_S if self.next_due_ms is None else min(CHECK_S, max(1, self.next_due_ms - now_ms) / 1000)
+        move_s = (self._schedule.next_move_ms() - self._clock.wall_ms()) / 1000 if may_tidy else 0.0
+        due_s = IDLE_S if self.next_due_ms is None else max(1, self.next_due_ms - now_ms) / 1000
+        # It wakes before a record is due, because the feature does not report small steps of the clocks.
+        return min(due_s, max(CHECK_S, min(IDLE_S, move_s, due_s - CHECK_S)))
 
     def _tidy(self) -> Decision | None:
         if self._clock.now() < self._tidy_at:

@@ -133,8 +133,7 @@ class TenantStorage(Feature, Step):
         is_outdated, self._is_outdated = self._is_outdated or bool(self._taken), False
         for partition in self._agenda.due():
             is_outdated = is_outdated or self._tenants.owner(partition.tp.topic) is not None
-            if not partition.has_delayed_records:  # their table is replayed later
-                self._agenda.postpone(partition)
+            self._agenda.postpone(partition)
         return is_outdated
 
     async def _round(self) -> None:

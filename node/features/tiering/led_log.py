@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from quorumlog.host.objects import NoSuchObject, ObjectStoreError
-from quorumlog.host.ports import Buffer
+from quorumlog.host.ports import NEVER, Buffer
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import RemoteLog
 from quorumlog.metadata.levels import JOURNEYS
@@ -235,6 +235,16 @@ class LedLog(Duty):
         is_outdated = manifest.stamp != NO_STAMP and (manifest.start_offset < self._tier.start_offset or now >= self._sweep_at)
         is_outdated |= self._tier.stranded_from is not None or self._have_delays_ended(manifest)
         return self._shared.bucket.is_ours and (is_outdated or self._should_upload(self._tier.upload_offset, now))
+
+    def idle_until_ms(self, now: float) -> float | None:
+        """For a log that is not due: when it can be due again without a change. None if it must be checked at each interval."""
+        manifest, wall_ms = self._current(), self._clock.wall_ms()
+        if manifest is None or self._marks or self._is_working or now < self._paused_until or self.partition.damage is not None:
+            return None
+        if not self._shared.bucket.is_ours or self._retained_from(manifest) > self._tier.start_offset:
+            return None
+        sweep_ms = NEVER if manifest.stamp == NO_STAMP else wall_ms + 1000 * (self._sweep_at - now)
+        return min(sweep_ms, self._tier.next_expiry_ms(manifest, wall_ms))
 
     def _have_delays_ended(self, manifest: Manifest) -> bool:
         """Whether the manifest can return to the format that a downgrade needs."""

@@ -6,8 +6,11 @@ from itertools import count
 
 from quorumlog.host.objects import ObjectStore
 from quorumlog.host.sleep import sleep
+from quorumlog.metadata.image import Image
+from quorumlog.metadata.records import Record, RemoteRecord
+from quorumlog.partitions.partition import Partition
 
-from ...chunks import InParts
+from ...replication.agenda import Agenda
 from ...replication.cold_reads import ColdReads
 from ...tasks import Tasks
 from ..feature import Parts
@@ -27,7 +30,7 @@ LOADS_MAX = 16  # of manifests
 
 
 class Tiering:
-    """Owned by the feature if the node has an object store. Appends cost it nothing: it looks at its partitions at intervals."""
+    """Owned by the feature if the node has an object store. At intervals, it checks the partitions that are due in its agenda."""
 
     def __init__(self, parts: Parts, store: ObjectStore) -> None:
         config, host, leading, controller = parts.config, parts.host, parts.leading, parts.controller
@@ -47,10 +50,12 @@ class Tiering:
         )
         self._due: dict[LedLog, None] = {}  # in the order in which they will work
         self._working: dict[LedLog, tuple[asyncio.Task[None], int]] = {}  # with the bytes that each may hold
-        self._cluster = leading.cluster
+        self._cluster, self._replicas = leading.cluster, leading.replicas
+        self._changes, self._agenda = parts.changes, Agenda(parts.changes)
         self._horizons = HorizonWriter(self.bucket, parts, health, self._uploads)
         self.flushes = Flushes(leading, self.bucket, health, self._backups, self._horizons, self._uploads, self._begin_wanted)
         leading.cluster.subscribe(self._sweeper.on_image)
+        leading.cluster.subscribe(self._on_image)
 
     def start(self) -> None:
         check_s, sweep_s = self._config.remote_check_interval_ms / 1000, self._config.remote_orphan_check_interval_ms / 1000
@@ -122,10 +127,24 @@ class Tiering:
         while True:
             await sleep(interval_s)
             self.cache.forget_old_failure()
-            async for part in InParts(list(self.led), self._config.partitions_handled_at_once_max):
-                for log in part:
-                    self._check(log)
+            async for part in self._agenda.in_parts():
+                for partition in part:
+                    self._visit(partition)
                 self._begin_work()
+
+    def _visit(self, partition: Partition) -> None:
+        if (log := self.led.get(partition)) is None:
+            self._agenda.postpone(partition)
+            return
+        self._check(log)
+        if log not in self._due and (until_ms := log.idle_until_ms(self._clock.now())) is not None:
+            self._agenda.postpone(partition, until_ms)
+
+    def _on_image(self, _old: Image, _image: Image, records: tuple[Record, ...] | None) -> None:
+        """A remote log can change without the local one."""
+        for one in records or ():
+            if isinstance(one, RemoteRecord) and (partition := self._replicas.by_id.get((one.topic_id, one.partition))):
+                self._changes.note(partition)
 
     def _check(self, log: LedLog) -> None:
         if self.led.get(log.partition) is log and log.is_due(self._clock.now()) and log not in self._working:
@@ -144,6 +163,7 @@ class Tiering:
 
     def _on_worked(self, log: LedLog, offset_before: int, _task: asyncio.Task[None]) -> None:
         del self._working[log]
+        self._changes.note(log.partition)
         if log.partition.tier.upload_offset > offset_before:  # a backlog does not wait for the next interval
             self._check(log)
         self._begin_work()

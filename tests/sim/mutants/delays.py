@@ -94,8 +94,8 @@ DELAYS: tuple[Mutant, ...] = (
                 "quorumlog.node.features.delays.feature:Delays._begin",
                 "8091aa6dd695",
                 (
-                    "    return Runner(partition, lasting, self._leading, self.clocks, self.runners.review)",
-                    "    runner = Runner(partition, lasting, self._leading, self.clocks, self.runners.review)\n"
+                    "    return Runner(partition, lasting, self._leading, self.clocks, self._on_change)",
+                    "    runner = Runner(partition, lasting, self._leading, self.clocks, self._on_change)\n"
                     "    runner._awaited = getattr(partition, 'last_runner', runner)._awaited\n"
                     "    partition.last_runner = runner\n"
                     "    return runner",

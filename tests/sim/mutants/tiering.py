@@ -108,8 +108,8 @@ TIERING: tuple[Mutant, ...] = (
         "A timestamp in the future does not keep an uploaded segment on the disk (KAFKA-20609).",
         "A leader whose clock is behind that of the producers.",
         edit(
-            "quorumlog.partitions.remote.retention:is_locally_expired",
-            "d39dad2b5dbf",
+            "quorumlog.partitions.remote.retention:_local_until_ms",
+            "792aa1602930",
             ("min(segment.newest_ms, segment.written_ms)", "segment.newest_ms"),
         ),
     ),

@@ -16,6 +16,7 @@ from quorumlog.node.controller.answers import Answer
 from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.node.features.tiering.tiering import Tiering
 from quorumlog.node.leading.leading import Leading
+from quorumlog.node.replication.agenda import Changes
 from quorumlog.node.replication.disk_space import DiskSpace
 from quorumlog.node.replication.replicas import Replicas
 from quorumlog.node.tasks import Tasks
@@ -95,6 +96,7 @@ class Stage:
         leading = Leading(self.replicas, self.cluster, self.clock, Tasks(fail), DiskSpace(), hand_over=print)
         host = SimpleNamespace(disk=self.disk, make_worker=worker, new_uuid=self._new_uuid)
         parts = SimpleNamespace(config=config, host=host, leading=leading, controller=self, is_controller=lambda: True)
+        parts.changes = Changes(self.replicas, self.clock, part_size=config.partitions_handled_at_once_max)
         self.tiering = Tiering(parts, self.objects)
         self.cluster.publish(image or replace(image_of((1,)), level=3), None)
         self.tiering.start()
