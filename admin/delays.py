@@ -129,8 +129,8 @@ class Delays:
     def _send_cancellation(self, place: TopicPartition, name: bytes) -> None:
         from quorumlog.wire.records.record import Record, build_batch  # it loads the libraries for compression
 
-        # A compacted topic needs a key. No consumer gets this record.
-        batch = build_batch([Record(timestamp=int(time.time() * 1000), key=name, headers=((DELIVER_CANCEL, name),))])
+        # A compacted topic needs a key. An empty one limits the cancellation to this partition.
+        batch = build_batch([Record(timestamp=int(time.time() * 1000), key=b"", headers=((DELIVER_CANCEL, name),))])
         topics = [{"name": place.topic, "partition_data": [{"index": place.partition, "records": batch}]}]
         body = {"acks": -1, "timeout_ms": PRODUCE_TIMEOUT_MS, "topic_data": topics}
 

@@ -261,6 +261,35 @@ class AppendOutcome(_message.Message):
     base_offset: int
     def __init__(self, error_code: _Optional[int] = ..., message: _Optional[str] = ..., base_offset: _Optional[int] = ...) -> None: ...
 
+class DelayedSearch(_message.Message):
+    __slots__ = ("topic_id", "partitions", "cancellations", "own_partition")
+    class Cancellation(_message.Message):
+        __slots__ = ("id", "key")
+        ID_FIELD_NUMBER: _ClassVar[int]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        id: bytes
+        key: bytes
+        def __init__(self, id: _Optional[bytes] = ..., key: _Optional[bytes] = ...) -> None: ...
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    CANCELLATIONS_FIELD_NUMBER: _ClassVar[int]
+    OWN_PARTITION_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    partitions: _containers.RepeatedScalarFieldContainer[int]
+    cancellations: _containers.RepeatedCompositeFieldContainer[DelayedSearch.Cancellation]
+    own_partition: int
+    def __init__(self, topic_id: _Optional[bytes] = ..., partitions: _Optional[_Iterable[int]] = ..., cancellations: _Optional[_Iterable[_Union[DelayedSearch.Cancellation, _Mapping]]] = ..., own_partition: _Optional[int] = ...) -> None: ...
+
+class DelayedRecords(_message.Message):
+    __slots__ = ("topic_id", "targets", "error")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    TARGETS_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    targets: bytes
+    error: str
+    def __init__(self, topic_id: _Optional[bytes] = ..., targets: _Optional[bytes] = ..., error: _Optional[str] = ...) -> None: ...
+
 class WallClock(_message.Message):
     __slots__ = ("ms",)
     MS_FIELD_NUMBER: _ClassVar[int]

@@ -14,6 +14,7 @@ from quorumlog.wire.ids import NO_TOPIC_ID
 from ..draft import Draft
 from ..elections import change_between, elect_missing
 from ..features.conflicts import SWITCHES_OF_BROKERS, check_features
+from ..features.delays import CANCEL_BY_KEY
 from ..features.shares import JOB_QUEUES, SHARE_GROUPS
 from ..growth import GROWTH
 from ..image import CLUSTER_DEFAULT, Image, Mirrored
@@ -97,9 +98,9 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
 
 def _taken_back(resource: ResourceChanges, held: Mapping[str, str]) -> Iterator[ConfigChange]:
     """What a replacement does not name; all brokers' least in-sync set stays, which nobody may remove, and a topic's growth."""
-    named = {change.key for change in resource.changes}
+    named = {change.key for change in resource.changes} | {GROWTH, CANCEL_BY_KEY}
     for key in sorted(held):
-        if key not in named and key != GROWTH and not (resource.kind is ResourceKind.BROKER and key == MIN_INSYNC_REPLICAS):
+        if key not in named and not (resource.kind is ResourceKind.BROKER and key == MIN_INSYNC_REPLICAS):
             yield ConfigChange(key, ConfigOperation.DELETE, None)
 
 

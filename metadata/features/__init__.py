@@ -5,7 +5,7 @@ Change here: add a declaration to the list.
 
 from .compaction import COMPACTION
 from .deduplication import DEDUPLICATION
-from .delays import DELAYS
+from .delays import CANCELLATIONS_BY_KEY, DELAYS
 from .growth import ORDERED_GROWTH
 from .internal import INTERNAL
 from .mirror import MIRRORED_RULES, MIRRORS
@@ -19,6 +19,7 @@ FEATURES = (
     DEAD_LETTERS,
     DEDUPLICATION,
     DELAYS,
+    CANCELLATIONS_BY_KEY,
     INTERNAL,
     MIRRORS,
     MIRRORED_RULES,

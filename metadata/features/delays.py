@@ -10,6 +10,7 @@ from .mirror import MIRRORS
 from .tiering import TIERS
 
 DELAY_ENABLE, DELAY_MAX, DELAY_WAITING_MAX = (f"quorumlog.delay.{name}" for name in ("enable", "max.ms", "waiting.max"))
+CANCEL_BY_KEY = "quorumlog.delay.cancel.by.key"
 
 ENABLE = flag_setting(
     DELAY_ENABLE,
@@ -33,9 +34,16 @@ SETTINGS = (
     ),
 )
 
+BY_KEY = flag_setting(
+    CANCEL_BY_KEY,
+    False,
+    "Whether a cancellation also finds the delayed records with its key in the other partitions. The cluster sets it when a "
+    "topic with delayed records gets more partitions.",
+)
+
 WAITING_RECORDS = Cargo(
     name="delayed records that wait",
-    stored_in=("Entry", *(one.name for one in SETTINGS)),
+    stored_in=("Entry", CANCEL_BY_KEY, *(one.name for one in SETTINGS)),
     needs=(TOPICS,),
     mirror=Fate(Outcome.INCLUDED, "the copy delivers none until the mirror ends"),
     bucket=INCLUDED,
@@ -55,5 +63,16 @@ DELAYS = Declaration(
         TIERS: Until(JOURNEYS, "the object store would not get the records that wait"),
     },
     downgrade=Downgrade(topics_with(ENABLE), f"let the records be delivered, and remove {DELAY_ENABLE} from the topics"),
+    cargoes=(WAITING_RECORDS,),
+)
+
+CANCELLATIONS_BY_KEY = Declaration(
+    name="cancellations across partitions",
+    level=JOURNEYS,
+    settings=(BY_KEY,),
+    switch=Switch(f"{CANCEL_BY_KEY}=true", lambda topic: bool(topic.value(BY_KEY)), {}),
+    state=None,
+    conflicts={},
+    downgrade=Downgrade(topics_with(BY_KEY), f"remove {CANCEL_BY_KEY} from the topics"),
     cargoes=(WAITING_RECORDS,),
 )

@@ -8,6 +8,7 @@ A partition without duties costs one lookup for each commit.
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Any, Generic, TypeVar
 
+from quorumlog.partitions.checks.inspection import Inspected
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.ids import LeaderEpoch
 
@@ -33,6 +34,10 @@ class Duty:
     def promised_bytes(self) -> int:
         """The size of the records that it will append later, and that no limit can refuse then."""
         return 0
+
+    def is_relieved_by(self, batch: Inspected) -> bool:
+        """Whether the batch may withdraw some of these records."""
+        return False
 
 
 D = TypeVar("D", bound=Duty)

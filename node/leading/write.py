@@ -58,6 +58,9 @@ class Step:
         duplicates in it, or hold records of it back until they are due.
         """
 
+    def on_refused(self, partition: Partition, batch: Inspected) -> None:
+        """The batch was the next one of its producer, and only its `refusal` has kept it out of the log."""
+
 
 class Writes(Listener):
     """Owned by the node. It works out the steps of a partition when its role or its settings change."""
@@ -96,9 +99,15 @@ class Writes(Listener):
             self._hand_over(partition)
         for step in steps:
             batch = step.admit(partition, batch)
-        appended = partition.appender.append(
-            batch, acks=acks, now=clock.now(), wall_ms=clock.wall_ms(), guard=guard, has_room=has_room, is_pipelined=is_pipelined
-        )
+        now, wall_ms = clock.now(), clock.wall_ms()
+        try:
+            appended = partition.appender.append(
+                batch, acks=acks, now=now, wall_ms=wall_ms, guard=guard, has_room=has_room, is_pipelined=is_pipelined
+            )
+        except ClusterError as error:
+            for step in steps if error is batch.refusal else ():
+                step.on_refused(partition, batch)
+            raise
         if not appended.duplicate:
             topic, traffic = partition.tp.topic, self.traffic
             traffic.bytes_in[topic] += appended.size

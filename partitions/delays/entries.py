@@ -10,6 +10,8 @@ An entry is a control batch without a producer, with one record. Its key is vers
     FLOOR       offset int64: no entry below it has a record that waits
 
     item        origin int64, due ms int64 (-1: a cancellation), id size uint16, body size uint32, the id, the body
+    target      partition int32, origin int64, due ms int64. From level 4 on, the body of a transaction's cancellation can have
+                targets: the records that its commit cancels in any partition
 
 The *origin* of a record is the offset with which its producer was answered. PARKED and DELIVERED are *paired*: the leader appends
 a batch of records directly after them. They count only if the next offset has the same leader epoch, because a failover can
@@ -37,6 +39,7 @@ FLOOR_BYTES_MAX = HEADER_SIZE + 24
 ITEMS_BYTES_MAX = 1 << 31  # the leader has limited them
 _KEY, _HEAD, _ITEM = struct.Struct(">hh"), struct.Struct(">qB"), struct.Struct(">qqHI")
 _OFFSET, _OUTCOME = struct.Struct(">q"), struct.Struct(">q?")
+_TARGET = struct.Struct(">iqq")
 
 
 class Kind(IntEnum):
@@ -60,6 +63,14 @@ class Item(NamedTuple):
     due_ms: int
     id: bytes  # empty: the record has none
     body: bytes  # key, value and headers, as in a batch
+
+
+class Target(NamedTuple):
+    """A waiting record of the same topic. With the due time, it names no other record if its offset is used again."""
+
+    partition: int
+    origin: Offset
+    due_ms: int
 
 
 class Entry(NamedTuple):
@@ -131,6 +142,14 @@ def floor_in(batch: Buffer) -> Offset | None:
     except BatchError:
         return None
     return entry.offsets[0] if entry is not None and entry.kind is Kind.FLOOR else None
+
+
+def encode_targets(targets: Iterable[Target]) -> bytes:
+    return b"".join([_TARGET.pack(*one) for one in targets])
+
+
+def decode_targets(data: bytes) -> list[Target]:
+    return list(map(Target._make, _TARGET.iter_unpack(data)))
 
 
 def _packed(items: Iterable[Item]) -> bytes:

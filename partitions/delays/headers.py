@@ -7,7 +7,7 @@ without records, so that the producer's sequence and transaction continue. It ma
 import math
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import NamedTuple
 
@@ -24,7 +24,7 @@ from quorumlog.wire.records.rewriting import emptied, newest_timestamp, rebuilt
 from quorumlog.wire.records.walks import marked_records
 
 from ..checks.topic_rules import RECORD_ERRORS_MAX, RecordsRefused, level_of, wanted_compression
-from .entries import CANCELLATION, Item
+from .entries import CANCELLATION, Item, Target, encode_targets
 
 DELAYED_MAX = 20_000  # in one batch: each replica applies them in one step
 SECONDS = range(10**9, 10**11)  # from 2001 on, in seconds; as milliseconds they are before 1974
@@ -33,6 +33,7 @@ _AT, _AFTER, _ID, _CANCEL, _UNTIL = (
     one.encode() for one in (DELIVER_AT, DELIVER_AFTER, DELIVER_ID, DELIVER_CANCEL, DELAYED_UNTIL)
 )
 _OURS = frozenset({_AT, _AFTER, _ID, _CANCEL, _UNTIL})
+_OFFSET_ID = OFFSET_ID.encode()
 _PREFIX = b"deliver-"
 _NUMBER = re.compile(rb"[0-9]{1,18}")
 _UNTIL_KEY = signed_varint(len(_UNTIL)) + _UNTIL
@@ -46,12 +47,14 @@ class Request(NamedTuple):
     after_ms: int
     id: bytes
     body: bytes
+    key: bytes = b""  # of a cancellation, if it can find records by it
 
 
 @dataclass(frozen=True, slots=True)
 class Split:
     requests: list[Request]
     rest: bytes  # the batch without them
+    targets: Sequence[Target] | None = None  # of the cancellations with a key, if all partitions were searched
 
     @property
     def delayed_count(self) -> int:
@@ -66,8 +69,30 @@ class Split:
         """The requests, if the rest gets this offset now. A time in the past becomes the present."""
         return [
             Item(base_offset + delta, at_ms if at_ms == CANCELLATION else max(at_ms, now_ms + after_ms), name, body)
-            for delta, at_ms, after_ms, name, body in self.requests
+            for delta, at_ms, after_ms, name, body, _ in self.requests
         ]
+
+    @property
+    def keyed(self) -> list[tuple[bytes, bytes]]:
+        """The id and the key of each cancellation that has a key."""
+        return list(dict.fromkeys((one.id, one.key) for one in self.requests if one.key))
+
+    def with_targets(self, targets: Sequence[Target], *, are_cancelled: bool) -> "Split":
+        """The search has resolved the offsets. One of them could name a record with another key here, so they are dropped."""
+        requests = [one._replace(id=_OFFSET_ID) if one.key and is_offset(one.id) else one for one in self.requests]
+        if not are_cancelled:
+            first = next(index for index, one in enumerate(requests) if one.key)
+            requests[first] = requests[first]._replace(body=encode_targets(targets))
+        return replace(self, requests=requests, targets=targets)
+
+    def only_cancellations(self) -> "Split":
+        """For a batch without a producer, and without other records."""
+        header = read_header(self.rest)._replace(producer_id=NO_PRODUCER, producer_epoch=-1, base_sequence=NO_SEQUENCE)
+        return replace(self, requests=[one for one in self.requests if one.at_ms == CANCELLATION], rest=emptied(header))
+
+
+def is_offset(name: bytes) -> bool:
+    return name.startswith(_OFFSET_ID)
 
 
 def may_have_requests(data: bytes) -> bool:
@@ -154,7 +179,9 @@ def _request(data: bytes, start: int, delta: int, delay_max_ms: int, wall_ms: in
     if repeated:
         raise ValueError(f"The header {repeated.decode()} occurs more than once.")
     if _CANCEL in ours:
-        return Request(delta, CANCELLATION, 0, _id(DELIVER_CANCEL, ours[_CANCEL]), b"")
+        name, key = _id(DELIVER_CANCEL, ours[_CANCEL]), data[varint(data, body_at)[1] : _skip(data, body_at)]
+        is_placeholder = key == name and is_offset(name)  # earlier versions of `quorumlog delays cancel` send this key
+        return Request(delta, CANCELLATION, 0, name, b"", b"" if is_placeholder else key)
     at_ms, after_ms = (_time(ours[_AT]), 0) if _AT in ours else (0, _delay(ours[_AFTER]))
     if (delay_ms := max(after_ms, at_ms - wall_ms)) > delay_max_ms:
         raise ValueError(f"The header {chosen[0]} requests a delay of {delay_ms} ms; {DELAY_MAX} is {delay_max_ms}.")
@@ -193,7 +220,7 @@ def _time(value: bytes) -> int:
 def _id(name: str, value: bytes) -> bytes:
     if not 0 < len(value) <= ID_BYTES_MAX:
         raise ValueError(f"The header {name} has {len(value)} bytes; it must have 1 to {ID_BYTES_MAX}.")
-    if value.startswith(OFFSET_ID.encode()) and (name == DELIVER_ID or not _NUMBER.fullmatch(value[1:])):
+    if value.startswith(_OFFSET_ID) and (name == DELIVER_ID or not _NUMBER.fullmatch(value[1:])):
         raise ValueError(
             f"The header {name} is {_shown(value)}; {OFFSET_ID} is reserved for {OFFSET_ID}OFFSET in {DELIVER_CANCEL}."
         )

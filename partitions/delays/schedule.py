@@ -17,7 +17,7 @@ from ..log.retention import kept_until_ms
 from ..log.scan import DamagedBatch
 from ..partition import Partition
 from ..results import Appended, CacheMiss, Damage
-from .entries import PAIRED, Entry, Item, Kind, is_completed, is_copied, read_entry
+from .entries import PAIRED, Entry, Item, Kind, Target, is_completed, is_copied, read_entry
 from .table import Position, Table
 
 T = TypeVar("T")
@@ -48,6 +48,7 @@ class Schedule:
         self._coming: list[Offset] = []  # the next entries to apply, last first
         self._open_below = 0  # the held entries below this offset belong to transactions that were open
         self._open: dict[int, Offset] = {}  # these, by producer id
+        self._targets: dict[Offset, list[Target]] = {}  # of committed entries that are held; empty once they are cancelled
 
     # --- replaying
 
@@ -143,6 +144,21 @@ class Schedule:
         """Append the entry of a decision, with the records that it delivers. Raises ClusterError."""
         return self._appender.append_entry(*decision, now=now, wall_ms=wall_ms)
 
+    @property
+    def owed(self) -> dict[Offset, list[Target]]:
+        """By location: the records that must be cancelled before an entry of a committed transaction is settled."""
+        return {location: targets for location, targets in self._targets.items() if targets}
+
+    def on_targets_cancelled(self, location: Offset) -> None:
+        self._targets[location] = []
+
+    def _waits_for_targets(self, location: Offset) -> bool:
+        if location not in self._targets:
+            self._targets[location] = self.table.targets_of(location)
+        if not self._targets[location]:
+            del self._targets[location]
+        return location in self._targets
+
     def _settlement(self) -> Entry | None:
         log, outcomes, count = self._log, list[tuple[Offset, bool]](), 0
         first_offset = log.producers.transactions.first_offset
@@ -151,12 +167,14 @@ class Schedule:
         for location, producer_id in self.table.held(self._open_below):
             opened = first_offset(producer_id)
             if opened is not None and opened <= location + 1:
-                if not outcomes:  # a large open transaction is not read again for each decision
+                if not outcomes and not self._targets:  # a large open transaction is not read again for each decision
                     self._open_below, self._open[producer_id] = location + 1, opened
                 continue
             is_commit = all(one.producer_id != producer_id for one in log.aborted.between(location + 1, location + 2))
             if is_commit and (victims := self.table.victims_of(location)):
                 return Entry(Kind.CANCELLED, offsets=victims)
+            if is_commit and self._waits_for_targets(location):
+                continue
             outcomes.append((location, is_commit))
             if (count := count + 1 + self.table.count_at(location)) >= STEP_RECORDS_MAX:
                 break

@@ -9,12 +9,13 @@
     n + id size + id + origin
     t + location             producer id: this entry waits for the end of a transaction
     c + location + origin    the id that a record of such an entry cancels
+    e + location             the targets of such an entry
 
 A change and its position are one write, so a power failure leaves an older table, never a mixed one.
 """
 
 import struct
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple, assert_never
 
@@ -22,7 +23,7 @@ from quorumlog.host.ports import KVStore, WriteBatch
 from quorumlog.wire.delays import OFFSET_ID
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
-from .entries import CANCELLATION, NO_TRANSACTION, Entry, Item, Kind
+from .entries import CANCELLATION, NO_TRANSACTION, Entry, Item, Kind, Target, decode_targets
 
 CANCELLED_AT_ONCE_MAX = 1_000
 _STATE, _RECORD = struct.Struct(">qqiqqq"), struct.Struct(">qqH")
@@ -110,7 +111,21 @@ class Table:
     def victims_of(self, location: Offset) -> list[Offset]:
         """Some of the records that the held entry cancels; none if none is left."""
         start = self._prefix + b"c" + _ONE.pack(location)
-        return self._victims((_ONE.unpack(key[len(start) :])[0], name) for key, name in self._store.scan(start, start + _LAST))
+        cancels = ((_ONE.unpack(key[len(start) :])[0], name) for key, name in self._store.scan(start, start + _LAST))
+        return self._victims(cancels, CANCELLED_AT_ONCE_MAX)
+
+    def targets_of(self, location: Offset) -> list[Target]:
+        return decode_targets(self._store.get(self._prefix + b"e" + _ONE.pack(location)) or b"")
+
+    def has(self, target: Target) -> bool:
+        value = self._store.get(self._records + _ONE.pack(target.origin))
+        return value is not None and _RECORD.unpack_from(value)[0] == target.due_ms
+
+    def count_cancelled(self, items: Sequence[Item], most: int) -> int:
+        """How many records a PARKED entry would cancel, its own included. It stops counting at about `most`."""
+        cancels = _cancels(items)
+        earlier = self._victims(((origin, name) for name, origin in cancels.items()), most)
+        return len(earlier) + sum(item.due_ms != CANCELLATION and _is_cancelled(item, cancels) for item in items)
 
     # --- changing
 
@@ -151,14 +166,13 @@ class Table:
 
     def _park(self, batch: WriteBatch, offset: Offset, entry: Entry) -> bool:
         """False if only some of its cancellations are done."""
-        cancels = {item.id: item.origin for item in entry.items if item.due_ms == CANCELLATION}  # the last of each id
-        victims = self._victims((origin, name) for name, origin in cancels.items())
+        cancels = _cancels(entry.items)
+        victims = self._victims(((origin, name) for name, origin in cancels.items()), CANCELLED_AT_ONCE_MAX)
         self._remove(batch, victims)
         if len(victims) == CANCELLED_AT_ONCE_MAX:
             return False
         for item in entry.items:
-            cancelled_at = max(cancels.get(item.id, -1), cancels.get(b"%b%d" % (_OFFSET_ID, item.origin), -1)) if cancels else -1
-            if item.due_ms != CANCELLATION and cancelled_at < item.origin:
+            if item.due_ms != CANCELLATION and not (cancels and _is_cancelled(item, cancels)):
                 self._add(batch, item, offset)
         return True
 
@@ -167,12 +181,15 @@ class Table:
         for item in entry.items:
             if item.due_ms == CANCELLATION:
                 batch.put(self._prefix + b"c" + _TWO.pack(offset, item.origin), item.id)
+                if item.body:
+                    batch.put(self._prefix + b"e" + _ONE.pack(offset), item.body)
             else:
                 self._add(batch, item, offset, is_held=True)
 
     def _settle(self, batch: WriteBatch, location: Offset, *, is_commit: bool) -> None:
         """The leader has logged what a committed entry cancels before, as CANCELLED: the entry itself may be deleted first."""
         self._held.delete(batch, _ONE.pack(location))
+        batch.delete(self._prefix + b"e" + _ONE.pack(location))
         start = self._prefix + b"c" + _ONE.pack(location)
         for key, _ in self._store.scan(start, start + _LAST):
             batch.delete(key)
@@ -219,14 +236,14 @@ class Table:
         self._records = self._prefix + b"r"
         self._by_time, self._by_location, self._held = (Queue(self._store, self._prefix + kind) for kind in (b"q", b"o", b"t"))
 
-    def _victims(self, cancels: Iterable[tuple[Offset, bytes]]) -> list[Offset]:
+    def _victims(self, cancels: Iterable[tuple[Offset, bytes]], most: int) -> list[Offset]:
         """A cancellation concerns the records that were produced before it."""
         found: dict[Offset, None] = {}
         for before, name in cancels:
-            for origin in islice(self._origins_of(name), CANCELLED_AT_ONCE_MAX):
+            for origin in islice(self._origins_of(name), most):
                 if origin < before:
                     found[origin] = None
-                if len(found) == CANCELLED_AT_ONCE_MAX:
+                if len(found) == most:
                     return list(found)
         return list(found)
 
@@ -252,3 +269,12 @@ class Table:
         due_ms, _, id_size = _RECORD.unpack_from(value)
         body_at = _RECORD.size + id_size
         return Item(origin, due_ms, value[_RECORD.size : body_at], value[body_at:])
+
+
+def _cancels(items: Iterable[Item]) -> dict[bytes, Offset]:
+    """The origin of the last cancellation of each id."""
+    return {item.id: item.origin for item in items if item.due_ms == CANCELLATION}
+
+
+def _is_cancelled(item: Item, cancels: dict[bytes, Offset]) -> bool:
+    return max(cancels.get(item.id, -1), cancels.get(b"%b%d" % (_OFFSET_ID, item.origin), -1)) > item.origin

@@ -2,14 +2,17 @@
 
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from weakref import WeakKeyDictionary
 
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.features.declaration import Declaration
-from quorumlog.metadata.features.delays import DELAY_WAITING_MAX, DELAYS
+from quorumlog.metadata.features.delays import CANCEL_BY_KEY, DELAY_WAITING_MAX, DELAYS
 from quorumlog.partitions.checks.inspection import Inspected
+from quorumlog.partitions.delays.headers import Split
 from quorumlog.partitions.partition import Partition, Role
+from quorumlog.wire.batches import read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
@@ -21,6 +24,7 @@ from ...replication.agenda import Agenda
 from ...replication.effects import Listener
 from ...tasks import wait_at_most
 from ..feature import Feature, Parts
+from .cancellations import TARGETS_MAX, Cancellations
 from .clocks import TIMEOUT_S, Clocks
 from .reports import WaitingReports
 from .runner import CHECK_S, Lasting, Runner
@@ -43,6 +47,7 @@ class Delays(Feature, Step, Listener):
         self._leading = leading = parts.leading
         self.clocks = Clocks(parts.config.node_id, leading.clock, parts.peers, leading.cluster)
         self.runners: Duties[Runner] = leading.roster.duties(self._begin, _may_have_records, on_followers=True)
+        self._cancellations = Cancellations(parts, self.runners)
         self._lasting = WeakKeyDictionary[Partition, Lasting]()
         self._changes, self._agenda = parts.changes, Agenda(parts.changes)
         self._is_reading_clocks = False
@@ -55,7 +60,7 @@ class Delays(Feature, Step, Listener):
             self._is_reading_clocks = True
             self._leading.tasks.spawn(self._read_clocks(), "clocks of other nodes")
         lasting = self._lasting.setdefault(partition, Lasting())
-        return Runner(partition, lasting, self._leading, self.clocks, self._on_change)
+        return Runner(partition, lasting, self._leading, self.clocks, self._on_change, self._cancellations.cancel)
 
     def _on_change(self, partition: Partition) -> None:
         self._changes.note(partition)  # tenants count the waiting records
@@ -92,12 +97,28 @@ class Delays(Feature, Step, Listener):
     # --- the step of a batch
 
     def examine(self, partition: Partition, batch: Inspected) -> Inspected | None:
-        return self._reported(batch) if batch.split is None or self.clocks.is_known.is_set() else None
+        is_ready = batch.split is None or (self.clocks.is_known.is_set() and not _cancels_by_key(partition, batch))
+        return self._reported(batch) if is_ready else None
 
     async def examine_slowly(self, partition: Partition, batch: Inspected) -> Inspected:
         if batch.split is not None:
             await wait_at_most(self.clocks.is_known, TIMEOUT_S)
+            if _cancels_by_key(partition, batch):
+                try:
+                    batch = replace(batch, split=await self._searched(partition, batch.split, batch.header.is_transactional))
+                except ClusterError as error:
+                    batch = replace(batch, refusal=error.bare())
         return self._reported(batch)
+
+    async def _searched(self, partition: Partition, split: Split, is_transactional: bool) -> Split:
+        """Cancel its targets now. A transaction stores them, and its runner cancels them after the commit."""
+        targets = await self._cancellations.find(partition, split.keyed)
+        if not is_transactional:
+            await self._cancellations.cancel(partition, targets)
+        if len(targets) > TARGETS_MAX:
+            code = ErrorCode.message_too_large if is_transactional else ErrorCode.not_enough_replicas  # a retry continues
+            raise ClusterError(code, f"{partition.tp}: the batch cancels more than {TARGETS_MAX} records in other partitions")
+        return split.with_targets(targets, are_cancelled=not is_transactional)
 
     def admit(self, partition: Partition, batch: Inspected) -> Inspected:
         """The batch with the time from which its delays count, or with a refusal."""
@@ -106,11 +127,23 @@ class Delays(Feature, Step, Listener):
         if (runner := self.runners.get(partition)) is None or not self.clocks.is_known.is_set():
             reason = f"{partition.tp}: no other node has told its time yet, which delayed records need"
             return replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason))
-        waiting, count, most = runner.waiting, batch.split.delayed_count, int(partition.config.declared[DELAY_WAITING_MAX])
-        if count and waiting + count > most:
-            reason = f"{partition.tp}: {waiting} records wait, and the batch has {count} more; {DELAY_WAITING_MAX} is {most}"
-            return self._reported(replace(batch, refusal=ClusterError(ErrorCode.policy_violation, reason)))
+        if batch.config is not partition.config and _cancels_by_key(partition, batch):  # a new inspection has no targets
+            reason = f"{partition.tp}: the settings of the topic have changed while the batch was inspected"
+            return replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason))
+        if (refusal := _refusal_at_limit(runner, batch.split, batch.header.is_transactional)) is not None:
+            return self._reported(replace(batch, refusal=refusal))
         return replace(batch, accepted_ms=self.clocks.latest_ms())
+
+    def on_refused(self, partition: Partition, batch: Inspected) -> None:
+        """A limit does not stop the cancellations that a client has batched with other records."""
+        split, header = batch.split, batch.header
+        is_at_limit = batch.refusal is not None and batch.refusal.code is ErrorCode.policy_violation
+        if is_at_limit and split and not header.is_transactional and 0 < len(split.cancellations) < header.record_count:
+            alone = split.only_cancellations()
+            with suppress(ClusterError):  # the producer gets the first refusal
+                self._leading.writes.write(
+                    partition, Inspected(alone.rest, read_header(alone.rest), partition.config, split=alone)
+                )
 
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
         if batch.split is not None and (runner := self.runners.get(partition)) is not None:
@@ -160,6 +193,26 @@ class Delays(Feature, Step, Listener):
             "delays.overdue": of_led(overdue_s),
             "delays.delivered": of_led(lambda runner: runner.lasting.delivered),
         }
+
+
+def _cancels_by_key(partition: Partition, batch: Inspected) -> bool:
+    if batch.split is None or batch.refusal is not None or partition.mirror is not None:
+        return False
+    return bool(partition.config.declared[CANCEL_BY_KEY] and batch.split.keyed)
+
+
+def _refusal_at_limit(runner: Runner, split: Split, is_transactional: bool) -> ClusterError | None:
+    """A batch may use the room that its cancellations free, unless its transaction can still abort them."""
+    tp, count, most = runner.partition.tp, split.delayed_count, int(runner.partition.config.declared[DELAY_WAITING_MAX])
+    if not count or runner.waiting + count <= most:
+        return None
+    if (cancelled := runner.count_cancelled(split, count)) is None:
+        return ClusterError(ErrorCode.not_enough_replicas, f"{tp}: its leader is counting the delayed records")
+    added = count if is_transactional else count - cancelled
+    if added <= 0 or runner.waiting + added <= most:
+        return None
+    reason = f"{tp}: {runner.waiting} records wait, and the batch has {added} more; {DELAY_WAITING_MAX} is {most}"
+    return ClusterError(ErrorCode.policy_violation, reason)
 
 
 def _may_have_records(partition: Partition) -> bool:

@@ -5,12 +5,14 @@ the leader:     Schedule.decide or tidy -> Writes.write_decided -> wait for the 
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
 from quorumlog.host.sleep import sleep
-from quorumlog.partitions.delays.entries import Kind
+from quorumlog.partitions.checks.inspection import Inspected
+from quorumlog.partitions.delays.entries import Entry, Kind, Target
+from quorumlog.partitions.delays.headers import Split
 from quorumlog.partitions.delays.schedule import Decision, Schedule
 from quorumlog.partitions.delays.table import Table
 from quorumlog.partitions.log.residence import Prefetched
@@ -27,6 +29,7 @@ from .clocks import Clocks
 CHECK_S = 1.0  # for what has no notification, such as a follower's high watermark
 IDLE_S = 3600.0
 RETRY_S = 0.1
+REPLAYED_AT_ONCE_MAX = 32  # entries, for a request
 
 
 @dataclass(slots=True)
@@ -41,13 +44,21 @@ class Runner(Duty):
     """Lives for one leader epoch of a replica. It has a task from the time when the log has an entry."""
 
     def __init__(
-        self, partition: Partition, lasting: Lasting, leading: Leading, clocks: Clocks, on_change: Callable[[Partition], None]
+        self,
+        partition: Partition,
+        lasting: Lasting,
+        leading: Leading,
+        clocks: Clocks,
+        on_change: Callable[[Partition], None],
+        cancel: Callable[[Partition, Sequence[Target]], Awaitable[None]],
     ) -> None:
         """`on_change` is called when the size of the waiting records has changed, or the log has lost its last entry."""
         self.partition, self.lasting, self._schedule = partition, lasting, Schedule(partition, lasting.table)
         lasting.table = self._schedule.table
         self._leading, self._clock, self._clocks, self._on_change = leading, leading.clock, clocks, on_change
         self._task: asyncio.Task[None] | None = None
+        self._cancel = cancel
+        self._cancelling: asyncio.Task[None] | None = None
         self._woken = asyncio.Event()
         self._admitted = 0  # delayed records that the table may not have yet
         self._awaited = 0  # the end of the leader's last entry. It decides again when this is committed
@@ -62,8 +73,8 @@ class Runner(Duty):
         self._woken.set()
 
     def close(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
+        for task in filter(None, (self._task, self._cancelling)):
+            task.cancel()
 
     @property
     def waiting(self) -> int:
@@ -84,6 +95,33 @@ class Runner(Duty):
         if not self._is_current:
             raise ClusterError(ErrorCode.leader_not_available, f"{self.partition.tp}: its leader is loading the delayed records")
         return self._schedule.table if self.partition.has_delayed_records else None
+
+    def current_table(self) -> Table | None:
+        """The leader's table with all entries of its log. None if their replay takes longer."""
+        if not self.partition.has_delayed_records and not self._schedule.table.count:
+            return self._schedule.table
+        try:
+            for _ in range(REPLAYED_AT_ONCE_MAX):
+                if self._replay_next(Prefetched()) is False and self.partition.damage is None:
+                    self._admitted = 0
+                    return self._schedule.table
+        except ClusterError:  # the log is damaged
+            self._leading.replicas.effects.perform(self.partition)
+        return None
+
+    def count_cancelled(self, split: Split, most: int) -> int | None:
+        """How many records the batch would cancel in this partition. None if that is not known yet."""
+        table = self.current_table()
+        return None if table is None else table.count_cancelled(split.items(self.partition.log_end_offset + 1, 0), most)
+
+    def is_relieved_by(self, batch: Inspected) -> bool:
+        return batch.split is not None and (bool(batch.split.targets) or self.count_cancelled(batch.split, 1) != 0)
+
+    def cancel(self, origins: Sequence[Offset]) -> None:
+        """Raises ClusterError."""
+        decision = Decision(Entry(Kind.CANCELLED, offsets=origins))
+        self._leading.writes.write_decided(self.partition, partial(self._schedule.append, decision))
+        self.wake()
 
     def on_parked(self, count: int) -> None:
         self._admitted += count
@@ -139,6 +177,8 @@ class Runner(Duty):
             decision = self._schedule.decide(now_ms) or self._tidy()
         else:
             decision = self._tidy() or self._schedule.decide(now_ms)
+        if self._cancelling is None and self._schedule.owed:
+            self._cancelling = self._leading.tasks.spawn(self._cancel_owed(), f"cancellations of {self.partition.tp}")
         if decision is not None:
             self._was_tidying = decision.entry.kind in (Kind.MOVED, Kind.FLOOR)
             return self._append(decision)
@@ -146,6 +186,19 @@ class Runner(Duty):
         due_s = IDLE_S if self.next_due_ms is None else max(1, self.next_due_ms - now_ms) / 1000
         # It wakes before a record is due, because the feature does not report small steps of the clocks.
         return min(due_s, max(CHECK_S, min(IDLE_S, move_s, due_s - CHECK_S)))
+
+    async def _cancel_owed(self) -> None:
+        """It runs beside the deliveries, which must not wait for other partitions."""
+        while owed := self._schedule.owed:
+            for location, targets in owed.items():
+                try:
+                    await self._cancel(self.partition, targets)
+                except ClusterError:
+                    await sleep(RETRY_S)
+                else:
+                    self._schedule.on_targets_cancelled(location)
+                    self.wake()
+        self._cancelling = None
 
     def _tidy(self) -> Decision | None:
         if self._clock.now() < self._tidy_at:

@@ -33,6 +33,7 @@ from ..feature import Feature, Parts
 METHOD = "ExchangeStoredBytes"
 ROUND_S, CALL_TIMEOUT_S = 1.0, 0.5
 IDLE_S = 3600.0
+CANCELLING_FACTOR = 2  # up to this multiple of the limit, a cancellation is stored even if it finds no record
 
 
 class TenantStorage(Feature, Step):
@@ -79,11 +80,18 @@ class TenantStorage(Feature, Step):
         if (usage := self.usage.get(tenant.name)) is None:
             reason = f"{partition.tp}: the bytes of tenant {tenant.name!r} are not measured yet"
             return replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason))
-        if (stored := usage.stored_bytes + self._taken[tenant.name]) >= most:
+        stored = usage.stored_bytes + self._taken[tenant.name]
+        if stored >= most and not self._may_cancel(partition, batch, has_reserve=stored < CANCELLING_FACTOR * most):
             self.refused[tenant.name] += 1
             reason = f"{partition.tp}: tenant {tenant.name!r} stores {stored} bytes; {STORED_MAX} is {most}"
             return replace(batch, refusal=ClusterError(ErrorCode.policy_violation, reason))
         return batch
+
+    def _may_cancel(self, partition: Partition, batch: Inspected, *, has_reserve: bool) -> bool:
+        """Only a cancellation frees the room of a delayed record, so a full tenant may send it."""
+        if batch.split is None or len(batch.split.cancellations) < batch.header.record_count:
+            return False
+        return has_reserve or any(duty.is_relieved_by(batch) for duty in self._leading.roster.of(partition))
 
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
         if (tenant := self._limited_owner(partition)) is not None:

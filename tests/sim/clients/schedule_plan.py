@@ -7,6 +7,7 @@ from .plan import BEGIN_S, TopicPlan
 
 SENDS_PER_S, CHANGES_PER_S = 14, 1
 IDEMPOTENT, PLAIN, TRANSACTORS, ADMIN = (0, 1), 2, (3, 4), 5
+GROWTH_CHANCE = 0.5
 NEVER_DUE_S = 3_600.0
 AT_ONCE, CANCEL = -1.0, -2.0  # in the place of a delay
 KINDS_OF_TOPICS: tuple[dict[str, str], ...] = (
@@ -22,7 +23,7 @@ KINDS_OF_TOPICS: tuple[dict[str, str], ...] = (
 
 @dataclass(frozen=True, slots=True)
 class ScheduleOp:
-    """`action`: send (for a transactor: commit, abort or vanish), or by the admin compact and delete."""
+    """`action`: send (for a transactor: commit, abort or vanish), or by the admin compact, delete and grow."""
 
     at: float
     client: int
@@ -61,7 +62,15 @@ def draw_schedules(rng: random.Random, nodes: int, lasts_s: float) -> SchedulesP
         topic = rng.choice(topics)
         action = "compact" if "cleanup.policy" in topic.configs else "delete"
         ops.append(ScheduleOp(round(rng.uniform(BEGIN_S, lasts_s), 4), ADMIN, action, topic.name, 0))
+    if rng.random() < GROWTH_CHANCE:
+        ops = _with_growth(rng, ops, topics[0].name, round(rng.uniform(BEGIN_S, lasts_s / 2), 4))
     return SchedulesPlan(topics, tuple(sorted(ops, key=lambda op: op.at)))
+
+
+def _with_growth(rng: random.Random, ops: list[ScheduleOp], topic: str, at: float) -> list[ScheduleOp]:
+    """The topic gets a second partition. Each key can then go to both, as with producers that learn of it at different times."""
+    spread = [replace(op, partition=rng.randrange(2)) if op.topic == topic and op.at > at else op for op in ops]
+    return [*spread, ScheduleOp(at, ADMIN, "grow", topic, 0)]
 
 
 def _draw_send(rng: random.Random, topic: TopicPlan, lasts_s: float, never_due: float) -> ScheduleOp:

@@ -6,6 +6,7 @@ They tell the invariant `delayed-once` what each record's producer has learned.
 import asyncio
 import random
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from quorumlog.checker.history import Outcome
@@ -56,7 +57,8 @@ class ScheduleWorkload:
         self._clients = [Client(f"delayer-{n}", wire, node_ids, random.Random(rng.getrandbits(64))) for n in range(ADMIN + 2)]
         self._admin, self._count = Admin(self._clients[ADMIN]), 0
         self._producer_ids: dict[int, int] = {}
-        self._sequences: dict[tuple[int, str], int] = {}
+        self._sequences: dict[tuple[int, str, int], int] = {}
+        self._grown: set[str] = set()
         self._transactors = {
             number: DelayingTransactor(self._clients[number], f"delayer-{number}", version, TRANSACTION_TIMEOUT_MS, Seats())
             for version, number in enumerate(TRANSACTORS, 1)
@@ -77,12 +79,16 @@ class ScheduleWorkload:
             await client.close()
 
     async def _drive(self, number: int, begun_at: float) -> None:
-        for count, op in enumerate(op for op in self._plan.ops if op.client == number):
-            await asyncio.sleep(max(0.0, begun_at + op.at - self._now()))
+        for count, planned in enumerate(op for op in self._plan.ops if op.client == number):
+            await asyncio.sleep(max(0.0, begun_at + planned.at - self._now()))
+            op = planned if planned.topic in self._grown else replace(planned, partition=0)
             if self._now() > begun_at + op.at + OVERDUE_S:
                 continue
             if op.action == "compact":
                 await self._admin.compact_topic(op.topic, 1 + count)
+            elif op.action == "grow":
+                if (await self._admin.create_partitions(op.topic, 2)).is_done:
+                    self._grown.add(op.topic)
             elif op.action == "delete":
                 await self._admin.delete_records(op.topic, op.partition, -1)
             else:
@@ -97,16 +103,19 @@ class ScheduleWorkload:
             self._count += 1
             name, time_ms = b"r%d" % self._count, WALL_START_MS + int(self._now() * 1000)
             headers: list[tuple[str, bytes | None]] = [] if op.client in TRANSACTORS else [("event-id", name)]
+            key = b"k%d" % self._rng.randrange(5)
             if delay_s == CANCEL:
                 victim = self._victim(op)
                 cancelled += [victim] if victim else []
+                key = victim.key if victim else key
                 headers.append(("deliver-cancel", victim.name if victim else b"unknown"))
             elif delay_s != AT_ONCE:
                 at = ("deliver-at", b"%d" % (time_ms + 1 + delay_s * 1000))
                 headers += [("deliver-id", name), self._rng.choice((at, ("deliver-after-ms", b"%d" % round(delay_s * 1000))))]
-                delayed.append(self._judge.sent(op.topic, name, self._now() + delay_s, is_far=delay_s == NEVER_DUE_S))
+                delayed.append(Delayed(op.topic, op.partition, key, name, self._now() + delay_s, delay_s == NEVER_DUE_S))
+                self._judge.on_sent(delayed[-1])
             value = name + b" " * self._rng.choice((0, 300) if delay_s == AT_ONCE else (0, 20))
-            records.append(Record(0, time_ms, b"k%d" % self._rng.randrange(5), value, tuple(headers)))
+            records.append(Record(0, time_ms, key, value, tuple(headers)))
         return _numbered(records), delayed, cancelled
 
     def _victim(self, op: ScheduleOp) -> Delayed | None:
@@ -128,14 +137,16 @@ class ScheduleWorkload:
         """An idempotent producer repeats its batch until it is acknowledged. The plain one tries once."""
         client, identity = self._clients[op.client], dict[str, Any]()
         if op.client != PLAIN:
-            sequence = self._sequences.get((op.client, op.topic), 0)
-            self._sequences[op.client, op.topic] = sequence + len(op.delays_s)
+            sequence = self._sequences.get((op.client, op.topic, op.partition), 0)
+            self._sequences[op.client, op.topic, op.partition] = sequence + len(op.delays_s)
             identity = {"producer_id": await self._producer_id(op.client), "producer_epoch": 0, "base_sequence": sequence}
         records, delayed, cancelled = self._records(op)
         batch = build_batch(records, compression=self._rng.choice(list(Compression)), **identity)
         topics = [{"name": op.topic, "partition_data": [{"index": op.partition, "records": batch}]}]
         while True:
-            answer = await _ask_leader(client, op.topic, PRODUCE, {"acks": -1, "timeout_ms": 1_000, "topic_data": topics})
+            answer = await _ask_leader(
+                client, op.topic, op.partition, PRODUCE, {"acks": -1, "timeout_ms": 1_000, "topic_data": topics}
+            )
             code = ErrorCode.network_exception if answer is None else answer.responses[0].partition_responses[0].error_code
             if code == ErrorCode.none:
                 self._acknowledged(delayed, cancelled)
@@ -191,7 +202,7 @@ class ScheduleWorkload:
             wanted = {"partition": 0, "fetch_offset": offset, "partition_max_bytes": 1 << 20, "current_leader_epoch": -1}
             view = client.topics.get(topic)
             topics = [] if view is None else [{"topic": topic, "topic_id": view.topic_id, "partitions": [wanted]}]
-            answer = await _ask_leader(client, topic, FETCH, {"max_wait_ms": 0, "min_bytes": 0, "topics": topics})
+            answer = await _ask_leader(client, topic, 0, FETCH, {"max_wait_ms": 0, "min_bytes": 0, "topics": topics})
             for read in (one for of_topic in (answer.responses if answer else ()) for one in of_topic.partitions):
                 if read.error_code:
                     client.refresh()
@@ -203,9 +214,9 @@ class ScheduleWorkload:
                         self._judge.on_read(list(iterate_records(data[position:], header, decompressed_bytes_max=1 << 20)))
 
 
-async def _ask_leader(client: Client, topic: str, api_key: int, body: dict[str, Any]) -> Any:
+async def _ask_leader(client: Client, topic: str, partition: int, api_key: int, body: dict[str, Any]) -> Any:
     """None without an answer."""
-    leader = client.leader(topic, 0)
+    leader = client.leader(topic, partition)
     try:
         return None if leader is None else await (await client.reach(leader.node_id)).ask(api_key, body, extra_s=3.0)
     except ConnectionError:

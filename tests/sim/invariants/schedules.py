@@ -25,6 +25,8 @@ class Fate(Enum):
 @dataclass(slots=True)
 class Delayed:
     topic: str
+    partition: int
+    key: bytes
     name: bytes
     due_at: float  # at the earliest, in the true time of the simulation
     is_far: bool  # it is not due in this run
@@ -45,12 +47,11 @@ class DelayedOnce:
         self.records: dict[bytes, Delayed] = {}
         self._read: dict[PartitionKey, int] = {}
 
-    def sent(self, topic: str, name: bytes, due_at: float, *, is_far: bool) -> Delayed:
-        one = self.records[name] = Delayed(topic, name, due_at, is_far)
-        return one
+    def on_sent(self, one: Delayed) -> None:
+        self.records[one.name] = one
 
     def is_excused(self, topic: str) -> bool:
-        return any((topic_id, 0) in self._model.excused for topic_id in self._model.ids_of_topic.get(topic, ()))
+        return any(topic_id in self._model.ids_of_topic.get(topic, ()) for topic_id, _ in self._model.excused)
 
     def on_read(self, records: list[Record]) -> None:
         """A consumer has got these."""
@@ -71,13 +72,17 @@ class DelayedOnce:
         for one in self.records.values():
             if one.fate is Fate.ONCE and one.offset is None and not one.is_far and not self.is_excused(one.topic):
                 return f"{one} is not delivered"
-        for topic in sorted({one.topic for one in self.records.values() if not self.is_excused(one.topic)}):
-            key = (self._model.ids_of_topic[topic][0], 0)
+        for topic, number in sorted(
+            {(one.topic, one.partition) for one in self.records.values() if not self.is_excused(one.topic)}
+        ):
+            key = (self._model.ids_of_topic[topic][0], number)
             for copy in self._model.copies[key].values():
                 if not copy.is_frozen and copy.stand.damage is None and copy.node_id in self._model.states[key].replicas:
                     log = copy.partition.log
                     waiting = {item.id for item in Table(log.store, log.keys.prefix).by_location(log.end_offset)}
-                    if (wrong := self._wrong(topic, waiting)) is not None and not self._model.is_rotten(copy.node_id, key):
+                    if (wrong := self._wrong((topic, number), waiting)) is not None and not self._model.is_rotten(
+                        copy.node_id, key
+                    ):
                         return f"{copy} {'keeps' if wrong.name in waiting else 'lacks'} {wrong}"
         return None
 
@@ -86,10 +91,10 @@ class DelayedOnce:
             if one.fate is Fate.NEVER and one.offset is not None and not self.is_excused(one.topic):
                 raise Violation(NAME, f"{one} is committed")
 
-    def _wrong(self, topic: str, waiting: set[bytes]) -> Delayed | None:
+    def _wrong(self, place: tuple[str, int], waiting: set[bytes]) -> Delayed | None:
         for one in self.records.values():
             allowed = (Fate.ONCE, Fate.UNKNOWN) if one.name in waiting else (Fate.NEVER, Fate.UNKNOWN)
-            if one.topic == topic and (one.fate not in allowed if one.is_far else one.name in waiting):
+            if (one.topic, one.partition) == place and (one.fate not in allowed if one.is_far else one.name in waiting):
                 return one
         return None
 

@@ -9,7 +9,7 @@ DELAYS: tuple[Mutant, ...] = (
         name="delivers-what-was-aborted",
         breaks="A delayed record of an aborted transaction is never delivered.",
         needs="An aborted transaction with a delayed record.",
-        edits=(edit(f"{SCHEDULE}._settlement", "c273b067f068", ("one.producer_id != producer_id", "True")),),
+        edits=(edit(f"{SCHEDULE}._settlement", "704a84609b8f", ("one.producer_id != producer_id", "True")),),
         seeds=4,
         judge="delays",
     ),
@@ -92,10 +92,11 @@ DELAYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.delays.feature:Delays._begin",
-                "8091aa6dd695",
+                "3e721b784ec0",
+                ("return Runner(", "runner = Runner("),
                 (
-                    "    return Runner(partition, lasting, self._leading, self.clocks, self._on_change)",
-                    "    runner = Runner(partition, lasting, self._leading, self.clocks, self._on_change)\n"
+                    "self._cancellations.cancel)",
+                    "self._cancellations.cancel)\n"
                     "    runner._awaited = getattr(partition, 'last_runner', runner)._awaited\n"
                     "    partition.last_runner = runner\n"
                     "    return runner",
@@ -103,5 +104,27 @@ DELAYS: tuple[Mutant, ...] = (
             ),
         ),
         judge="unit",
+    ),
+    Mutant(
+        name="cancels-only-in-its-partition",
+        breaks="A cancellation finds its record after the topic has grown.",
+        needs="A cancellation that is sent to a new partition.",
+        edits=(
+            edit(
+                "quorumlog.node.features.delays.feature:Delays._searched",
+                "b3303effe51e",
+                ("await self._cancellations.cancel(partition, targets)", "pass"),
+            ),
+        ),
+        seeds=20,
+        judge="delays",
+    ),
+    Mutant(
+        name="settles-before-its-targets",
+        breaks="A committed transaction cancels its records in other partitions.",
+        needs="A transaction that sends a cancellation to a new partition.",
+        edits=(edit(f"{SCHEDULE}._waits_for_targets", "488cf368bb04", ("self.table.targets_of(location)", "[]")),),
+        seeds=40,
+        judge="delays",
     ),
 )

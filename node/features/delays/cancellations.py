@@ -1,0 +1,181 @@
+"""Cancels delayed records in all partitions of a topic that has grown (docs/architecture/delays.md).
+
+    find      each leader returns its committed records with the id and the key of a cancellation
+    cancel    their leaders append CANCELLED, and respond when it is committed
+
+The second step names single records, so it can be repeated or arrive late without harm to newer ones.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from functools import partial
+from itertools import islice
+from typing import Any
+from uuid import UUID
+
+from quorumlog.host.ports import PeerGone, StorageError
+from quorumlog.host.sleep import sleep
+from quorumlog.metadata.image import NO_LEADER
+from quorumlog.partitions.delays.entries import Target, decode_targets, encode_targets
+from quorumlog.partitions.delays.headers import DELAYED_MAX, is_offset, key_of
+from quorumlog.partitions.delays.table import CANCELLED_AT_ONCE_MAX, Table
+from quorumlog.partitions.partition import Partition, Role
+from quorumlog.proto import peers_pb2 as pb
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import NodeId
+
+from ...chunks import InParts
+from ...leading.duties import Duties
+from ...peers.parsing import parsed
+from ..feature import Parts
+from .runner import Runner
+
+FIND, CANCEL = "FindDelayed", "CancelDelayed"
+TIMEOUT_S, CALL_TIMEOUT_S = 5.0, 6.0
+REPLAY_S = 0.01
+READ_AT_ONCE_MAX = 200  # ids, or records of one id
+TARGETS_MAX = DELAYED_MAX  # a leader ends its search when it has found more
+
+
+class Cancellations:
+    """Owned by the feature. Its methods raise a ClusterError after which producers send their batch again."""
+
+    def __init__(self, parts: Parts, runners: Duties[Runner]) -> None:
+        self._node_id, self._peers, self._is_fresh = parts.config.node_id, parts.peers, parts.is_fresh
+        self._leading, self._runners = parts.leading, runners
+        self._servers = {
+            FIND: partial(self._serve, pb.DelayedSearch, self._find_here),
+            CANCEL: partial(self._serve, pb.DelayedRecords, self._cancel_here),
+        }
+        for method, serve in self._servers.items():
+            parts.peers.serve_call(method, serve)
+
+    async def find(self, partition: Partition, keyed: Sequence[tuple[bytes, bytes]]) -> list[Target]:
+        """The records with these ids and keys. If they are more than TARGETS_MAX, some may be missing."""
+        wanted = [pb.DelayedSearch.Cancellation(id=name, key=key) for name, key in keyed]
+        topic_id, own = partition.topic_id.bytes, partition.tp.partition
+        requests = {
+            leader: pb.DelayedSearch(topic_id=topic_id, partitions=numbers, cancellations=wanted, own_partition=own)
+            for leader, numbers in self._by_leader(partition).items()
+        }
+        return await self._call_all(partition, FIND, requests)
+
+    async def cancel(self, partition: Partition, targets: Sequence[Target]) -> None:
+        requests, by_number = {}, _by_partition(targets)
+        for leader, numbers in self._by_leader(partition).items():
+            if encoded := encode_targets(one for number in numbers for one in by_number.get(number, ())):
+                requests[leader] = pb.DelayedRecords(topic_id=partition.topic_id.bytes, targets=encoded)
+        await self._call_all(partition, CANCEL, requests)
+
+    def _by_leader(self, partition: Partition) -> dict[NodeId, list[int]]:
+        topic, numbers = self._leading.cluster.image.topic(partition.tp.topic), defaultdict(list)
+        for number, state in sorted(topic.partitions.items()) if topic is not None else ():
+            numbers[state.leader].append(number)
+        return numbers
+
+    async def _call_all(
+        self, partition: Partition, method: str, requests: Mapping[NodeId, pb.DelayedSearch | pb.DelayedRecords]
+    ) -> list[Target]:
+        calls = (self._call(leader, method, request.SerializeToString()) for leader, request in requests.items())
+        responses = await asyncio.gather(*calls)
+        if error := next((one.error for one in responses if one.error), None):
+            reason = f"{partition.tp}: a cancellation needs the other partitions of its topic, but {error}"
+            raise ClusterError(ErrorCode.not_enough_replicas, reason)
+        return [target for one in responses for target in decode_targets(one.targets)]
+
+    async def _call(self, leader: NodeId, method: str, request: bytes) -> pb.DelayedRecords:
+        if leader == NO_LEADER:
+            return pb.DelayedRecords(error="one of them has no leader")
+        if leader == self._node_id:
+            return parsed(pb.DelayedRecords, await self._servers[method](leader, request))
+        try:
+            return parsed(pb.DelayedRecords, await self._peers.call(leader, method, request, CALL_TIMEOUT_S))
+        except PeerGone:
+            return pb.DelayedRecords(error=f"node {leader} does not respond")
+
+    # --- on each leader
+
+    async def _serve(self, kind: Any, work: Callable[[Any], Awaitable[list[Target]]], _source: NodeId, request: bytes) -> bytes:
+        try:
+            async with asyncio.timeout(TIMEOUT_S):
+                response = pb.DelayedRecords(targets=encode_targets(await work(parsed(kind, request))))
+        except (ClusterError, TimeoutError) as error:
+            response = pb.DelayedRecords(error=str(error) or f"those on node {self._node_id} need more than {TIMEOUT_S:.0f} s")
+        except StorageError as error:
+            self._leading.tasks.on_fatal(error)
+            raise
+        return response.SerializeToString()
+
+    async def _find_here(self, search: pb.DelayedSearch) -> list[Target]:
+        keys, found = defaultdict[bytes, set[bytes]](set), list[Target]()
+        for one in search.cancellations:
+            keys[one.id].add(one.key)
+        runners = self._runners_of(search.topic_id, search.partitions)
+        pairs = ((number, name) for number in runners for name in keys if number != search.own_partition or is_offset(name))
+        async for part in InParts(pairs, READ_AT_ONCE_MAX):
+            for number, name in part:
+                found += await self._search(runners[number], name, keys[name], TARGETS_MAX - len(found))
+        await self._committed(runners.values())
+        return found
+
+    async def _search(self, runner: Runner, name: bytes, keys: set[bytes], most: int) -> list[Target]:
+        found, after = list[Target](), -1
+        while len(found) <= most:
+            items = list(islice((await self._table(runner)).by_id(name, after), READ_AT_ONCE_MAX))
+            found += (Target(runner.partition.tp.partition, one.origin, one.due_ms) for one in items if key_of(one) in keys)
+            if len(items) < READ_AT_ONCE_MAX:
+                break
+            after = items[-1].origin
+            await sleep(0)
+        return found
+
+    async def _cancel_here(self, request: pb.DelayedRecords) -> list[Target]:
+        targets = _by_partition(decode_targets(request.targets))
+        runners = self._runners_of(request.topic_id, targets)
+        for number, runner in runners.items():
+            async for part in InParts(targets[number], CANCELLED_AT_ONCE_MAX):
+                table = await self._table(runner)
+                if origins := [one.origin for one in part if table.has(one)]:
+                    runner.cancel(origins)
+        await self._committed(runners.values())
+        return []
+
+    def _runners_of(self, topic_id: bytes, numbers: Iterable[int]) -> dict[int, Runner]:
+        """Of those partitions that have delayed records. A deposed leader must not respond, because it may lack some."""
+        runners = {}
+        for number in numbers:
+            partition = self._leading.replicas.find((UUID(bytes=topic_id), number))
+            if partition is None or partition.role is not Role.LEADER or not self._is_fresh():
+                raise ClusterError(ErrorCode.not_leader_or_follower, f"node {self._node_id} may not lead partition {number}")
+            partition.status.check_sound()
+            if partition.has_delayed_records:
+                if (runner := self._runners.get(partition)) is None:
+                    raise ClusterError(ErrorCode.not_leader_or_follower, f"node {self._node_id} is stopping")
+                runners[number] = runner
+        return runners
+
+    async def _table(self, runner: Runner) -> Table:
+        while True:
+            self._check_leads(runner)
+            if (table := runner.current_table()) is not None:
+                return table
+            await sleep(REPLAY_S)
+
+    async def _committed(self, runners: Iterable[Runner]) -> None:
+        """A response waits for the entries that it has seen: a failover could otherwise undo a cancellation."""
+        for runner, end in [(one, (await self._table(one)).position.offset) for one in runners]:
+            self._check_leads(runner)
+            if runner.partition.high_watermark < end:
+                await self._leading.replicas.committed.reached(runner.partition.tp, end)
+
+    def _check_leads(self, runner: Runner) -> None:
+        if self._runners.get(runner.partition) is not runner:
+            raise ClusterError(ErrorCode.not_leader_or_follower, f"{runner.partition.tp} has a new leader")
+
+
+def _by_partition(targets: Iterable[Target]) -> dict[int, list[Target]]:
+    found = defaultdict(list)
+    for one in targets:
+        found[one.partition].append(one)
+    return found
