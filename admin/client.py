@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from .logs import Logs
     from .moves import Moves
     from .nodes import Nodes
+    from .queues import Queues
     from .quorum import Quorum
     from .quotas import Quotas
     from .shares import Shares
@@ -78,6 +79,13 @@ class Admin:
         from .shares import Shares
 
         return Shares(self.transport)
+
+    @cached_property
+    def queues(self) -> "Queues":
+        """Job queues."""
+        from .queues import Queues
+
+        return Queues(self.transport, self.topics, self.configs)
 
     @cached_property
     def acls(self) -> "Acls":

@@ -3,19 +3,23 @@
 from base64 import b64decode
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, NamedTuple
 
 from quorumlog.wire import reports
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.interventions import OPERATOR, replayer
 
-from .configs import Configs, Resource
-from .errors import AdminError, check_all, checked, error_in, if_permitted
-from .metadata import by_topic
+from .configs import Configs, Resource, values_of
+from .errors import AdminError, check_all, checked, error_in, if_permitted, partly
+from .metadata import by_topic, leaders
+from .topics import Topics
 from .transport import Node, Transport
 
 SHARE = "share"
+RELEASE, REJECT = 2, 3  # types of acknowledgments
 DELIVERIES = reports.DELIVERIES.name
 NO_SHARE_GROUP = (ErrorCode.group_id_not_found, ErrorCode.unsupported_version)
 
@@ -64,6 +68,9 @@ class Deliveries:
     limit_reached: str | None
     dead_letters_problem: str | None
     blocking_keys: Sequence[BlockingKey]
+    accepted: int = 0
+    deleted: int = 0
+    locks: Sequence[Lock] = ()  # the oldest ones
 
     @property
     def place(self) -> TopicPartition:
@@ -117,6 +124,34 @@ class Shares:
 
         return [_deliveries(one) for one in self._transport.at_coordinator(group, attempt) or ()]
 
+    def settings(self, groups: Iterable[str]) -> dict[str, dict[str, str]]:
+        """The values of the settings of each group. Groups whose settings the cluster refuses to describe are left out."""
+        found, errors = partly(lambda: Configs(self._transport).describe_all(map(Resource.group, groups)))
+        for error in errors.values():
+            if error.is_retriable:
+                raise error
+        return {resource.name: values_of(settings) for resource, settings in found.items()}
+
+    def unlock(self, group: str, place: TopicPartition, offsets: Iterable[int], *, reject: bool = False) -> None:
+        """End the locks of these records, which are then delivered again, or rejected. If one is not locked, no lock ends."""
+        self._intervene(group, OPERATOR, place, offsets, REJECT if reject else RELEASE)
+
+    def redeliver(self, group: str, place: TopicPartition, offsets: Iterable[int], number: int) -> None:
+        """Deliver up to 1,000 finished records to this group again, unless they have had the replay with this number."""
+        self._intervene(group, replayer(number), place, offsets, RELEASE)
+
+    def _intervene(self, group: str, member: str, place: TopicPartition, offsets: Iterable[int], kind: int) -> None:
+        batches = [{"first_offset": one, "last_offset": one, "acknowledge_types": [kind]} for one in sorted(set(offsets))]
+        partitions = [{"partition_index": place.partition, "acknowledgement_batches": batches}]
+        topics = [{"topic_id": Topics(self._transport).describe(place.topic).id, "partitions": partitions}]
+        body = {"group_id": group, "member_id": member, "share_session_epoch": -1, "topics": topics}
+
+        def send(node: Node, _: list[TopicPartition]) -> dict[TopicPartition, AdminError | None]:
+            response = checked(self._transport.send(ApiKey.SHARE_ACKNOWLEDGE, body, node=node), f"share group {group!r}")
+            return {place: error_in(response.responses[0].partitions[0], str(place))}
+
+        self._transport.scatter([place], send, partial(leaders, self._transport))
+
     def _change(self, api: ApiKey, group: str, topics: Sequence[Mapping[str, object]]) -> Sequence[Struct]:
         def attempt(node: Node) -> Struct:
             return checked(self._transport.send(api, {"group_id": group, "topics": topics}, node=node), f"share group {group!r}")
@@ -149,14 +184,21 @@ def _deliveries(fields: reports.Deliveries) -> Deliveries:
         archiving=fields.get("archiving", 0),
         expired=fields.get("expired", 0),
         failed=fields.get("failed", 0),
-        oldest_lock=lock and Lock(lock["offset"], lock["member_id"], lock["age_ms"] / 1000),
+        oldest_lock=lock and _lock(lock),
         limit_reached=fields.get("limit_reached"),
         dead_letters_problem=fields.get("dead_letters_problem"),
         blocking_keys=[
             BlockingKey(_key(one["key_base64"]), one["offset"], one["waiting"], one["state"], one["member_id"])
             for one in fields.get("blocking_keys", ())
         ],
+        accepted=fields.get("accepted", 0),
+        deleted=fields.get("deleted", 0),
+        locks=[_lock(one) for one in fields.get("locks", ())],
     )
+
+
+def _lock(fields: reports.Lock) -> Lock:
+    return Lock(fields["offset"], fields["member_id"], fields["age_ms"] / 1000)
 
 
 def _key(encoded: str | None) -> str | None:

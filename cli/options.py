@@ -220,6 +220,14 @@ def topic_partitions(text: str) -> Target:
     return topic, tuple(sorted(set(map(int, words))))
 
 
+def place(text: str) -> tuple[int, int]:
+    """PARTITION:OFFSET, for `type=`."""
+    partition, colon, offset = text.partition(":")
+    if not colon or not partition.isdecimal() or not offset.isdecimal() or int(offset) >= 2**63 - 1:
+        raise click.BadParameter(f"{text!r} is not PARTITION:OFFSET, such as 0:17")
+    return int(partition), int(offset)
+
+
 def together(*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
     """Several options as one decorator. The help lists them in this order."""
     return lambda command: functools.reduce(lambda made, option: option(made), reversed(options), command)

@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from types import TracebackType
-from typing import Protocol, Self, TypeVar
+from typing import Any, Protocol, Self, TypeVar
 
 from quorumlog.admin import ErrorCode, Refused, TopicPartition
 from quorumlog.admin.configs import Resource
@@ -184,6 +184,12 @@ class Controls(ABC):
 
         self._at_any_node(create)
         return topic
+
+    def create_queue(self, name: str | None = None, **options: Any) -> str:
+        """Create a job queue and return its name, by default a new one. The options are those of `Admin.queues.create`."""
+        queue = f"queue-{uuid.uuid4().hex[:12]}" if name is None else name
+        eventually(lambda: self._probe(self.coordinator(queue)).queues.create(queue, **options), TIMEOUT_S)
+        return queue
 
     def delete_topic(self, name: str) -> None:
         """Delete a topic with its records and its committed offsets. Fine if it does not exist."""

@@ -19,6 +19,7 @@ from quorumlog.admin.errors import checked
 from quorumlog.admin.logs import Logs
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.moves import Moves
+from quorumlog.admin.queues import Queues
 from quorumlog.admin.quotas import Quotas
 from quorumlog.admin.topics import EARLIEST, LATEST, Topics
 from quorumlog.admin.transport import Node, Transport
@@ -33,6 +34,7 @@ T = TypeVar("T")
 REQUEST_TIMEOUT_S = 15.0
 DESCRIBE_APIS = {"consumer": ApiKey.CONSUMER_GROUP_DESCRIBE, "share": ApiKey.SHARE_GROUP_DESCRIBE}
 CLIENT_ID = "quorumlog-testing"
+SOFTWARE = {"client_software_name": CLIENT_ID, "client_software_version": "1"}
 
 
 class NotYet(LocalClusterError):
@@ -94,6 +96,9 @@ class _OneNode(Transport):
     def persist(self, attempt: Callable[[], T]) -> T:
         return attempt()
 
+    def version_of(self, api: ApiKey, *, node: Node = None) -> int | None:
+        return next((one.max_version for one in self.send(ApiKey.API_VERSIONS, SOFTWARE).api_keys if one.api_key == api), None)
+
     def send(
         self, api: ApiKey, body: Body, *, node: Node = None, versions: range = ALL_VERSIONS, timeout_s: float | None = None
     ) -> Struct:
@@ -110,6 +115,7 @@ class NodeProbe:
         """`send` returns the node's response, or raises OSError."""
         self._transport = transport = _OneNode(send)
         self.topics, self.configs, self.quotas = Topics(transport), Configs(transport), Quotas(transport)
+        self.queues = Queues(transport, self.topics, self.configs)
         self.moves = Moves(transport, self.topics, self.configs, Logs(transport, self.topics, self.configs))
 
     def metadata(self) -> Metadata:

@@ -18,6 +18,8 @@ from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
 import jsonschema
 
+from quorumlog.admin.queues import Queues
+
 from ..layout import HOST, LocalClusterError, bound_socket
 from .cluster import Cluster, Selection
 from .injection import Injection
@@ -26,7 +28,7 @@ METHODS = (
     *("states", "log", "kill", "stop", "start", "restart", "pause", "resume", "settled", "heal", "advertise"),
     *("disconnect", "isolate", "slow_link", "reconnect", "slow_disk", "fail_sync", "fill_disk", "step_clock", "advance"),
     *("slow_store", "fail_store", "fail", "delay", "drop", "throttle", "abort_transactions"),
-    *("configure_group", "expire_locks"),
+    *("create_queue", "configure_group", "expire_locks"),
     *("create_topic", "delete_topic", "topics", "leader", "controller", "coordinator", "move"),
 )
 TYPES = {int: "integer", float: "number", str: "string", bool: "boolean", NoneType: "null", Mapping: "object"}
@@ -128,7 +130,9 @@ def _arguments_of(method: str) -> dict[str, Any]:
     """As a JSON Schema."""
     _self, *parameters = inspect.signature(getattr(Cluster, method)).parameters.values()
     named = [one for one in parameters if one.kind is not one.VAR_KEYWORD]
-    types = {one.name: one.annotation for one in named} | (get_type_hints(Selection) if named != parameters else {})
+    keywords = get_type_hints(Queues.create if method == "create_queue" else Selection) if named != parameters else {}
+    keywords.pop("return", None)
+    types = keywords | {one.name: one.annotation for one in named}
     return {
         "type": "object",
         "properties": {name: _schema_of(annotation) for name, annotation in types.items()},

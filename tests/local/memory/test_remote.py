@@ -56,6 +56,7 @@ def test_the_commands_of_the_page_work(options: str, host: str) -> None:
 
 def test_only_valid_requests_have_an_effect() -> None:
     with Cluster(nodes=1) as cluster, serving_faults(cluster, 0) as url:
+        assert requested(f"{url}/create_queue", '{"name": "jobs", "attempts": 2}') == {"result": "jobs"}
         assert "no method 'close'" in requested(f"{url}/close", "{}")["error"]
         assert "not of type 'integer'" in requested(f"{url}/kill", '{"node_id": "1"}')["error"]
         assert "Expecting" in requested(f"{url}/kill", "{")["error"]

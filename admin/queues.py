@@ -1,0 +1,238 @@
+"""Job queues: `Admin.queues`. A queue is a topic, a share group of the same name, and a dead-letter topic."""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC, MEMBER_LOCKS_MAX, TAKES_DEAD_LETTERS, WAITING_MAX, ShareConfig
+from quorumlog.metadata.configs.tenant import RETENTION_MAX
+from quorumlog.metadata.features.delays import DELAY_ENABLE
+from quorumlog.metadata.levels import QUEUES
+from quorumlog.wire.codes import ErrorCode
+
+from .configs import Configs, Resource, values_of
+from .errors import InvalidInput, NotFound, PartialFailure, Refused, Unsupported
+from .features import Features
+from .groups import Groups
+from .needed import KEEPING_ALL
+from .settings.properties import as_text
+from .shares import SHARE, Shares
+from .suggest import unknown
+from .tenants import Tenants
+from .topics import Topics
+from .transport import Transport, in_parallel
+
+RETENTION_MS = 14 * 24 * 3600 * 1000
+WAITING_RECORDS = "50000"
+UNLIMITED = {"cleanup.policy": "delete", "retention.bytes": "-1"}
+REQUIRED_PREFIX = re.compile(r"its name must begin with '([^']*)'")
+Values = Mapping[str, str | float]
+
+
+@dataclass(frozen=True, slots=True)
+class RunningJob:
+    partition: int
+    offset: int
+    member: str
+    age_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class Queue:
+    """The jobs by their state. `waiting` is None if a leader does not respond. `locks` has the oldest of each partition.
+
+    `accepted`, `dead`, `expired` and `deleted` (by retention) count since the group's last reset. A replay lowers none of them.
+    """
+
+    name: str
+    dead_letters: str
+    job_timeout_ms: int
+    attempts: int
+    jobs_per_worker: int
+    is_ordered: bool
+    workers: int
+    waiting: int | None
+    running: int
+    backing_off: int
+    accepted: int
+    dead: int
+    expired: int
+    deleted: int
+    locks: Sequence[RunningJob]
+
+
+def is_queue(settings: Mapping[str, str]) -> bool:
+    """Whether a group has the settings that distinguish a queue."""
+    return settings.get("share.assignor") == "all" and settings.get(MEMBER_LOCKS_MAX, "-1") != "-1"
+
+
+class Queues:
+    """Each method raises AdminError."""
+
+    def __init__(self, transport: Transport, topics: Topics, configs: Configs) -> None:
+        self._transport, self._topics, self._configs = transport, topics, configs
+        self._tenants = Tenants(transport, topics, configs)
+        self._groups, self._shares, self._features = Groups(transport), Shares(transport), Features(transport)
+
+    def create(
+        self,
+        name: str,
+        *,
+        job_timeout_ms: int = 900_000,
+        attempts: int = 5,
+        backoff_ms: int = 1_000,
+        jobs_per_worker: int = 1,
+        is_ordered: bool = False,
+        partitions: int = 1,
+        retention_ms: int | None = None,
+        has_delays: bool = False,
+    ) -> str:
+        """Create the parts of a queue that are missing, and return the name of its dead-letter topic.
+
+        If a part exists with other settings, nothing is created. Jobs are kept for 14 days by default. Dead-letter records are
+        kept twice as long as jobs, and at least 28 days. A tenant's limit lowers these two defaults.
+        """
+        for what, number in {"jobs per worker": jobs_per_worker, "partitions": partitions, "retention": retention_ms}.items():
+            if number is not None and number < 1:
+                raise InvalidInput(f"the {what} of queue {name!r} must be above 0, not {number}")
+        if self._features.level() < QUEUES:
+            raise Unsupported(f"queues need a quorumlog cluster at feature level {QUEUES}; see `quorumlog features`")
+        tenant = next((one for one in self._tenants.visible() if name.startswith(one.prefix)), None)
+        longest_ms = int((tenant.limits if tenant else {}).get(RETENTION_MAX, 2**63 - 1))
+        retention_ms = retention_ms or min(RETENTION_MS, longest_ms)
+        letters_ms = min(2 * max(retention_ms, RETENTION_MS), longest_ms)
+        of_jobs: Values = {**UNLIMITED, "retention.ms": retention_ms, DELAY_ENABLE: has_delays}
+        of_letters: Values = {**KEEPING_ALL, **UNLIMITED, "retention.ms": letters_ms, TAKES_DEAD_LETTERS: True}
+        of_group: Values = {
+            "share.auto.offset.reset": "earliest",
+            "share.isolation.level": "read_committed",
+            "share.assignor": "all",
+            MEMBER_LOCKS_MAX: jobs_per_worker,
+            WAITING_MAX: WAITING_RECORDS,
+            "share.record.lock.duration.ms": job_timeout_ms,
+            "share.delivery.count.limit": attempts,
+            "share.backoff.ms": backoff_ms,
+            "share.backoff.max.ms": max(backoff_ms, ShareConfig().share_backoff_max_ms),
+            "share.backoff.crashes.enable": True,
+            "share.ordering": "key" if is_ordered else "none",
+            "errors.deadletterqueue.copy.record.enable": True,
+        }
+
+        self._check_topic(name, partitions, of_jobs)
+        self._configs.alter(Resource.group(name), of_group, validate_only=True)
+        letters = self._dead_letter_topic(name, tenant.prefix if tenant else "")
+        of_group = {**of_group, DEAD_LETTER_TOPIC: letters}
+        self._check_topic(letters, 1, of_letters)
+        self._check_group(name, letters, of_group)
+
+        self._topics.create(letters, partitions=1, configs=of_letters, exist_ok=True)
+        self._configs.alter(Resource.group(name), of_group)  # before the topic exists, so that no worker begins at its end
+        self._topics.create(name, partitions=partitions, configs=of_jobs, exist_ok=True)
+        self._transport.persist(lambda: self._store_positions(name))
+        return letters
+
+    def all(self) -> list[Queue]:
+        """Those that the user may describe, in the order of their names."""
+        return in_parallel(self.describe, self._names())
+
+    def describe(self, name: str) -> Queue:
+        """Raises NotFound, with a similar name if there is one."""
+        settings, group = self._settings(name), self._groups.find(name)
+        lags = [one.lag for place, one in self._shares.starts([name])[name].items() if place.topic == name]
+        parts = [one for one in self._shares.deliveries(name) if one.topic == name] if group else []
+        begun = sum(one.in_flight + one.backing_off + one.archiving for one in parts)
+        return Queue(
+            name=name,
+            dead_letters=settings[DEAD_LETTER_TOPIC],
+            job_timeout_ms=int(settings["share.record.lock.duration.ms"]),
+            attempts=int(settings["share.delivery.count.limit"]),
+            jobs_per_worker=int(settings[MEMBER_LOCKS_MAX]),
+            is_ordered=settings["share.ordering"] == "key",
+            workers=len(group.members) if group else 0,
+            waiting=max(0, sum(lag or 0 for lag in lags) - begun) if lags and None not in lags else None,
+            running=sum(one.in_flight for one in parts),
+            backing_off=sum(one.backing_off for one in parts),
+            accepted=sum(one.accepted for one in parts),
+            dead=sum(one.failed for one in parts),
+            expired=sum(one.expired for one in parts),
+            deleted=sum(one.deleted for one in parts),
+            locks=[RunningJob(one.partition, lock.offset, lock.member, lock.age_s) for one in parts for lock in one.locks],
+        )
+
+    def check_delete(self, name: str) -> list[str]:
+        """Return the topics that `delete` would delete. A dead-letter topic stays if another group uses it."""
+        letters = self._settings(name)[DEAD_LETTER_TOPIC]
+        if (group := self._groups.find(name)) is not None and group.members:
+            raise Refused(ErrorCode.non_empty_group, f"queue {name!r} is in use; stop its workers first")
+        used = {settings.get(DEAD_LETTER_TOPIC) for other, settings in self._share_groups().items() if other != name}
+        return [topic for topic in (name, letters) if topic and topic not in used and self._topics.find(topic)]
+
+    def delete(self, name: str) -> None:
+        """Delete a queue without workers, with its jobs and dead-letter records. An interrupted deletion can be repeated."""
+        topics, resource = self.check_delete(name), Resource.group(name)
+        if self._groups.find(name) is not None:
+            self._groups.delete(name)
+        for topic in topics:
+            self._topics.delete(topic)
+        self._configs.alter(resource, dict.fromkeys(self._configs.describe(resource)))
+
+    def _dead_letter_topic(self, name: str, tenant_prefix: str) -> str:
+        """Most users may not read the nodes' prefix for dead-letter topics, but the refusal of another name contains it."""
+        rest = name.removeprefix(tenant_prefix)
+        usual = f"{tenant_prefix}dlq.{rest}"
+        try:
+            self._configs.alter(Resource.group(name), {DEAD_LETTER_TOPIC: usual}, validate_only=True)
+        except Refused as error:
+            if error.code is not ErrorCode.invalid_config:  # which is expected if the topic does not exist yet
+                raise
+            if required := REQUIRED_PREFIX.search(error.message):
+                return required[1] + rest
+        return usual
+
+    def _check_topic(self, name: str, partitions: int, wanted: Values) -> None:
+        try:
+            if self._topics.find(name) is None:
+                self._topics.check_create(name, partitions=partitions, configs=wanted)
+                return
+        except Refused as error:
+            if error.code is not ErrorCode.topic_already_exists:  # several workers can create their queue at the same time
+                raise
+        held = {"partitions": str(len(self._topics.wait_for_leaders(name).partitions)), **self._configs.of_topic(name)}
+        _check_same(Resource.topic(name), held, {"partitions": partitions, **wanted})
+
+    def _check_group(self, name: str, letters: str, wanted: Values) -> None:
+        group, held = self._groups.find(name), self._configs.describe(Resource.group(name))
+        if group is not None and group.type != SHARE:
+            raise InvalidInput(f"a queue has the name of its share group, and {name!r} is a consumer group")
+        if is_queue(values_of(held)) and not self._topics.metadata([name, letters]).topics:
+            return  # these settings are left from a queue whose topics were deleted
+        if group is not None or any(one.source == "group" for one in held.values()):
+            _check_same(Resource.group(name), values_of(held), wanted)
+
+    def _store_positions(self, name: str) -> None:
+        """The group then exists, and has a lag, before a worker runs."""
+        places, held = self._topics.describe(name).places(), self._shares.starts([name])[name]
+        try:
+            if missing := {place: 0 for place in places if place not in held}:
+                self._shares.reset(name, missing)
+        except PartialFailure as failure:
+            if failure.code is not ErrorCode.non_empty_group:  # a worker that has joined begins at the start, too
+                raise next(iter(failure.errors.values())) from None
+
+    def _settings(self, name: str) -> dict[str, str]:
+        if not is_queue(settings := values_of(self._configs.describe(Resource.group(name)))):
+            raise NotFound(unknown("queue", name, self._names()))
+        return settings
+
+    def _names(self) -> list[str]:
+        topics = self._topics.all()
+        return [name for name, settings in self._share_groups().items() if name in topics and is_queue(settings)]
+
+    def _share_groups(self) -> dict[str, dict[str, str]]:
+        return self._shares.settings(one.id for one in self._groups.all().values() if one.type == SHARE)
+
+
+def _check_same(resource: Resource, held: Mapping[str, str], wanted: Values) -> None:
+    texts = {key: as_text(value) for key, value in wanted.items()}
+    if others := [f"{key} is {held.get(key) or 'empty'}, not {text}" for key, text in texts.items() if held.get(key) != text]:
+        raise InvalidInput(f"{resource} exists with other settings than this queue needs: {'; '.join(others)}")

@@ -1,0 +1,163 @@
+"""`quorumlog queues`: job queues, and the locks of share groups."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import click
+
+from quorumlog.admin import Admin, Servers, TopicPartition
+from quorumlog.admin.json_values import plain
+from quorumlog.admin.queues import Queue
+from quorumlog.admin.units import age, duration_ms
+from quorumlog.admin.wording import counted
+from quorumlog.cli.aliases import Group
+from quorumlog.cli.options import admin_of, admin_option, bootstrap_option, may, parsed, place, removal_options
+from quorumlog.cli.output import output_option, print_result, print_rows, watch_option
+
+name_argument = click.argument("name")
+DURATION: dict[str, Any] = {"type": parsed(duration_ms), "metavar": "DURATION", "show_default": True}
+COUNT: dict[str, Any] = {"type": click.IntRange(1, 10_000), "default": 1, "show_default": True}
+
+
+@click.group(cls=Group)
+def queues() -> None:
+    """Create job queues, show their jobs, and end locks.
+
+    A queue is a topic, a share group of the same name, and a dead-letter topic.
+    """
+
+
+@queues.command()
+@name_argument
+@click.option("--job-timeout", "job_timeout_ms", default="15m", help="Then the attempt has failed. 15s to 1h.", **DURATION)
+@click.option("--attempts", type=click.IntRange(2, 25), default=5, show_default=True, help="Then the job is dead-lettered.")
+@click.option("--backoff", "backoff_ms", default="1s", help="Before the second attempt. It doubles.", **DURATION)
+@click.option("--jobs-per-worker", help="How many jobs a worker holds at a time.", **COUNT)
+@click.option("--ordered", "is_ordered", is_flag=True, help="Run a job only when the earlier ones with its key are finished.")
+@click.option("--partitions", help="All workers can share one partition.", **COUNT)
+@click.option("--retention", "retention_ms", help="Older jobs are deleted, also unfinished ones.  [default: 14d]", **DURATION)
+@click.option("--delays", "has_delays", is_flag=True, help="Let the headers deliver-at and deliver-after-ms delay a job.")
+@admin_option
+@output_option
+def create(name: str, admin: Admin, output: str, **options: Any) -> None:
+    """Create the topic NAME, the share group NAME and the topic dlq.NAME. The command can be repeated.
+
+    Example: quorumlog queues create images --job-timeout 2m
+    """
+    letters = admin.queues.create(name, **options)
+    print_result(output, {"name": name, "dead_letters": letters}, f"queue {name} is ready; its dead-letter topic is {letters}")
+
+
+@queues.command("list")
+@bootstrap_option
+@output_option
+@watch_option
+def list_(bootstrap_servers: Servers, output: str) -> None:
+    """List the queues, with their workers and jobs. Example: quorumlog queues list"""
+    rows = plain(admin_of(bootstrap_servers).queues.all())
+    print_rows(rows, output, ("name", "workers", "waiting", "running", "backing_off", "accepted", "dead"))
+
+
+@queues.command()
+@name_argument
+@bootstrap_option
+@output_option
+@watch_option
+def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
+    """Count the jobs by their state, and list the running ones. Example: quorumlog queues describe images"""
+    queue = admin_of(bootstrap_servers).queues.describe(name)
+    locks = [f"job {one.partition}:{one.offset} has run for {age(one.age_s)} on member {one.member}" for one in queue.locks]
+    print_result(output, plain(queue), *(f"{title + ':':<13}{text}" for title, text in _lines(queue).items()), *locks)
+
+
+@queues.command()
+@name_argument
+@removal_options
+@admin_option
+@output_option
+def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
+    """Delete a queue with its jobs and its dead-letter topic. Example: quorumlog queues delete images --dry-run"""
+    topics, queue = admin.queues.check_delete(name), admin.queues.describe(name)
+    unfinished = None if queue.waiting is None else queue.waiting + queue.running + queue.backing_off
+    jobs = "its unfinished jobs" if unfinished is None else counted(unfinished, "unfinished job")
+    result = {"name": name, "topics": topics, "unfinished": unfinished}
+    if may(f"delete queue {name} with {jobs} (topics: {', '.join(topics) or 'none'})", dry_run=dry_run, yes=yes, output=output):
+        admin.queues.delete(name)
+        print_result(output, result | {"result": "deleted"}, f"deleted queue {name}")
+    else:
+        print_result(output, result | {"result": "would be deleted"})
+
+
+@queues.command()
+@name_argument
+@click.option("--record", "places", type=place, multiple=True, metavar="PARTITION:OFFSET", help="This job. Repeatable.")
+@click.option("--member", metavar="ID", help="All jobs of this member.")
+@click.option("--topic", help="The topic of the jobs, if the group reads several.")
+@click.option("--reject", is_flag=True, help="Dead-letter the jobs instead of running them again.")
+@removal_options
+@admin_option
+@output_option
+def unlock(
+    name: str,
+    places: Sequence[tuple[int, int]],
+    member: str | None,
+    topic: str | None,
+    reject: bool,
+    dry_run: bool,
+    yes: bool,
+    admin: Admin,
+    output: str,
+) -> None:
+    """End locks in the queue or share group NAME, so that other workers get the jobs. This does not stop their worker.
+
+    Example: quorumlog queues unlock images --record 0:17
+    """
+    if bool(places) == bool(member):
+        raise click.UsageError("give either --record or --member")
+    admin.groups.describe(name)
+    locks, unlisted = _of_member(admin, name, topic, member) if member else (_at(admin, name, topic, places), 0)
+    jobs = [{**partition._asdict(), "offset": offset} for partition, offsets in locks.items() for offset in offsets]
+    verb, what = "reject" if reject else "unlock", f"{counted(len(jobs), 'job')} of {name}"
+    if may(f"{verb} {what}", dry_run=dry_run, yes=yes, output=output):
+        for partition, offsets in locks.items():
+            admin.shares.unlock(name, partition, offsets, reject=reject)
+        print_result(output, {"name": name, "jobs": jobs, "result": f"{verb}ed"}, f"{verb}ed {what}")
+    else:
+        print_result(output, {"name": name, "jobs": jobs, "result": f"would be {verb}ed"})
+    if unlisted:
+        newer = counted(unlisted, "newer lock")
+        raise click.ClickException(f"the member may hold more: the nodes did not list {newer}; run this again, or use --record")
+
+
+def _at(admin: Admin, group: str, topic: str | None, places: Sequence[tuple[int, int]]) -> dict[TopicPartition, list[int]]:
+    topics = sorted({one.topic for one in admin.shares.starts([group])[group] if topic in (None, one.topic)})
+    if not topics:
+        raise click.ClickException(f"{group!r} is no share group that reads {repr(topic) if topic else 'a topic'}")
+    if topics[1:]:
+        raise click.UsageError(f"group {group!r} reads {', '.join(topics)}; choose one with --topic")
+    partitions = admin.topics.describe(topics[0]).places({number for number, _ in places})
+    return {one: sorted({offset for number, offset in places if number == one.partition}) for one in partitions}
+
+
+def _of_member(admin: Admin, group: str, topic: str | None, member: str) -> tuple[dict[TopicPartition, list[int]], int]:
+    """Return the member's offsets, and the number of locks whose members are unknown."""
+    parts = [one for one in admin.shares.deliveries(group) if topic in (None, one.topic)]
+    locks = {one.place: held for one in parts if (held := [lock.offset for lock in one.locks if lock.member == member])}
+    if not locks:
+        raise click.ClickException(f"the nodes list no lock of member {member!r} in group {group!r}")
+    return locks, sum(one.in_flight - len(one.locks) for one in parts)
+
+
+def _lines(queue: Queue) -> dict[str, str]:
+    return {
+        "queue": queue.name + (", in order by key" if queue.is_ordered else ""),
+        "attempts": f"{queue.attempts}, each of at most {age(queue.job_timeout_ms / 1000)}",
+        "workers": f"{queue.workers}, each with up to {counted(queue.jobs_per_worker, 'job')}",
+        "waiting": "unknown" if queue.waiting is None else f"{queue.waiting:,}",
+        "running": f"{queue.running:,}",
+        "backing off": f"{queue.backing_off:,}",
+        "accepted": f"{queue.accepted:,}",
+        "dead": f"{queue.dead:,}, sent to {queue.dead_letters or 'no topic'}",
+        "expired": f"{queue.expired:,}",
+        "deleted": f"{queue.deleted:,} by retention",
+    }
