@@ -1,6 +1,5 @@
-"""`quorumlog dlq`: list, show and replay."""
+"""`quorumlog dlq`: list, describe, replay and discard."""
 
-from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import closing
 from itertools import islice
@@ -10,30 +9,33 @@ import click
 
 from quorumlog.admin import Admin
 from quorumlog.admin.records.filters import Accepts, expression
-from quorumlog.admin.records.letters import ATTEMPTS, STACK, Letter, Place, causes_of, read_letters, topics_of_letters, wants
+from quorumlog.admin.records.letters import (
+    ATTEMPTS,
+    SHARE_ID,
+    STACK,
+    Letter,
+    Place,
+    causes_of,
+    read_letters,
+    topics_of_letters,
+    wants,
+)
 from quorumlog.admin.records.positions import Goal
-from quorumlog.admin.records.replay import Replay, to_group, to_source
+from quorumlog.admin.records.replay import Replay
+from quorumlog.admin.records.routing import Router, to_group, to_source
 from quorumlog.admin.records.shown import iso_time
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.wording import counted
 from quorumlog.cli.aliases import Group, Option
-from quorumlog.cli.options import admin_of, client_options, parsed, together
-from quorumlog.cli.output import output_option, print_item, print_rows, say
+from quorumlog.cli.options import admin_of, client_options, may, parsed, place, removal_options, together
+from quorumlog.cli.output import output_option, print_item, print_result, print_rows, say
 from quorumlog.cli.record_options import from_option, match_options
 
 CAUSE_COLUMNS = ("topic", "letters", "cause", "first", "last", "example")
 LETTER_COLUMNS = ("letter", "time", "from", "key", "attempts", "cause")
 
 
-def place(text: str) -> Place:
-    """PARTITION:OFFSET, for `type=`."""
-    partition, colon, offset = text.partition(":")
-    if not colon or not partition.isdecimal() or not offset.isdecimal():
-        raise click.BadParameter(f"{text!r} is not PARTITION:OFFSET, such as 0:17")
-    return int(partition), int(offset)
-
-
-# Which letters a command is about: it receives `accepts` of the record, and `places`, `cause` and `group` of the letter.
+# Which letters a command is about: it receives `accepts` of the record, and `places`, `cause`, `group` and `ids` of the letter.
 letter_options = together(
     from_option,
     click.option(
@@ -49,14 +51,15 @@ letter_options = together(
     click.option(
         "--cause", type=parsed(expression), metavar="REGEX", help="Only if 'EXCEPTION: message' contains a match (RE2)."
     ),
-    click.option("--group", help="Only records of this consumer group."),
+    click.option("--group", help="Only records of this group, queue or subscription."),
+    click.option("--id", "ids", multiple=True, metavar="ID", help="Only the record of a share group with this id. Repeatable."),
     match_options,
 )
 
 
 @click.group(cls=Group, aliases={"show": "describe"})
 def dlq() -> None:
-    """Show dead-letter records and their causes, and replay them.
+    """Show dead-letter records and their causes, and replay or discard them.
 
     A dead-letter record is one that a service could not handle. It can be from share groups, quorumlog.clients.retries, Kafka
     Connect or Spring Kafka.
@@ -75,7 +78,7 @@ def list_causes(topics: Sequence[str], start: Goal, bootstrap_servers: Servers, 
     quorumlog dlq list
     quorumlog dlq list billing.orders.dlq --from 1d
 
-    Records that were replayed are not counted.
+    Records that were replayed or discarded are not counted.
     """
     admin = admin_of(bootstrap_servers)
     known = topics or topics_of_letters(admin)
@@ -105,7 +108,7 @@ def cause_rows(topic: str, letters: Iterable[Letter]) -> list[dict[str, Any]]:
 @client_options
 @output_option
 def show(topic: str, full: bool, count_max: int, bootstrap_servers: Servers, output: str, **selection: Any) -> None:
-    """Show the dead-letter records of TOPIC that were not replayed.
+    """Show the dead-letter records of TOPIC that were neither replayed nor discarded.
 
     \b
     quorumlog dlq describe billing.orders.dlq --cause TimeoutError --from 1h
@@ -135,7 +138,8 @@ def show(topic: str, full: bool, count_max: int, bootstrap_servers: Servers, out
 )
 @click.option("--dry-run", is_flag=True, help="Only say how many records would be replayed.")
 @client_options
-def replay(topic: str, is_to_source: bool, dry_run: bool, bootstrap_servers: Servers, **selection: Any) -> None:
+@output_option
+def replay(topic: str, is_to_source: bool, dry_run: bool, bootstrap_servers: Servers, output: str, **selection: Any) -> None:
     """Send the dead-letter records of TOPIC to the group that could not handle them. No other group receives them.
 
     \b
@@ -143,15 +147,44 @@ def replay(topic: str, is_to_source: bool, dry_run: bool, bootstrap_servers: Ser
     quorumlog dlq replay billing.orders.dlq --cause TimeoutError
 
     Each record is replayed once, also if the command is interrupted and run again. The group tries it as often as a new record.
-    Records of share groups, Kafka Connect and Spring Kafka need --to-source.
+    A share group, queue or subscription gets the original record again, at its offset.
+    Records of Kafka Connect and Spring Kafka need --to-source.
     """
     admin, target = admin_of(bootstrap_servers), to_source if is_to_source else to_group
     letters = _selected(admin, topic, **selection)
     if not dry_run:
-        click.echo(f"{counted(Replay(admin, topic).send(letters, target), 'record')} replayed")
+        count = Replay(admin, topic).send(letters, target)
+        print_result(output, {"topic": topic, "result": "replayed", "count": count}, f"{counted(count, 'record')} replayed")
         return
-    for name, count in sorted(Counter(target(letter)[0] for letter in letters).items()):
-        say(f"would replay {counted(count, 'record')} to {name}")
+    router = Router(admin, target)
+    counts = router.preview(letters)
+    targets, lines = [], []
+    for (name, group), count in sorted(counts.items()):
+        targets.append({"topic": name, "group": group or None, "count": count})
+        lines.append(f"would replay {counted(count, 'record')} " + (f"of {name} to group {group}" if group else f"to {name}"))
+    print_result(output, {"topic": topic, "result": "would be replayed", "count": counts.total(), "targets": targets}, *lines)
+    router.check()
+
+
+@dlq.command()
+@click.argument("topic")
+@letter_options
+@removal_options
+@client_options
+@output_option
+def discard(topic: str, dry_run: bool, yes: bool, bootstrap_servers: Servers, output: str, **selection: Any) -> None:
+    """Stop listing and replaying dead-letter records of TOPIC. They stay in the topic until its retention deletes them.
+
+    Example: quorumlog dlq discard dlq.images --record 0:17
+    """
+    admin = admin_of(bootstrap_servers)
+    places = [letter.place for letter in _selected(admin, topic, **selection)]
+    result, records = {"topic": topic, "count": len(places)}, counted(len(places), "record")
+    if may(f"discard {records} of {topic}", dry_run=dry_run, yes=yes or not places, output=output):
+        Replay(admin, topic).discard(places)
+        print_result(output, result | {"result": "discarded"}, f"{records} discarded")
+    else:
+        print_result(output, result | {"result": "would be discarded"})
 
 
 def _selected(
@@ -161,9 +194,10 @@ def _selected(
     places: Sequence[Place],
     cause: Callable[[bytes], bool] | None,
     group: str | None,
+    ids: Sequence[str],
     accepts: Accepts,
 ) -> Generator[Letter, None, None]:
-    wanted = wants(places, cause, group)
+    wanted = wants(places, cause, group, ids)
     with closing(read_letters(admin, topic, start)) as letters:
         yield from (letter for letter in letters if accepts(letter.message) and wanted(letter))
 
@@ -182,6 +216,7 @@ def _row(letter: Letter) -> dict[str, Any]:
 
 def _print_full(letter: Letter) -> None:
     row, value = _row(letter), letter.message.value()
+    row |= {"id": letter.causes[SHARE_ID]} if SHARE_ID in letter.causes else {}
     say(*(f"{name + ':':<10}{text}" for name, text in row.items()))
     say(*(f"{'header:':<10}{header}" for header in letter.fields()["headers"]))
     say(f"{'value:':<10}{value.decode(errors='replace') if isinstance(value, bytes) else value}")

@@ -4,7 +4,8 @@ Those of quorumlog.clients.retries and of Kafka Connect have the same headers. S
 Those of share groups have Kafka's (KIP-1191). Such a letter may only name its record, and may have been written twice.
 
 A replay adds a record to the topic of dead letters, in the same transaction: a tombstone without a key, whose header names the
-letters of its partition that were replayed. So a letter is replayed once, whatever fails.
+letters of its partition that were replayed. So a letter is replayed once, whatever fails. The note about discarded letters is
+the same with one more header, so older versions skip these letters, too.
 """
 
 import re
@@ -28,7 +29,7 @@ CONNECT, OWN = "__connect.errors.", "retries."
 TOPIC, PARTITION, OFFSET = (f"{CONNECT}{name}" for name in ("topic", "partition", "offset"))
 ERROR, MESSAGE, STACK = (f"{CONNECT}exception.{name}" for name in ("class.name", "message", "stacktrace"))
 GROUP, ATTEMPTS, TIMESTAMP = (f"{OWN}{name}" for name in ("group", "attempts", "timestamp.ms"))
-REPLAYED, PART = "retries.replayed", "retries.part"
+REPLAYED, DISCARDED, PART = "retries.replayed", "retries.discarded", "retries.part"
 CONNECTOR = f"{CONNECT}connector.name"
 SPRING = "kafka_dlt-"
 SPRINGS_NAMES = {
@@ -44,7 +45,7 @@ SPRINGS_NAMES = {
 }
 SPRINGS_NUMBERS = {PARTITION, OFFSET, TIMESTAMP}
 SHARE = "__dlq.errors."
-SHARE_ID, COPIED, LEADER_EPOCH = f"{SHARE}id", f"{SHARE}copied", f"{SHARE}leader.epoch"
+SHARE_ID, COPIED, LEADER_EPOCH, REPLAYS = (f"{SHARE}{name}" for name in ("id", "copied", "leader.epoch", "replays"))
 SHARES_NAMES = {
     "topic": TOPIC,
     "partition": PARTITION,
@@ -92,6 +93,21 @@ class Letter:
         return ":".join(one or "?" for one in found) if found[0] else None
 
     @property
+    def source(self) -> tuple[TopicPartition, int] | None:
+        """The partition and the offset of the record."""
+        topic, partition, offset = self.causes.get(TOPIC), self.number(PARTITION), self.number(OFFSET)
+        return (TopicPartition(topic, partition), offset) if topic and partition is not None and offset is not None else None
+
+    @property
+    def topic_id(self) -> str:
+        """The hexadecimal id of the record's topic, with which the id of a share group's letter begins."""
+        return self.causes.get(SHARE_ID, "")[:32]
+
+    @property
+    def group(self) -> str:
+        return self.causes.get(GROUP, "")
+
+    @property
     def is_of_share_group(self) -> bool:
         return COPIED in self.causes
 
@@ -120,7 +136,7 @@ class Letter:
         }
         record = record_fields(self.message)
         record["headers"] = [one for one in record["headers"] if not is_cause(one["key"])]
-        return record | {"from": origin, "cause": cause}
+        return record | {"id": self.causes.get(SHARE_ID), "from": origin, "cause": cause}
 
 
 @dataclass(slots=True)
@@ -140,7 +156,7 @@ def topics_of_letters(admin: Admin) -> list[str]:
 
 
 def read_letters(admin: Admin, topic: str, start: Goal = EARLIEST) -> Generator[Letter, None, None]:
-    """The letters that were not replayed. Raises AdminError."""
+    """The letters that were neither replayed nor discarded. Raises AdminError."""
     with closing(letter_batches(admin, spans(admin, admin.topics.describe(topic).places(), start))) as batches:
         for letters, _ in batches:
             yield from letters
@@ -251,7 +267,9 @@ def replayed_offsets(message: Message) -> Sequence[int] | None:
     return None
 
 
-def wants(place: Sequence[Place], cause: Callable[[bytes], bool] | None, group: str | None) -> Callable[[Letter], bool]:
+def wants(
+    place: Sequence[Place], cause: Callable[[bytes], bool] | None, group: str | None, ids: Sequence[str] = ()
+) -> Callable[[Letter], bool]:
     """Which letters a command is about. Everything that is given must apply."""
 
     def accepts(letter: Letter) -> bool:
@@ -259,6 +277,7 @@ def wants(place: Sequence[Place], cause: Callable[[bytes], bool] | None, group: 
             (not place or letter.place in place)
             and (cause is None or cause(f"{letter.error}: {letter.text}".encode()))
             and (group is None or letter.causes.get(GROUP) == group)
+            and (not ids or letter.causes.get(SHARE_ID) in ids)
         )
 
     return accepts

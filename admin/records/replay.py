@@ -1,60 +1,27 @@
-"""Sends dead letters to where they are handled again, each of them once.
+"""Replays dead letters, each of them once, or discards them. A second replay of the same topic stops the first one.
 
-A transaction has some letters and the notes about them. A second replay of the same topic stops the first one.
+Copies are appended in one transaction with their notes, which also exempts them from deduplication. A redelivery is noted before
+the next one is requested: the leader ignores the repetition of a recent request.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
-from dataclasses import replace
-from itertools import islice
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 
 from confluent_kafka import KafkaError, KafkaException, Message
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import InvalidInput, NotFound, Refused, partly
-from quorumlog.wire.ids import TopicPartition
+from quorumlog.admin.errors import Refused
 
 from . import clients
-from .headers import headers_of
-from .history import NO_EPOCH, Diverged, StoredPosition, resume
-from .letters import ATTEMPTS, GROUP, LEADER_EPOCH, OFFSET, PARTITION, REPLAYED, SHARE_ID, TIMESTAMP, TOPIC, Letter, is_cause
+from .letters import DISCARDED, PARTITION, REPLAYED, Letter, Place
 from .lines import Header
-from .positions import Span
-from .reading import Reader, low_memory_settings
+from .originals import with_records
+from .routing import COUNT_MAX, KEPT, Router, Target, in_batches, to_group, to_source
+
+__all__ = ["COUNT_MAX", "KEPT", "Replay", "Target", "to_group", "to_source"]
 
 TIMEOUT_S = 60.0
-COUNT_MAX = 500  # letters in one transaction
-KEPT = {TOPIC, PARTITION, OFFSET, TIMESTAMP, GROUP}  # so that the handler receives the record as it was
-
-Target = tuple[str, Sequence[Header]]
-
-
-def to_group(letter: Letter) -> Target:
-    """The first retry topic of the group: no other group receives the record again. Raises InvalidInput."""
-    group, source = letter.causes.get(GROUP), letter.causes.get(TOPIC)
-    if not group or not source or ATTEMPTS not in letter.causes or letter.is_of_share_group:
-        raise InvalidInput(
-            f"dead-letter record {letter.place[0]}:{letter.place[1]} is not from a group with retries of quorumlog.clients; "
-            "replay it to its own topic (--to-source)"
-        )
-    kept = [(name, text.encode()) for name, text in letter.causes.items() if name in KEPT]
-    return f"{group}.{source}.retry.1", [*_own_headers(letter), *kept]
-
-
-def to_source(letter: Letter) -> Target:
-    """The topic from which the record came. Raises InvalidInput."""
-    source = letter.causes.get(TOPIC)
-    if not source:
-        raise InvalidInput(
-            f"the headers of dead-letter record {letter.place[0]}:{letter.place[1]} do not say from which topic it is"
-        )
-    return source, _own_headers(letter)
-
-
-def _own_headers(letter: Letter) -> list[Header]:
-    found = headers_of(letter.record) or ()
-    return [(name, value) for name, value in found if not is_cause(name)]
 
 
 class Replay:
@@ -66,50 +33,87 @@ class Replay:
         self._error: KafkaError | None = None
         admin.topics.describe(topic)
         self._partitions: dict[str, int] = {}
-        self._start("lz4")
+        self._id = f"quorumlog-dlq-replay.{topic}"
+        try:
+            self._start("lz4")
+        except Refused as error:
+            if not error.is_not_permitted or not any(topic.startswith(one.prefix) for one in admin.tenants.visible()):
+                raise
+            self._id = f"{topic}.quorumlog-dlq-replay"  # the transactional ids of a tenant begin with its prefix
+            self._start("lz4")
 
     def _start(self, compression: str) -> None:
         self._compression, self._error = compression, None
         settings = {"message.max.bytes": 10**9, "batch.size": clients.batch_size(None), "compression.type": compression}
-        own = {"transactional.id": f"quorumlog-dlq-replay.{self._topic}"}
-        self._producer = clients.producer(self._admin.servers, settings, own)
+        self._producer = clients.producer(self._admin.servers, settings, {"transactional.id": self._id})
         with clients.translated(self._admin.servers):
             self._producer.init_transactions(TIMEOUT_S)
 
     def send(self, letters: Iterable[Letter], target: Callable[[Letter], Target]) -> int:
         """The number of letters. Raises AdminError. Transactions that succeeded before remain."""
-        count, remaining = 0, iter(letters)
-        while batch := list(islice(remaining, COUNT_MAX)):
-            try:
-                self._send(batch, target)
-            except Refused:
-                if self._compression == "zstd" or not self._error or self._error.code() != KafkaError.MSG_SIZE_TOO_LARGE:
-                    raise
-                self._start("zstd")  # the record may have fitted only because its producer has compressed it better
-                self._send(batch, target)
-            count += len(batch)
+        router = Router(self._admin, target)
+        count = self.send_routed(letters, router)
+        router.check(count)
         return count
 
-    def _send(self, batch: Sequence[Letter], target: Callable[[Letter], Target]) -> None:
+    def send_routed(self, letters: Iterable[Letter], router: Router) -> int:
+        """As `send`, for a replay in several steps. After the last one, call `router.check`."""
+        count = 0
+        for redeliveries, copies in map(router.route, in_batches(letters)):
+            for request, offsets in sorted(redeliveries.items()):
+                with self._noting(offsets):
+                    self._admin.shares.redeliver(request.group, request.partition, offsets.values(), request.number)
+                count += len(offsets)
+            whole = with_records(self._admin, copies)
+            # A refused copy aborts its transaction. If that has no other copy, no group can get one twice.
+            for batch in [[one] for one in whole] if any(map(router.shows_aborted, whole)) else in_batches(whole):
+                self._append([(letter, router.copy_of(letter)) for letter in batch])
+            count += len(copies)
+        return count
+
+    def discard(self, places: Sequence[Place]) -> int:
+        """Stop listing and replaying these letters, and return their number. Raises AdminError."""
+        for start in range(0, len(places), COUNT_MAX):
+            with self._noting(places[start : start + COUNT_MAX], (DISCARDED, b"true")):
+                pass
+        return len(places)
+
+    def _append(self, copies: Sequence[tuple[Letter, Target]]) -> None:
+        try:
+            with self._noting(letter.place for letter, _ in copies):
+                for letter, (topic, headers) in copies:
+                    self._produce(topic, self._partition_of(letter, topic), letter.record, headers)
+        except Refused:
+            if self._compression == "zstd" or not self._error or self._error.code() != KafkaError.MSG_SIZE_TOO_LARGE:
+                raise
+            self._start("zstd")  # the record may have fitted only because its producer has compressed it better
+            self._append(copies)
+
+    @contextmanager
+    def _noting(self, places: Iterable[Place], *more: Header) -> Iterator[None]:
+        """A transaction with the notes about these letters. They come first, so that nothing is replayed if they are refused."""
+        by_partition = defaultdict(list)
+        for partition, offset in places:
+            by_partition[partition].append(b"%d" % offset)
         try:
             with clients.translated(self._admin.servers):
                 self._producer.begin_transaction()
-                self._fill(batch, target)
-                self._producer.commit_transaction(TIMEOUT_S)
+                for partition, offsets in by_partition.items():
+                    self._produce(self._topic, partition, None, [(REPLAYED, b",".join(offsets)), *more])
+                self._flush()
+                yield
+                try:
+                    self._flush()
+                finally:
+                    if self._error is None:  # also after Ctrl-C, because a group may have got a copy already
+                        self._producer.commit_transaction(TIMEOUT_S)
         except BaseException:
             # The first error is the one that counts. A transaction that cannot be aborted ends by its timeout.
             with suppress(KafkaException):
                 self._producer.abort_transaction(TIMEOUT_S)
             raise
 
-    def _fill(self, batch: Sequence[Letter], target: Callable[[Letter], Target]) -> None:
-        replayed = defaultdict(list)
-        for letter in _with_records(self._admin, batch):
-            topic, headers = target(letter)
-            self._produce(topic, self._partition_of(letter, topic), letter.record, headers)
-            replayed[letter.place[0]].append(str(letter.place[1]))
-        for partition, offsets in replayed.items():
-            self._produce(self._topic, partition, None, [(REPLAYED, ",".join(offsets).encode())])
+    def _flush(self) -> None:
         self._producer.flush(TIMEOUT_S)
         if self._error is not None:
             raise KafkaException(self._error)
@@ -128,36 +132,3 @@ class Replay:
             self._partitions[topic] = len(self._admin.topics.describe(topic).partitions)
         partition, count = letter.number(PARTITION), self._partitions[topic]
         return letter.place[0] % count if partition is None or partition >= count else partition
-
-
-def _with_records(admin: Admin, letters: Sequence[Letter]) -> Sequence[Letter]:
-    """Letters that only name their record get it from its topic. Raises AdminError if it is not there any more."""
-    if all(letter.has_record for letter in letters):
-        return letters
-    with Reader(admin.servers, low_memory_settings(admin.servers)) as reader:
-        return [letter if letter.has_record else replace(letter, original=_original(admin, reader, letter)) for letter in letters]
-
-
-def _original(admin: Admin, reader: Reader, letter: Letter) -> Message:
-    topic, partition, offset = letter.causes.get(TOPIC), letter.number(PARTITION), letter.number(OFFSET)
-    if topic and partition is not None and offset is not None:
-        place = TopicPartition(topic, partition)
-        start, end = admin.topics.watermarks([place])[place]
-        is_there = start <= offset < end and _is_in_history(admin, letter, place, offset)
-        for message in reader.read({place: Span(offset, offset + 1)} if is_there else {}):
-            return message
-    raise NotFound(
-        f"dead-letter record {letter.place[0]}:{letter.place[1]} only names its original, "
-        f"and {letter.origin} does not exist any more; "
-        "choose the other records with --from or --record"
-    )
-
-
-def _is_in_history(admin: Admin, letter: Letter, place: TopicPartition, offset: int) -> bool:
-    """Whether the offset still belongs to the record that the letter names. The letter's id begins with the topic id."""
-    topic_id, epoch = letter.causes.get(SHARE_ID, "")[:32], letter.number(LEADER_EPOCH)
-    behind = StoredPosition(offset + 1, topic_id, NO_EPOCH if epoch is None else epoch, offset + 1)
-    _, errors = partly(lambda: resume(admin, place.topic, {place.partition: behind}))
-    if errors and not isinstance(errors[place.partition], Diverged):
-        raise errors[place.partition]
-    return not errors

@@ -22,7 +22,8 @@ GUARDED = """
     mirror failover, mirror promote, nodes decommission, nodes delete, nodes drain, profile delete, projections delete,
     quorum add, quorum remove, quorum replace, quotas delete, schema delete, subscriptions delete, subscriptions rotate,
     tenants alter, tenants delete, tokens delete, topics alter, topics compact, topics delete, topics delete-records,
-    topics elect, topics grow, topics reassign, transactions abort, users create, users delete
+    topics elect, topics grow, topics reassign, transactions abort, users create, users delete, dlq discard, queues delete,
+    queues unlock
 """
 # The last words of the other commands. They read, add, run a program, or make a change that another command can undo.
 HARMLESS = """

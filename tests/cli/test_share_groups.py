@@ -80,7 +80,7 @@ def test_an_operator_finds_the_blocking_key_and_replays_the_letter(tmp_path):
         assert "dlq.jobs" in run(restored, "configs", "describe", "group", "workers")
 
         assert run(cluster, "dlq", "list", "--output", "json")[0]["cause"] == "Rejected"
-        assert "--to-source" in run(cluster, "dlq", "replay", "dlq.jobs", status=1)
+        assert "1 record of jobs to group workers" in run(cluster, "dlq", "replay", "dlq.jobs", "--dry-run")
         assert "1 record replayed" in run(cluster, "dlq", "replay", "dlq.jobs", "--to-source")
         (again,) = cluster.records("jobs")[4:]
         assert (again.key, again.value, dict(again.headers)) == (b"bad", b"job 0", {"own": b"header"})

@@ -1,5 +1,9 @@
 """The API for dead letters."""
 
+from confluent_kafka import AcknowledgeType
+
+from tests.cli.queueing import finish, send, worker
+from tests.clients.stage import eventually
 from tests.web.producing import BIG, letter, produce
 
 
@@ -51,3 +55,22 @@ def test_a_letter_with_absurd_numbers_is_shown_and_replayed_to_a_smaller_topic(a
     assert (one["partition"], one["offset"], one["attempts"]) == (None, None, None)
     assert api.post("letters/replay", {"topic": topic, "is_to_source": True})[-1]["count"] == "1"
     assert [one.value for one in cluster.records(source)] == [b"v"]
+
+
+def test_letters_of_a_queue_are_discarded_and_redelivered(api, cluster):
+    queue = cluster.create_queue()
+    topic = f"dlq.{queue}"
+    send(cluster, queue, "seen", "new")
+    with worker(cluster, queue) as consumer:
+        finish(consumer, AcknowledgeType.REJECT)
+        eventually(lambda: cluster.records(topic), "the first letter", 30)
+        until = read(api, topic)["until"]
+        finish(consumer, AcknowledgeType.REJECT)
+        eventually(lambda: cluster.records(topic)[1:], "the second letter", 30)
+        assert api.post("letters/discard", {"topic": topic, "until": until})[-1]["count"] == "1"
+        eventually(lambda: read(api, topic)["count"] == "1", "the note", 30)
+        assert api.post("letters/preview", {"topic": topic})[-1]["redeliveries"] == [
+            {"topic": queue, "group": queue, "count": "1"}
+        ]
+        assert api.post("letters/replay", {"topic": topic})[-1]["count"] == "1"
+        assert finish(consumer, AcknowledgeType.ACCEPT)[0].offset() == 1

@@ -151,6 +151,12 @@ def test_dead_letters(browse, api, cluster):
         press(page, button)
     expect(page.get_by_text("No letters")).to_be_visible()
 
+    produce(cluster, topic, [letter(source, "KeyError")])
+    press(page, "Discard all")
+    expect(page.get_by_role("dialog")).to_contain_text("1 letter will be discarded")
+    press(page, "Discard")
+    expect(page.get_by_text("No letters")).to_be_visible()
+
 
 @pytest.mark.process
 def test_without_a_permission_and_read_only(browse, serve, secured):

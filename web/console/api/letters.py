@@ -2,7 +2,7 @@
 
 import time
 from collections import Counter
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import closing
 from dataclasses import dataclass
 from typing import Annotated
@@ -30,7 +30,8 @@ from quorumlog.admin.records.letters import (
     wants,
 )
 from quorumlog.admin.records.positions import EARLIEST, spans
-from quorumlog.admin.records.replay import COUNT_MAX, Replay, to_group, to_source
+from quorumlog.admin.records.replay import Replay
+from quorumlog.admin.records.routing import COUNT_MAX, Router, to_group, to_source
 from quorumlog.web.console.viewers import Viewer
 
 from .common import LINES, Body, Int64, Number, Viewing, changes_nothing, streamed
@@ -78,11 +79,17 @@ class LettersRequest(LetterSelection):
     count: Annotated[int, Field(ge=0, le=200)] = 50
 
 
-class LetterReplay(LetterSelection):
-    """Letters go to the retry topic of their group. With `is_to_source`, they go to their own topic, and so to all its groups."""
+class LettersUntil(LetterSelection):
+    until: Cursor = ""
+
+
+class LetterReplay(LettersUntil):
+    """Letters go to the group that has failed. With `is_to_source`, they go to their own topic, and so to all its groups."""
 
     is_to_source: bool = False
-    until: Cursor = ""
+
+    def router(self, viewer: Viewer) -> Router:
+        return Router(viewer.admin, to_source if self.is_to_source else to_group)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +131,7 @@ class LettersProgress:
     letters: list[ShownLetter]
     is_over: bool
     notes: list[str]
+    until: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,13 +141,22 @@ class LetterTarget:
 
 
 @dataclass(frozen=True, slots=True)
+class LetterRedelivery:
+    topic: str
+    group: str
+    count: Int64
+
+
+@dataclass(frozen=True, slots=True)
 class LetterPlan:
-    """A replay `until` this cursor leaves out the letters that have arrived since."""
+    """A replay `until` this cursor leaves out the letters that have arrived since, and those that `refusal` is about."""
 
     share: float
     targets: list[LetterTarget]
     until: str
     is_over: bool
+    redeliveries: tuple[LetterRedelivery, ...] = ()
+    refusal: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +189,7 @@ def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
                     yield LettersProgress(share, count, _causes(causes), [], False, [])
                     last_s = time.monotonic()
         more = [f"only the {CAUSES_MAX} most frequent of {len(causes)} errors are listed"] if causes[CAUSES_MAX:] else []
-        yield LettersProgress(1, count, _causes(causes), shown, True, more + notes_of(decoder))
+        yield LettersProgress(1, count, _causes(causes), shown, True, more + notes_of(decoder), ends_of(wanted))
 
     return streamed(viewer, lines())
 
@@ -181,19 +198,23 @@ def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
 @changes_nothing
 def preview_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse:
     """How many letters a replay would send to which topics, as lines of JSON with the progress."""
-    wanted, target = request.spans(viewer), to_source if request.is_to_source else to_group
+    wanted, routing = request.spans(viewer), request.router(viewer)
 
     def lines() -> Generator[LetterPlan, None, None]:
-        counts, last_s = Counter[str](), time.monotonic()
+        counts, last_s = Counter[tuple[str, str]](), time.monotonic()
         with closing(request.batches(viewer, wanted)) as batches:
             for letters, share in batches:
-                counts.update(target(one)[0] for one in request.of_error(letters))
+                counts.update(routing.preview(request.of_error(letters)))
                 if time.monotonic() - last_s >= LINE_S:
                     yield LetterPlan(share, [], "", False)
                     last_s = time.monotonic()
-        for name in counts:
+        if not counts:
+            routing.check()
+        for name, _ in counts:
             viewer.admin.topics.describe(name)
-        yield LetterPlan(1, [LetterTarget(*one) for one in sorted(counts.items())], ends_of(wanted), True)
+        targets = [LetterTarget(name, count) for (name, group), count in sorted(counts.items()) if not group]
+        redeliveries = tuple(LetterRedelivery(name, group, count) for (name, group), count in sorted(counts.items()) if group)
+        yield LetterPlan(1, targets, ends_of(wanted), True, redeliveries, routing.refusal)
 
     return streamed(viewer, lines())
 
@@ -201,8 +222,22 @@ def preview_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse
 @router.post("/letters/replay", response_model=LettersReplayed, response_description=LINES)
 def replay_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse:
     """Replay letters in transactions, each letter once, also if the client disconnects and sends the request again."""
-    target = to_source if request.is_to_source else to_group
+    routing = request.router(viewer)
+    return _in_steps(viewer, request, lambda replay, letters: replay.send_routed(letters, routing), routing.check)
 
+
+@router.post("/letters/discard", response_model=LettersReplayed, response_description=LINES)
+def discard_letters(viewer: Viewing, request: LettersUntil) -> StreamingResponse:
+    """Stop listing and replaying letters. `/letters/read` has their number, and the cursor for `until`."""
+    return _in_steps(viewer, request, lambda replay, letters: replay.discard([one.place for one in letters]))
+
+
+def _in_steps(
+    viewer: Viewer,
+    request: LettersUntil,
+    step: Callable[[Replay, list[Letter]], int],
+    check: Callable[[int], None] = lambda _: None,
+) -> StreamingResponse:
     def lines() -> Generator[LettersReplayed, None, None]:
         replay = Replay(viewer.admin, request.topic)  # before the ends are requested: it stops any other replay
         wanted, held, count, last_s = request.spans(viewer), list[Letter](), 0, time.monotonic()
@@ -213,11 +248,13 @@ def replay_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse:
             for letters, share in batches:
                 held += [one for one in request.of_error(letters) if one.place[1] < ends[one.place[0]]]
                 if len(held) >= COUNT_MAX or sum(len(one.message) for one in held) >= TRANSACTION_BYTES:
-                    count, held = count + replay.send(held, target), []
+                    count, held = count + step(replay, held), []
                 if time.monotonic() - last_s >= LINE_S:
                     yield LettersReplayed(share, count, False)
                     last_s = time.monotonic()
-        yield LettersReplayed(1, count + replay.send(held, target), True)
+        count += step(replay, held)
+        check(count)
+        yield LettersReplayed(1, count, True)
 
     return streamed(viewer, lines())
 

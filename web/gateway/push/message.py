@@ -3,7 +3,6 @@
 No byte of a record reaches a header unless it is percent-encoded, or has matched a pattern of printable ASCII.
 """
 
-import hashlib
 import hmac
 import re
 from base64 import b64decode, b64encode
@@ -11,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 from urllib.parse import quote
 
+from quorumlog.admin.subscriptions.identity import COPY_OF, webhook_id
 from quorumlog.admin.subscriptions.member import Locked, Record
 from quorumlog.admin.subscriptions.stored import Subscription
 
@@ -39,9 +39,7 @@ def is_wanted(record: Record, conditions: Sequence[tuple[str, str]]) -> bool:
 
 def message_of(subscription: Subscription, locked: Locked, secrets: Sequence[str], wall_s: float) -> Message:
     record, (partition, offset) = locked.record, locked.place
-    # With the timestamp: after an unclean election, another record can have the same offset.
-    origin = f"{subscription.name} {subscription.topic_id} {partition} {offset} {record.timestamp}"
-    message_id, body = f"msg_{hashlib.sha256(origin.encode()).hexdigest()[:32]}", record.value or b""
+    message_id, body = webhook_id(subscription.name, subscription.topic_id, locked.place, record, secrets), record.value or b""
     signed = f"{message_id}.{int(wall_s)}.".encode() + body
     headers = [
         ("webhook-id", message_id),
@@ -74,7 +72,7 @@ def _headers_of(record: Record, content_type: str) -> Iterator[Header]:
             name == "traceparent" and TRACE_PARENT.fullmatch(value)
         ):
             single[name.lower()] = value.decode()
-        else:
+        elif name != COPY_OF:
             yield f"quorumlog-header-{quote(name, '', errors='surrogateescape')}", quote(value, UNESCAPED)
     yield from single.items()
 

@@ -5,6 +5,7 @@ import { html } from "../../lib/ui.js";
 import { Dialog, Facts, Notice, Text } from "../../parts/index.js";
 import { exactTime, placeOf } from "../records/list.js";
 import { Contents } from "../records/record.js";
+import { DiscardLetters } from "./discard.js";
 import { ReplayLetters } from "./replay.js";
 
 /** The record that has failed. */
@@ -38,6 +39,7 @@ export function OpenLetter({ topic, letter }) {
         </section>`}
         <div class="row end">
           <a class="button" href=${href("records", { topic, ...place, open: placeOf(record) })}>The stored record</a>
+          <${DiscardLetters} label="Discard this letter" selection=${selection} onStart=${close} />
           <${ReplayLetters} label="Replay this letter" selection=${selection} onStart=${close} />
           <button type="button" onClick=${close}>Close</button>
         </div>

@@ -6,7 +6,7 @@ import { whole } from "../records/reading.js";
 
 const TARGETS = [["group", "The group that has failed"], ["source", "The topic of the record"]];
 const HINTS = {
-  group: "Through its retry topic: no other group receives the record. Only for letters of quorumlog.clients.retries.",
+  group: "No other group receives the record. For queues, share groups, subscriptions and quorumlog.clients.retries.",
   source: "All groups that read this topic receive the record again.",
 };
 
@@ -15,10 +15,13 @@ export function ReplayLetters({ selection, disabled, onStart, ...button }) {
   const body = ({ to }) => ({ ...selection, is_to_source: to === "source" });
   const form = (bind, { to }) =>
     html`<${Field} label="Send to" type="select" options=${TARGETS} hint=${HINTS[to]} ...${bind("to")} />`;
-  const shown = ({ targets }) => html`
-    <${Notice} title=${targets.length ? "This will be replayed" : "No letter remains"}>
-      <ul>${targets.map(({ topic, count }) => html`<li>${some(count, "letter")} to <code><${Text}>${topic}<//></code></li>`)}</ul>
+  const item = ({ topic, group, count }) =>
+    html`<li>${some(count, "letter")} to ${group && "group "}<code><${Text}>${group ?? topic}<//></code></li>`;
+  const shown = ({ targets, redeliveries, refusal }) => html`
+    <${Notice} title=${targets.length || redeliveries.length ? "This will be replayed" : "No letter remains"}>
+      <ul>${[...redeliveries, ...targets].map(item)}</ul>
     <//>
+    ${refusal && html`<${Notice} tone="warn" title="This will be left out"><${Text}>${refusal}<//><//>`}
   `;
   const run = (values, { until }) =>
     startJob(name, {

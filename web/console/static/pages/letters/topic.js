@@ -8,6 +8,7 @@ import { Job, useJob } from "../records/job.js";
 import { briefKey, placeOf } from "../records/list.js";
 import { Notes, useWork, whole } from "../records/reading.js";
 import { position } from "../records/selection.js";
+import { DiscardLetters } from "./discard.js";
 import { OpenLetter, Origin } from "./letter.js";
 import { ReplayLetters } from "./replay.js";
 
@@ -37,10 +38,12 @@ export function OfTopic({ topic, error = "", cause = "", group = "", from = "", 
     return () => clearTimeout(timer);
   }, [isOld, data]);
 
+  const which = error || cause || group || from ? "these" : "all";
+  const chosen = { selection, disabled: !data || data.count === "0" };
   const actions = html`
     <a class="button" href=${href("records", { topic })}>All records</a>
-    <${ReplayLetters} label=${error || cause || group || from ? "Replay these" : "Replay all"} kind="primary"
-      selection=${selection} disabled=${!data || data.count === "0"} />
+    <${DiscardLetters} label=${`Discard ${which}`} ...${chosen} />
+    <${ReplayLetters} label=${`Replay ${which}`} kind="primary" ...${chosen} />
   `;
   const letter = data?.letters.find((one) => placeOf(one.record) === open);
   return html`
@@ -92,9 +95,9 @@ function Causes({ causes, chosen }) {
     { title: "Last message", cell: (one) => brief(one.example) },
     { title: "First and last", cell: times },
   ];
-  const empty = html`<${Empty} title="No letters">None has arrived, all were replayed, or the filter leaves none.<//>`;
+  const empty = html`<${Empty} title="No letters">None has arrived, all were replayed or discarded, or the filter leaves none.<//>`;
   return html`
-    <${Card} title="Errors" hint="Letters that were replayed are not counted.">
+    <${Card} title="Errors" hint="Letters that were replayed or discarded are not counted.">
       <div class="records causes">
         <${Table} label="errors" rows=${causes} rowKey=${(one) => one.error} ...${{ columns, empty }} />
       </div>

@@ -1,0 +1,80 @@
+"""Finds the records that dead letters name. An offset may be deleted, or belong to another record by now."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import replace
+
+from confluent_kafka import Message
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import NotFound, if_permitted, partly
+from quorumlog.wire.ids import TopicPartition
+
+from .history import NO_EPOCH, Diverged, StoredPosition, resume
+from .letters import LEADER_EPOCH, Letter, Place
+from .positions import Span
+from .reading import Reader, low_memory_settings
+
+Sources = dict[Place, tuple[TopicPartition, int]]  # by the place of the letter
+
+
+def existing(admin: Admin, letters: Sequence[Letter]) -> Sources:
+    """The originals that their topics still have. Only those of compacted topics are read. Raises AdminError."""
+    sources = _in_logs(admin, letters)
+    compacted = {topic for topic in {one.topic for one, _ in sources.values()} if _is_compacted(admin, topic)}
+    doubtful = {place: source for place, source in sources.items() if source[0].topic in compacted}
+    removed = doubtful.keys() - _read(admin, doubtful).keys()
+    return {place: source for place, source in sources.items() if place not in removed}
+
+
+def with_records(admin: Admin, letters: Sequence[Letter]) -> list[Letter]:
+    """Letters that only name their record get it from its topic. Raises AdminError if it is not there any more."""
+    naming = [letter for letter in letters if not letter.has_record]
+    found = _read(admin, _in_logs(admin, naming))
+    for letter in naming:
+        if letter.place not in found:
+            raise NotFound(
+                f"dead-letter record {letter.place[0]}:{letter.place[1]} only names its original, "
+                f"and {letter.origin} does not exist any more; "
+                "choose the other records with --from or --record"
+            )
+    return [letter if letter.has_record else replace(letter, original=found[letter.place]) for letter in letters]
+
+
+def _in_logs(admin: Admin, letters: Sequence[Letter]) -> Sources:
+    by_history = defaultdict[tuple[TopicPartition, str, int | None], dict[Place, int]](dict)
+    for letter in letters:
+        if (source := letter.source) is not None:
+            by_history[source[0], letter.topic_id, letter.number(LEADER_EPOCH)][letter.place] = source[1]
+    found: Sources = {}
+    for (partition, topic_id, epoch), offsets in by_history.items():
+        end = max(offsets.values()) + 1
+        kept = _kept(admin, partition, StoredPosition(end, topic_id, NO_EPOCH if epoch is None else epoch, end))
+        found |= {place: (partition, offset) for place, offset in offsets.items() if offset in kept}
+    return found
+
+
+def _kept(admin: Admin, place: TopicPartition, position: StoredPosition) -> range:
+    """The offsets before a position that still belong to the same records."""
+    error = partly(lambda: resume(admin, place.topic, {place.partition: position}))[1].get(place.partition)
+    if error is not None and not isinstance(error, Diverged):
+        raise error
+    if not (end := position.offset if error is None else error.offset):
+        return range(0)
+    log = admin.topics.watermarks([place])[place]
+    return range(log.start, min(log.end, end))
+
+
+def _is_compacted(admin: Admin, topic: str) -> bool:
+    return "compact" in (if_permitted(lambda: admin.configs.of_topic(topic)) or {}).get("cleanup.policy", "")
+
+
+def _read(admin: Admin, sources: Sources) -> dict[Place, Message]:
+    if not sources:
+        return {}
+    with Reader(admin.servers, low_memory_settings(admin.servers)) as reader:
+        return {
+            place: message
+            for place, (partition, offset) in sources.items()
+            for message in reader.read({partition: Span(offset, offset + 1)})
+        }

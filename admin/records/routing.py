@@ -1,0 +1,193 @@
+"""Decides how each dead letter is replayed: its share group gets the original again, or a topic gets a copy."""
+
+import re
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import cache
+from itertools import islice
+from typing import NamedTuple
+from uuid import UUID
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import InvalidInput, if_offered
+from quorumlog.admin.queues import WAITING_RECORDS, is_queue
+from quorumlog.admin.shares import SHARE
+from quorumlog.admin.subscriptions.identity import COPY_OF, copy_header, webhook_id
+from quorumlog.admin.subscriptions.stored import read_secrets, visible_subscriptions
+from quorumlog.admin.wording import counted
+from quorumlog.metadata.configs.share import WAITING_MAX
+from quorumlog.metadata.levels import QUEUES
+from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL
+from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.records.record import Record
+
+from .headers import headers_of
+from .letters import ATTEMPTS, GROUP, OFFSET, PARTITION, REPLAYS, TIMESTAMP, TOPIC, Letter, Place, is_cause
+from .lines import Header
+from .originals import existing
+
+COUNT_MAX = 500  # letters in one transaction or request
+KEPT = {TOPIC, PARTITION, OFFSET, TIMESTAMP, GROUP}  # so that the handler receives the record as it was
+
+Target = tuple[str, Sequence[Header]]
+
+
+class Redelivery(NamedTuple):
+    """One request to a leader. The order of the fields sorts the earlier replays of a record first."""
+
+    number: int
+    group: str
+    partition: TopicPartition
+
+
+class Routes(NamedTuple):
+    redeliveries: dict[Redelivery, dict[Place, int]]  # the offset of each letter's original
+    copies: list[Letter]
+
+
+def to_group(letter: Letter) -> Target:
+    """The first retry topic of the group: no other group receives the record again. Raises InvalidInput.
+
+    A share group has no such topic. With this target, a `Router` chooses a redelivery for its letters.
+    """
+    group, source = letter.causes.get(GROUP), letter.causes.get(TOPIC)
+    if not group or not source or ATTEMPTS not in letter.causes or letter.is_of_share_group:
+        raise InvalidInput(
+            f"dead-letter record {letter.place[0]}:{letter.place[1]} is not from a group with retries of quorumlog.clients; "
+            "replay it to its own topic (--to-source)"
+        )
+    kept = [(name, text.encode()) for name, text in letter.causes.items() if name in KEPT]
+    return f"{group}.{source}.retry.1", [*_own_headers(letter), *kept]
+
+
+def to_source(letter: Letter) -> Target:
+    """The topic from which the record came. Raises InvalidInput."""
+    source = letter.causes.get(TOPIC)
+    if not source:
+        raise InvalidInput(
+            f"the headers of dead-letter record {letter.place[0]}:{letter.place[1]} do not say from which topic it is"
+        )
+    return source, _own_headers(letter)
+
+
+def _own_headers(letter: Letter) -> list[Header]:
+    found = headers_of(letter.record) or ()
+    return [(name, value) for name, value in found if not is_cause(name)]
+
+
+def in_batches(letters: Iterable[Letter]) -> Iterator[list[Letter]]:
+    remaining = iter(letters)
+    while batch := list(islice(remaining, COUNT_MAX)):
+        yield batch
+
+
+class Router:
+    """Lives for one replay or preview, and changes nothing. Each method raises AdminError."""
+
+    def __init__(self, admin: Admin, target: Callable[[Letter], Target]) -> None:
+        self._admin, self._target = admin, target
+        self._refused, self._first_reason = 0, ""
+        self._level = cache(admin.features.level)
+        self._settings = cache(lambda group: admin.shares.settings([group]).get(group, {}) if group else {})
+        self._starts = cache(lambda group: admin.shares.starts([group])[group] if group else {})
+        self._share_groups = cache(lambda: [one.id for one in admin.groups.all().values() if one.type == SHARE])
+        self._subscriptions = cache(lambda: if_offered(lambda: visible_subscriptions(admin)) or ())
+        self._secrets = cache(self._read_secrets)
+
+    def route(self, letters: Sequence[Letter]) -> Routes:
+        """Letters that cannot reach their share group alone are left out, and `refusal` reports them."""
+        routes = Routes(defaultdict(dict), [])
+        shared = [letter for letter in letters if self._is_for_share_group(letter)]
+        sources = existing(self._admin, shared) if shared and self._level() >= QUEUES else {}
+        for letter in letters:
+            source = sources.get(letter.place)
+            if source is not None and source[0] in self._starts(letter.group):
+                request = Redelivery((letter.number(REPLAYS) or 0) + 1, letter.group, source[0])
+                routes.redeliveries[request][letter.place] = source[1]
+            elif not self._is_for_share_group(letter) or (letter.has_record and self._is_of_queue(letter)):
+                routes.copies.append(letter)
+            else:
+                self._refused += 1
+                self._first_reason = self._first_reason or self._reason(letter, exists=source is not None)
+        return routes
+
+    def preview(self, letters: Iterable[Letter]) -> Counter[tuple[str, str]]:
+        """The number of letters by topic and share group. The group is empty for copies."""
+        counts = Counter[tuple[str, str]]()
+        for routes in map(self.route, in_batches(letters)):
+            counts.update((one.partition.topic, one.group) for one, offsets in routes.redeliveries.items() for _ in offsets)
+            counts.update((self._target_of(letter)[0], "") for letter in routes.copies)
+        return counts
+
+    @property
+    def refusal(self) -> str:
+        """Empty if no letter was left out."""
+        return self._first_reason and (
+            f"{counted(self._refused, 'dead-letter record')} cannot be replayed to one group, such as {self._first_reason}; "
+            "--to-source appends copies, which all groups of the topic receive"
+        )
+
+    def check(self, replayed: int = 0) -> None:
+        """Raises InvalidInput if a letter was left out."""
+        if self.refusal:
+            raise InvalidInput((f"{counted(replayed, 'record')} replayed, but " if replayed else "") + self.refusal)
+
+    def copy_of(self, letter: Letter) -> Target:
+        """The copy for a share group neither expires nor waits, and keeps its identity for the topic's subscriptions."""
+        topic, headers = self._target_of(letter)
+        if not letter.is_of_share_group:
+            return topic, headers
+        expiry = self._settings(letter.group).get("share.record.expiry.header") or None
+        kept = [one for one in headers if one[0] not in (expiry, DELIVER_AT, DELIVER_AFTER, DELIVER_CANCEL, COPY_OF)]
+        return topic, [*kept, *_identities(letter, kept, self._secrets(topic))]
+
+    def shows_aborted(self, letter: Letter) -> bool:
+        """Whether a share group may get the copy even if its transaction is aborted."""
+        topic = self._target_of(letter)[0]
+        groups = [group for group in self._share_groups() if TopicPartition(topic, 0) in self._starts(group)]
+        groups += [letter.group] if letter.is_of_share_group else []
+        return any(self._settings(group).get("share.isolation.level") != "read_committed" for group in groups)
+
+    def _is_for_share_group(self, letter: Letter) -> bool:
+        return self._target is to_group and letter.is_of_share_group
+
+    def _target_of(self, letter: Letter) -> Target:
+        return to_source(letter) if self._is_for_share_group(letter) else self._target(letter)
+
+    def _is_of_queue(self, letter: Letter) -> bool:
+        if letter.group != letter.causes.get(TOPIC) or any(one.name == letter.group for one in self._subscriptions()):
+            return False
+        settings = self._settings(letter.group)
+        # Before a downgrade, a queue loses the settings that distinguish it, except this one.
+        return is_queue(settings) if self._level() >= QUEUES else settings.get(WAITING_MAX) == WAITING_RECORDS
+
+    def _reason(self, letter: Letter, *, exists: bool) -> str:
+        if self._level() < QUEUES:
+            why = f"that needs a quorumlog cluster at feature level {QUEUES}"
+        elif exists:
+            why = f"share group {letter.group!r} does not read {letter.causes[TOPIC]} any more"
+        else:
+            why = f"{letter.origin} does not exist any more"
+        return f"{letter.place[0]}:{letter.place[1]} ({why})"
+
+    def _read_secrets(self, topic: str) -> dict[str, Sequence[str]]:
+        """The valid secrets of each subscription of a topic, the newest first, as far as the user may read them."""
+        held, errors = read_secrets(self._admin, [one.name for one in self._subscriptions() if one.topic == topic])
+        for error in errors.values():
+            if not error.is_not_permitted:
+                raise error
+        return {name: one.valid_at(time.time()) for name, one in held.items()}
+
+
+def _identities(letter: Letter, headers: Sequence[Header], secrets: Mapping[str, Sequence[str]]) -> Iterator[Header]:
+    source, message = letter.source, letter.record
+    if source is None or not re.fullmatch("[0-9a-f]{32}", letter.topic_id):
+        return
+    timestamp = letter.number(TIMESTAMP) if letter.has_record else message.timestamp()[1]
+    copy = Record(key=message.key(), value=message.value(), headers=tuple(headers))
+    original = replace(copy, timestamp=-1 if timestamp is None else timestamp, headers=tuple(_own_headers(letter)))
+    for name, valid in secrets.items():
+        original_id = webhook_id(name, UUID(letter.topic_id), (source[0].partition, source[1]), original, valid)
+        yield copy_header(name, original_id, copy, valid[0])

@@ -1,0 +1,42 @@
+"""The `webhook-id` of a record. It follows from the record's place, unless the record is a copy that a replay has appended.
+
+A copy has one header for each subscription, with the id of its original. Receivers drop a record whose id they know, so a forged
+id could suppress another record. The header is therefore signed with the subscription's secret, together with the contents.
+"""
+
+import hashlib
+import hmac
+from collections.abc import Sequence
+from uuid import UUID
+
+from quorumlog.wire.records.record import Record
+
+COPY_OF = "quorumlog-copy-of"
+ID_SIZE = 36
+
+
+def webhook_id(subscription: str, topic_id: UUID | str, place: tuple[int, int], record: Record, secrets: Sequence[str]) -> str:
+    claims = [value for name, value in record.headers if name == COPY_OF and value]
+    for key in (_key(subscription, record, secret) for secret in secrets if claims):
+        for claim in claims:
+            if hmac.compare_digest(claim, _signed(claim[:ID_SIZE], key)) and claim[4:ID_SIZE].isalnum():
+                return f"msg_{claim[4:ID_SIZE].decode()}"
+    # With the timestamp: after an unclean election, another record can have the same offset.
+    origin = f"{subscription} {topic_id} {place[0]} {place[1]} {record.timestamp}"
+    return f"msg_{hashlib.sha256(origin.encode()).hexdigest()[:32]}"
+
+
+def copy_header(subscription: str, original_id: str, copy: Record, secret: str) -> tuple[str, bytes]:
+    return COPY_OF, _signed(original_id.encode(), _key(subscription, copy, secret))
+
+
+def _signed(message_id: bytes, key: bytes) -> bytes:
+    return b"%s %s" % (message_id, hmac.digest(key, message_id, "sha256").hex().encode())
+
+
+def _key(subscription: str, record: Record, secret: str) -> bytes:
+    digest = hmac.new(secret.encode(), digestmod="sha256")
+    headers = [(name.encode(errors="surrogateescape"), value) for name, value in record.headers if name != COPY_OF]
+    for part in (subscription.encode(), record.key, record.value, *(part for header in headers for part in header)):
+        digest.update(b"-" if part is None else b"%d:%s" % (len(part), part))
+    return digest.digest()

@@ -1,0 +1,121 @@
+"""Queues from their creation to their deletion, with workers of confluent-kafka."""
+
+from types import SimpleNamespace
+
+import pytest
+from confluent_kafka import AcknowledgeType
+
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.configs import Kind, Resource
+from quorumlog.testing import Cluster
+from quorumlog.testing.sharing import borrowed
+from tests.cli.queueing import finish, send, worker
+from tests.cli.test_share_groups import receive, run
+from tests.clients.stage import eventually
+from tests.cluster.listeners import cluster_with
+
+pytestmark = pytest.mark.slow
+
+
+def described(cluster, *fields):
+    queue = run(cluster, "queues", "describe", "jobs", "--output", "json")
+    return [queue[field] for field in fields]
+
+
+def test_an_operator_sees_the_jobs_ends_their_locks_and_deletes_the_queue():
+    with Cluster() as cluster:
+        run(cluster, "queues", "create", "jobs")
+        send(cluster, "jobs", "quick", "hangs")
+        assert [(one["name"], one["waiting"]) for one in run(cluster, "queues", "list", "--output", "json")] == [("jobs", 2)]
+        with worker(cluster, "jobs") as first:
+            assert len(finish(first, AcknowledgeType.ACCEPT)) == 1
+            assert list(receive(first)) == [1]
+            assert "job 0:1 has run for" in run(cluster, "queues", "describe", "jobs")
+            assert "would unlock 1 job" in run(cluster, "queues", "unlock", "jobs", "--record", "0:1", "--dry-run")
+            *counts, (lock,) = described(cluster, "waiting", "running", "accepted", "locks")
+            assert counts == [0, 1, 1]
+            assert "offset 0 is not locked" in run(cluster, "queues", "unlock", "jobs", "--record", "0:0", status=1)
+            assert "no lock of member" in run(cluster, "queues", "unlock", "jobs", "--member", "other", status=1)
+            run(cluster, "queues", "unlock", "jobs", f"--member={lock['member']}")
+            with worker(cluster, "jobs") as second:
+                assert receive(second)[1].delivery_count() == 2
+                run(cluster, "queues", "unlock", "jobs", "--record", "0:1", "--reject")
+            eventually(lambda: [one.value for one in cluster.records("dlq.jobs")] == [b"hangs"], "the letter", 30)
+            assert "stop its workers" in run(cluster, "queues", "delete", "jobs", "--yes", status=1)
+        run(cluster, "queues", "create", "jobs")
+        assert described(cluster, "accepted", "dead") == [1, 1], "a second creation resets nothing"
+        assert run(cluster, "queues", "delete", "jobs", "--dry-run", "--output", "json")["topics"] == ["jobs", "dlq.jobs"]
+        run(cluster, "queues", "delete", "jobs", "--yes")
+        eventually(lambda: cluster.topics() == [], "the deletion", 30)
+        assert run(cluster, "groups", "list", "--output", "json") == []
+
+
+def test_a_refused_creation_makes_nothing():
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        topics = [cluster.create_topic("dlq.taken"), cluster.create_topic("orders")]
+        admin.groups.commit("billing", {TopicPartition("orders", 0): 0})
+        cluster.configure_group("tuned", {"share.backoff.ms": "7"})
+        for words, reason in {
+            "orders": "topic 'orders' exists with other settings",
+            "taken": "topic 'dlq.taken' exists",
+            "billing": "is a consumer group",
+            "tuned": "share.backoff.ms is 7, not 1000",
+            "jobs --job-timeout 2h": "share.record.lock.duration.ms",
+            "jobs --retention 0s": "must be above 0",
+            "a/b": "a/b",
+            "x" * 248: "249",
+        }.items():
+            assert reason in run(cluster, "queues", "create", *words.split(), status=1)
+        assert "queue 'orders'" in run(cluster, "queues", "delete", "orders", "--yes", status=1)
+        assert cluster.topics() == topics
+
+
+def test_an_interrupted_creation_is_finished(monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    with Cluster(nodes=1) as cluster:
+        with monkeypatch.context() as patch:
+            patch.setattr("quorumlog.admin.shares.Shares.reset", interrupt)
+            run(cluster, "queues", "create", "jobs", status=1)
+        send(cluster, "jobs", "early")
+        run(cluster, "queues", "create", "jobs")
+        assert described(cluster, "waiting") == [1]
+
+
+def test_a_queue_follows_prefixes_and_limits_but_no_default_that_loses_jobs():
+    settings = {"errors_deadletterqueue_topic_name_prefix": "dead-", "authorization": "acl", "super_users": "User:ANONYMOUS"}
+    with Cluster(nodes=1, settings=settings) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        tenant = {"prefix": "shop.", "retention.ms.max": 86_400_000, "topic.retention.bytes": 10**7}
+        admin.configs.alter(Resource(Kind.TENANT, "shop"), tenant | {"topic.cleanup.policy": "compact,delete"})
+        assert (admin.queues.create("jobs"), admin.queues.create("shop.jobs")) == ("dead-jobs", "shop.dead-jobs")
+        for topic, days in {"jobs": 14, "dead-jobs": 28, "shop.jobs": 1, "shop.dead-jobs": 1}.items():
+            wanted = {"cleanup.policy": "delete", "retention.bytes": "-1", "retention.ms": str(days * 86_400_000)}
+            assert wanted.items() <= admin.configs.of_topic(topic).items()
+
+
+def test_tests_that_share_a_cluster_can_use_one_name_with_other_options():
+    with Cluster() as cluster:
+        for attempts in (2, 3):
+            with borrowed(cluster):
+                send(cluster, cluster.create_queue("jobs", attempts=attempts, partitions=3), "job")
+                assert described(cluster, "attempts", "waiting") == [attempts, 1]
+
+
+@pytest.mark.process
+def test_the_user_of_a_tenant_needs_no_acl():
+    with cluster_with({"SECURED": "SASL_PLAINTEXT"}, nodes=1, super_users="User:ANONYMOUS") as cluster:
+        with Admin(cluster.bootstrap_servers) as admin:
+            admin.users.create("ann", "secret")
+        run(cluster, "tenants", "create", "shop", "--user", "ann")
+        secured = SimpleNamespace(bootstrap_servers=cluster.bootstrap("SECURED"))
+        login = ("-Xsecurity.protocol=SASL_PLAINTEXT", "-Xsasl.username=ann", "-Xsasl.password=secret")
+        run(secured, "queues", "create", "shop.jobs", *login)
+        send(cluster, "shop.jobs", "job")
+        with worker(cluster, "shop.jobs") as consumer:
+            for words in (["replay"], ["replay", "--to-source"], ["discard"]):
+                finish(consumer, AcknowledgeType.REJECT)
+                eventually(lambda: run(secured, "dlq", "list", "--output", "json", *login), "the letter", 30)
+                assert "1 record" in run(secured, "dlq", *words, "shop.dlq.jobs", *login)
+        assert "shop.jobs" in run(secured, "queues", "list", *login)
+        run(secured, "queues", "delete", "shop.jobs", *login)
