@@ -167,30 +167,34 @@ def letter_batches(admin: Admin, wanted: Mapping[TopicPartition, Span]) -> Gener
 
     It takes two passes, because a letter comes before the record which says that it was replayed.
     """
-    replayed, begun = set[Place](), dict[int, list[Letter]]()
-    ids: set[str] = set()
+    notes: dict[Place, int] = {}  # the offset of the note about each letter that has one
+    ids, begun = dict[str, Place](), dict[int, list[Letter]]()
     done, total = 0, 2 * sum(span.count for span in wanted.values())
     with Reader(admin.servers, low_memory_settings(admin.servers)) as reader:
         for batch in reader.batches(wanted):
-            replayed.update((one.partition() or 0, offset) for one in batch for offset in replayed_offsets(one) or ())
+            for one in batch:
+                notes |= {(one.partition() or 0, offset): one.offset() or 0 for offset in replayed_offsets(one) or ()}
             done += len(batch)
             yield [], done / total
         for batch in reader.batches(wanted):
             letters = (letter_of(message) for message in batch if replayed_offsets(message) is None)
             done += len(batch)
-            yield [letter for letter in _joined(_once(letters, ids), begun) if letter.place not in replayed], done / total
+            yield [letter for letter in _joined(_once(letters, ids, notes), begun) if letter.place not in notes], done / total
 
 
-def _once(letters: Iterable[Letter], ids: set[str]) -> Iterator[Letter]:
+def _once(letters: Iterable[Letter], ids: dict[str, Place], notes: Mapping[Place, int]) -> Iterator[Letter]:
     """Without the letters that a share group has written again after a failover.
 
-    A record that got the offset of a lost one has the same id, and another leader epoch.
+    A record that got the offset of a lost one has the same id, and another leader epoch. A record that fails again after a
+    reset of its group has the same id, too: so a letter counts as new if it follows the note about the earlier one.
     """
     for letter in letters:
         if (name := letter.causes.get(SHARE_ID)) is None:
             yield letter
-        elif (name := f"{letter.number(LEADER_EPOCH)} {name}") not in ids:
-            ids.add(name)
+            continue
+        earlier = ids.get(name := f"{letter.number(LEADER_EPOCH)} {name}")
+        if earlier is None or (earlier in notes and notes[earlier] < letter.place[1]):
+            ids[name] = letter.place
             yield letter
 
 

@@ -156,3 +156,14 @@ def test_a_discarded_letter_is_not_replayed_also_after_a_restore(cluster, admin,
         assert "1 record replayed" in replay(restored)
         with worker(restored, "jobs") as consumer:
             assert finish(consumer, ACCEPT)[0].value() == b"c"
+
+
+def test_a_record_that_fails_again_after_a_reset_can_be_replayed_again(cluster, admin):
+    send(cluster, "jobs", "job")
+    for _ in range(2):
+        admin.shares.reset("jobs", {JOBS: 0})
+        with worker(cluster, "jobs") as consumer:
+            finish(consumer, REJECT)
+            open_letters(admin, 1)
+            replay(cluster)
+            assert finish(consumer, ACCEPT)[0].offset() == 0
