@@ -136,7 +136,7 @@ $(INSTALLED): pyproject.toml constraints.txt
 		|| { echo "make: $(PYTHON) must be Python 3.11 to 3.14; name another with make PYTHON=/path/to/python3.11" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null \
 		|| { echo "make: $(PYTHON) cannot make virtual environments; on Debian and Ubuntu: apt-get install python3-venv" >&2; exit 1; }
-	$(PYTHON) -m venv .venv
+	test -x $(BIN)/python -a -x $(BIN)/pip || $(PYTHON) -m venv .venv
 	$(INSTALL) -c constraints.txt -e '.[test,dev]'
 	$(BIN)/python -c 'import sys; sys.exit(sys.version_info < (3, 13))' || $(INSTALL) --no-deps --upgrade --target .venv/protoc $(OLDEST_PROTOC)
 	@touch $@
