@@ -4,11 +4,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum
 
-from quorumlog.wire.codes import ApiKey
+from quorumlog.metadata.levels import QUEUES
+from quorumlog.wire.codes import ApiKey, ErrorCode
 
-from .errors import Unsupported, checked
+from .errors import Refused, Unsupported, checked
+from .groups import Groups
 from .metadata import read_metadata
+from .shares import SHARE, Shares
 from .transport import Node, Transport
+from .wording import some_of
 
 FEATURE = "quorumlog.version"
 TIMEOUT_MS = 7_000  # within the time that a node has to respond
@@ -86,10 +90,19 @@ class Features:
 
     def update(self, level: int, direction: Direction, *, feature: str = FEATURE, validate_only: bool = False) -> None:
         """Change the level of a feature."""
+        if feature == FEATURE and direction is Direction.SAFE_DOWNGRADE and level < QUEUES <= self.level():
+            self._check_no_backlogs()
         update = {"feature": feature, "max_version_level": level, "upgrade_type": int(direction)}
         body = {"timeout_ms": TIMEOUT_MS, "feature_updates": [update], "validate_only": validate_only}
         for result in self._transport.request(ApiKey.UPDATE_FEATURES, body, versions=range(1, 100)).results:
             checked(result, feature)
+
+    def _check_no_backlogs(self) -> None:
+        """The controller does not know the positions of groups."""
+        shares, groups = Shares(self._transport), [one.id for one in Groups(self._transport).all().values() if one.type == SHARE]
+        if behind := [group for group in groups if any(one.backlogs for one in shares.deliveries(group))]:
+            reason = f"a key has a long backlog in the share groups {some_of(behind)}"
+            raise Refused(ErrorCode.invalid_update_version, f"{reason}; let them catch up, or they would repeat finished records")
 
     def _of(self, node: Node) -> dict[str, Feature]:
         body = {"client_software_name": "quorumlog-admin", "client_software_version": "1"}

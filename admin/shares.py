@@ -71,6 +71,7 @@ class Deliveries:
     accepted: int = 0
     deleted: int = 0
     locks: Sequence[Lock] = ()  # the oldest ones
+    backlogs: int = 0  # keys with more waiting records than a level below 4 can store
 
     @property
     def place(self) -> TopicPartition:
@@ -191,6 +192,7 @@ def _deliveries(fields: reports.Deliveries) -> Deliveries:
             BlockingKey(_key(one["key_base64"]), one["offset"], one["waiting"], one["state"], one["member_id"])
             for one in fields.get("blocking_keys", ())
         ],
+        backlogs=fields.get("backlogs", 0),
         accepted=fields.get("accepted", 0),
         deleted=fields.get("deleted", 0),
         locks=[_lock(one) for one in fields.get("locks", ())],

@@ -39,19 +39,21 @@ class Member(_message.Message):
     def __init__(self, rack_id: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., topic_names: _Optional[_Iterable[str]] = ..., epoch: _Optional[int] = ..., previous_epoch: _Optional[int] = ..., assignment: _Optional[_Iterable[_Union[Member.Topic, _Mapping]]] = ...) -> None: ...
 
 class Position(_message.Message):
-    __slots__ = ("lease", "version", "partition_count", "progress")
+    __slots__ = ("lease", "version", "partition_count", "progress", "is_added")
     LEASE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     PARTITION_COUNT_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    IS_ADDED_FIELD_NUMBER: _ClassVar[int]
     lease: int
     version: int
     partition_count: int
     progress: Progress
-    def __init__(self, lease: _Optional[int] = ..., version: _Optional[int] = ..., partition_count: _Optional[int] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ...) -> None: ...
+    is_added: bool
+    def __init__(self, lease: _Optional[int] = ..., version: _Optional[int] = ..., partition_count: _Optional[int] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ..., is_added: _Optional[bool] = ...) -> None: ...
 
 class Progress(_message.Message):
-    __slots__ = ("start_offset", "end_offset", "unfinished", "leader_epoch", "stored_at_ms", "expired", "failed", "deliverable", "backing_off", "archiving", "accepted", "deleted", "deleted_at_ms", "locks", "backlogs", "replays")
+    __slots__ = ("start_offset", "end_offset", "unfinished", "leader_epoch", "stored_at_ms", "expired", "failed", "deliverable", "backing_off", "archiving", "accepted", "deleted", "deleted_at_ms", "locks", "backlogs", "replays", "reached_offset")
     START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     UNFINISHED_FIELD_NUMBER: _ClassVar[int]
@@ -68,6 +70,7 @@ class Progress(_message.Message):
     LOCKS_FIELD_NUMBER: _ClassVar[int]
     BACKLOGS_FIELD_NUMBER: _ClassVar[int]
     REPLAYS_FIELD_NUMBER: _ClassVar[int]
+    REACHED_OFFSET_FIELD_NUMBER: _ClassVar[int]
     start_offset: int
     end_offset: int
     unfinished: int
@@ -84,7 +87,8 @@ class Progress(_message.Message):
     locks: _containers.RepeatedCompositeFieldContainer[Step]
     backlogs: _containers.RepeatedCompositeFieldContainer[Backlog]
     replays: Ranges
-    def __init__(self, start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., unfinished: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., stored_at_ms: _Optional[int] = ..., expired: _Optional[int] = ..., failed: _Optional[int] = ..., deliverable: _Optional[_Union[Ranges, _Mapping]] = ..., backing_off: _Optional[_Union[Ranges, _Mapping]] = ..., archiving: _Optional[_Union[Ranges, _Mapping]] = ..., accepted: _Optional[int] = ..., deleted: _Optional[int] = ..., deleted_at_ms: _Optional[int] = ..., locks: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., backlogs: _Optional[_Iterable[_Union[Backlog, _Mapping]]] = ..., replays: _Optional[_Union[Ranges, _Mapping]] = ...) -> None: ...
+    reached_offset: int
+    def __init__(self, start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., unfinished: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., stored_at_ms: _Optional[int] = ..., expired: _Optional[int] = ..., failed: _Optional[int] = ..., deliverable: _Optional[_Union[Ranges, _Mapping]] = ..., backing_off: _Optional[_Union[Ranges, _Mapping]] = ..., archiving: _Optional[_Union[Ranges, _Mapping]] = ..., accepted: _Optional[int] = ..., deleted: _Optional[int] = ..., deleted_at_ms: _Optional[int] = ..., locks: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., backlogs: _Optional[_Iterable[_Union[Backlog, _Mapping]]] = ..., replays: _Optional[_Union[Ranges, _Mapping]] = ..., reached_offset: _Optional[int] = ...) -> None: ...
 
 class Backlog(_message.Message):
     __slots__ = ("key", "first", "end", "count", "is_cut")

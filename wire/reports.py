@@ -288,6 +288,7 @@ class Deliveries(TypedDict):
     accepted: NotRequired[int]
     deleted: NotRequired[int]
     archiving: NotRequired[int]
+    backlogs: NotRequired[int]  # keys
     end_offset: NotRequired[int]
     acquired: NotRequired[int]
     backing_off: NotRequired[int]

@@ -8,6 +8,8 @@ from typing import NoReturn, Protocol
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
+from .ranges import INFINITY
+
 
 class Kind(IntEnum):
     GAP = 0  # there is no record at this offset
@@ -38,7 +40,7 @@ def acknowledgments_in(batches: Iterable[AcknowledgmentBatch], *, may_renew: boo
     previous_end = 0
     for batch in batches:
         first, end, types = batch.first_offset, batch.last_offset + 1, batch.acknowledge_types
-        if not previous_end <= first < end:
+        if not previous_end <= first < end < INFINITY:
             _refuse(batch, "the ranges must rise, and must not overlap")
         if len(types) == 1:
             found.append((first, end, _kind(batch, types[0], may_renew)))

@@ -42,6 +42,11 @@ class Walk:
         self._deferred = 0  # the last of them, which have all joined backlogs
         self.offset = self._next_offset(0)
 
+    @property
+    def searches(self) -> int:
+        """The backlogs for which the next batch may be searched."""
+        return len(self._deliveries.backlogs.due)
+
     def skip(self, end: Offset, *, is_deleted: bool = False) -> None:
         """The log has nothing to deliver from `offset` to `end`: markers, or aborted, compacted or deleted records."""
         assert self.offset is not None and self.offset < end, (self.offset, end)

@@ -1,9 +1,11 @@
 """What deliveries need to know of the records inside a batch. Most groups need nothing, and their batches stay opaque."""
 
+from array import array
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 
 from crc32c import crc32c
 
@@ -17,11 +19,11 @@ from quorumlog.wire.records.rewriting import excerpt
 from .keys import KEY_BYTES_MAX, shortened
 from .ranges import INFINITY, Span
 
-BATCH_MEMORY_BYTES, RECORD_MEMORY_BYTES = 1_000, 120
+BATCH_MEMORY_BYTES, OFFSET_MEMORY_BYTES, OBJECT_MEMORY_BYTES = 1_000, 16, 70
 TIME_CHARACTERS_MAX = 40
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(eq=False)
 class Contents:
     """`keys`, `starts` and `expiries_ms` have an item for each offset from `base` to `end`."""
 
@@ -36,10 +38,12 @@ class Contents:
     expiries_ms: list[int]
     first_expiry_ms: int
 
-    @property
+    @cached_property
     def memory_bytes(self) -> int:
         decompressed = len(self.records) if self.header.compression else 0
-        return BATCH_MEMORY_BYTES + len(self.batch) + decompressed + RECORD_MEMORY_BYTES * len(self.keys)
+        objects = len(self.keys) - self.keys.count(None) + len(self.holes) + len(self.expiries_ms)
+        lists = OFFSET_MEMORY_BYTES * len(self.keys) + OBJECT_MEMORY_BYTES * objects
+        return BATCH_MEMORY_BYTES + len(self.batch) + decompressed + lists
 
     def expired(self, offsets: Iterable[Offset], wall_ms: int) -> list[Offset]:
         return [one for one in offsets if self.expiries_ms[one - self.base] <= wall_ms] if self.first_expiry_ms <= wall_ms else []
@@ -74,7 +78,16 @@ def contents_of(batch: Buffer, header: BatchHeader, config: ShareConfig, decompr
         expiries_ms[record.offset - base] = _expiry_ms(record, config)
     records = data if header.compression else payload
     return Contents(
-        header, whole, base, base + size, records, starts, keys, holes, expiries_ms, min(expiries_ms, default=INFINITY)
+        header,
+        whole,
+        base,
+        base + size,
+        records,
+        array("q", starts),
+        keys,
+        holes,
+        expiries_ms,
+        min(expiries_ms, default=INFINITY),
     )
 
 

@@ -55,7 +55,7 @@ class Deliveries:
         self.backlogs = Backlogs()  # they remain if the order is switched off
         self.order = KeyOrder(self.backlogs) if config.share_ordering == "key" else None
         self.replays: Ranges[int] = Ranges()  # the number of a record's last replay
-        self.inherited: set[str] = set()  # members with locks from an earlier leader
+        self.reached_offset = 0  # the highest start offset before a replay
         self.version = 1
         self.steps: list[Step] | None = None  # since the last state that was sent; None if the next must be whole
         self.accepted = self.expired = self.failed = self.deleted = 0  # since the last reset
@@ -105,11 +105,15 @@ class Deliveries:
         """The setting that keeps new records from being delivered."""
         if self.lock_room <= 0:
             return LOCKS_MAX
-        waiting = self.queued + self.backing_off.size + self.archiving.size
+        waiting = self.queued - len(self.order.irregular if self.order else ()) + self.backing_off.size + self.archiving.size
         return WAITING_MAX if waiting >= self.config.share_partition_max_waiting_records else None
 
     def replays_of(self, offset: Offset) -> int:
         return self.replays.value_of(offset, offset + 1) or 0
+
+    def store_whole(self) -> None:
+        """Something has changed that no step describes."""
+        self.version, self.steps = self.version + 1, None
 
     def _note(self, state: State | None, spans: Iterable[Span]) -> None:
         self.version += 1
@@ -160,22 +164,22 @@ class Deliveries:
 
     def admit(self, offset: Offset, key: bytes | None, deliveries: int) -> None:
         """A record below `end_offset` becomes available, or waits for its key."""
-        if self.order is None or self.order.admit(offset, key, deliveries):
+        if self.order is None or self.order.admit(offset, key, deliveries, is_replayed=self.replays_of(offset) > 0):
             self.available.add(offset, offset + 1, deliveries)
 
     def skip(self, first: Offset, end: Offset, wall_ms: int, *, is_deleted: bool = False) -> None:
         """There are no records to deliver at these offsets."""
-        count = max(0, end - self.end_offset)
+        count, replayed = max(0, end - self.end_offset), 0
         if count:
             self._note(None, [(self.end_offset, end)])
             self.end_offset = end
         while dropped := self.available.take(first, end):  # each may unblock the next of its key
             count += sum([high - low for low, high, _ in dropped])
+            replayed += sum([high - low for one in dropped for low, high, _ in self.replays.within(*one[:2])])
             self._finish([one[:2] for one in dropped])
-        if is_deleted:
-            self._count_deleted(count, wall_ms)
-            for key in self.backlogs.due_in(first, end):
-                self.backlogs.by_key[key].is_cut = True
+        self._count_deleted(count if is_deleted else replayed, wall_ms)
+        for key in self.backlogs.due_in(first, end) if is_deleted else ():
+            self.backlogs.by_key[key].is_cut, self.deleted_at_ms = True, wall_ms
         self.refill(first, end, None, wall_ms)
 
     def _count_deleted(self, count: int, wall_ms: int) -> None:
@@ -200,14 +204,22 @@ class Deliveries:
     # --- acknowledging
 
     def acknowledge(self, member_id: str, acknowledgments: Sequence[Acknowledgment], now: float) -> None:
-        """All or none. Raises INVALID_REQUEST or INVALID_RECORD_STATE."""
+        """Raises INVALID_REQUEST or INVALID_RECORD_STATE. Nothing has changed then, except that a queue ends the held jobs."""
         held = self.locked.of(member_id)
         if acknowledgments == list(zip(held.firsts, held.ends, repeat(Kind.ACCEPT))):
             acknowledgments = [(0, INFINITY, Kind.ACCEPT)]  # with order by key, there is a range for every few records
         else:
             start_offset = self.start_offset
-            for first, end, kind in acknowledgments:
-                self._check(held, max(first, start_offset), end, kind)
+            try:
+                for first, end, kind in acknowledgments:
+                    self._check(held, max(first, start_offset), end, kind)
+            except ClusterError:
+                if self.config.limits_members:
+                    self._apply(member_id, [one for one in acknowledgments if one[2] is not Kind.RENEW], now)
+                raise
+        self._apply(member_id, acknowledgments, now)
+
+    def _apply(self, member_id: str, acknowledgments: Sequence[Acknowledgment], now: float) -> None:
         self._acknowledged_at, self._congested_until = now, None
         self._accept(member_id, [(first, end) for first, end, kind in acknowledgments if kind is Kind.ACCEPT])
         for first, end, kind in acknowledgments:
@@ -227,7 +239,7 @@ class Deliveries:
             raise ClusterError(ErrorCode.invalid_request, f"offset {end - 1} has not been delivered")
         if kind is Kind.RENEW and not self.config.share_renew_acknowledge_enable:
             raise ClusterError(ErrorCode.invalid_record_state, "share.renew.acknowledge.enable is false for this group")
-        if held.value_of(first, end) is not None:
+        if first >= end or held.value_of(first, end) is not None:
             return
         for low, high, _ in sorted(self.locked.within(first, end)):
             if held.value_of(low, high) is None or (low > first and kind is not Kind.GAP):
@@ -239,7 +251,9 @@ class Deliveries:
     def _end_lock(self, first: Offset, end: Offset, lock: Lock, kind: Kind, now: float) -> None:
         if kind is Kind.RENEW:
             self.outcomes["renewed"] += end - first
-            self._renew(first, end, lock._replace(since=now, until=now + self.config.share_record_lock_duration_ms / 1000))
+            self._renew(
+                first, end, Lock(lock.deliveries, lock.member_id, now, now + self.config.share_record_lock_duration_ms / 1000)
+            )
         elif kind is Kind.RELEASE:
             self.outcomes["released"] += end - first
             self._return(first, end, lock.deliveries, now, backs_off=True)
@@ -250,7 +264,6 @@ class Deliveries:
             self._finish([(first, end)])
 
     def _renew(self, first: Offset, end: Offset, lock: Lock) -> None:
-        self.inherited.discard(lock.member_id)
         self.locked.add([(first, end)], lock)
         self.next_deadline = min(self.next_deadline, lock.until)
         if self.config.keeps_locks:
@@ -271,11 +284,13 @@ class Deliveries:
             self.locked.take(lock.member_id, first, end)
             self._return(first, end, lock.deliveries, now, backs_off=self.config.share_backoff_crashes_enable)
 
-    def take_back(self, member_id: str) -> None:
-        """A member with inherited locks requests more. Clients acknowledge nothing to a new leader, and that is no failure."""
-        self.inherited.remove(member_id)
-        for first, end, lock in self.locked.take(member_id, 0, INFINITY):
+    def take_back(self, member_id: str) -> bool:
+        """End the inherited locks of a member whose client has dropped their acknowledgments. That is no failure."""
+        inherited = [one for one in self.locked.of(member_id) if one[2].is_inherited]
+        for first, end, lock in inherited:
+            self.locked.take(member_id, first, end)
             self.make_available(first, end, lock.deliveries)
+        return bool(inherited)
 
     def _return(self, first: Offset, end: Offset, deliveries: int, now: float, *, backs_off: bool) -> None:
         config = self.config

@@ -41,6 +41,7 @@ def replay(deliveries: Deliveries, keys: Mapping[Offset, bytes | None], number: 
     for first, end, _ in sorted(deliveries, key=itemgetter(0)):
         unfinished.add(first, end, True)
     _make_room(deliveries, unfinished, range(min(keys), max(keys) + 1))
+    deliveries.reached_offset = max(deliveries.reached_offset, deliveries.start_offset)
     for offset in wanted:
         key = keys[offset]
         deliveries.replays.take(offset, offset + 1)
@@ -49,7 +50,7 @@ def replay(deliveries: Deliveries, keys: Mapping[Offset, bytes | None], number: 
         if not is_unread and not unfinished.within(offset, offset + 1):  # otherwise a reset delivers it already
             deliveries.admit(offset, key, 0)
     deliveries.outcomes["replayed"] += len(wanted)
-    deliveries.version, deliveries.steps = deliveries.version + 1, None
+    deliveries.store_whole()
 
 
 def _make_room(deliveries: Deliveries, unfinished: Ranges[bool], requested: range) -> None:
@@ -59,6 +60,6 @@ def _make_room(deliveries: Deliveries, unfinished: Ranges[bool], requested: rang
         for first, end, _ in replays.within(0, requested.start) + replays.within(requested.stop, deliveries.end_offset):
             if not unfinished.within(first, end):
                 replays.take(first, end)
-    if len(replays.firsts) >= REPLAYS_MAX:
+    if len(replays.firsts) + len(deliveries.order.irregular if deliveries.order else ()) >= REPLAYS_MAX:
         reason = f"{replays.size} replayed records of this partition wait; replay more when the group has finished them"
         raise ClusterError(ErrorCode.invalid_record_state, reason)

@@ -64,12 +64,12 @@ class KeyOrder:
             self._backlogs.due.pop(key, None)
         return True
 
-    def admit(self, offset: Offset, key: bytes | None, deliveries: int) -> bool:
+    def admit(self, offset: Offset, key: bytes | None, deliveries: int, *, is_replayed: bool) -> bool:
         """Add a record that is not new. False if it waits."""
         if key is None or self.hold(offset, key):
             return True
         queue = self._queues[key]
-        if deliveries or offset < queue[0]:
+        if deliveries or is_replayed or offset < queue[0]:
             self.irregular[offset] = deliveries
         insort(queue, offset, lo=1)
         self.size += 1

@@ -18,11 +18,11 @@ def deliveries_of(progress: pb.Progress, config: ShareConfig, *, now: float, wal
     deliveries = Deliveries(config, progress.end_offset)
     deliveries.accepted, deliveries.expired, deliveries.failed = progress.accepted, progress.expired, progress.failed
     deliveries.deleted, deliveries.deleted_at_ms = progress.deleted, progress.deleted_at_ms
+    deliveries.reached_offset = progress.reached_offset
     for first, end, state in states_in(progress, Moment(now, max(wall_ms, progress.stored_at_ms))):
         match state:
             case Lock() if config.keeps_locks and state.until > now:
-                deliveries.lock([(first, end)], state)
-                deliveries.inherited.add(state.member_id)
+                deliveries.lock([(first, end)], state._replace(is_inherited=True))
             case Lock():
                 deliveries.available.add(first, end, state.deliveries)
             case Pause():

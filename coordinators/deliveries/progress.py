@@ -64,6 +64,7 @@ def _totals(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, b
         failed=deliveries.failed,
         deleted=deliveries.deleted,
         deleted_at_ms=deliveries.deleted_at_ms,
+        reached_offset=deliveries.reached_offset,
         backlogs=[
             pb.Backlog(key=key, first=of.first, end=of.end, count=of.count, is_cut=of.is_cut) for key, of in backlogs.items()
         ],
@@ -98,7 +99,13 @@ def truncated(progress: pb.Progress, end_offset: Offset) -> pb.Progress:
     kept = [one for one in ranges_in(progress.replays, 0) if one[0] < end_offset]
     _put(replays, [(first, min(end, end_offset), number, 0) for first, end, number, _ in kept], 0)
     backlogs = [
-        pb.Backlog(key=one.key, first=one.first, end=min(one.end, end_offset), count=min(one.count, end_offset - one.first))
+        pb.Backlog(
+            key=one.key,
+            first=one.first,
+            end=min(one.end, end_offset),
+            count=min(one.count, end_offset - one.first),
+            is_cut=one.is_cut,
+        )
         for one in progress.backlogs
     ]
     return _assembled(progress, end_offset, states, backlogs, replays)
@@ -131,6 +138,7 @@ def _assembled(
         unfinished=states.size + sum(one.count for one in kept),
         backlogs=kept,
         replays=replays,
+        reached_offset=min(totals.reached_offset, end_offset),
     )
     for name in ("leader_epoch", "stored_at_ms", "accepted", "expired", "failed", "deleted", "deleted_at_ms"):
         setattr(progress, name, getattr(totals, name))

@@ -18,6 +18,7 @@ class Lock(NamedTuple):
     member_id: str
     since: float
     until: float
+    is_inherited: bool = False  # from an earlier leader
 
 
 @dataclass(frozen=True, slots=True)

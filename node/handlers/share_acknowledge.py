@@ -63,4 +63,5 @@ API = Api(
     versions=range(1, 3),
     handle=handle_share_acknowledge,
     permissions=(READ_GROUP, Permission(READ, TOPIC, "topics.topic_id", by_handler=True)),
+    audited=lambda message: (message.member_id or "").startswith(OPERATOR),
 )

@@ -52,7 +52,6 @@ def handle_share_fetch(services: ShareServices, call: Call[requests.ShareFetch])
         return refused(error)
     shares.check_leases(session.group_id, added)
     if added:
-        session.asks_in_turn = "rdkafka" in "".join(call.client.software)
         shares.summons.review(session.group_id)
     acknowledged, config = acknowledge(services, call, session, is_fetch=True), shares.config_of(session.group_id)
     has_no_jobs = message.max_records > 0 and (session.asks_in_turn or message.share_session_epoch == INITIAL_EPOCH)
@@ -137,6 +136,8 @@ class ShareFetch:
 
     def _take(self, share: SharePartition, room: int) -> int:
         """Returns the bytes that it has taken."""
+        if not self._session.may_fetch_ahead:
+            share.take_back(self._session.member_id)
         try:
             taken = share.take(self._demand, room, self._prefetched)
         except ClusterError as error:
@@ -150,6 +151,7 @@ class ShareFetch:
             self._session.on_served(share.place)
             if self._config.limits_members:
                 self._session.owed.add(share.place)
+                self._session.served_at = share.used_at
         elif taken.miss is not None and taken.miss.arrival is None:  # an object is awaited like new records
             self._miss.append(taken.miss)
         self._is_interrupted |= taken.is_interrupted
@@ -191,7 +193,7 @@ class ShareFetch:
     def _wait_max_s(self) -> float:
         image = self._services.image
         if self._demand.records <= 0:  # the member is at its limit, and its acknowledgments wait for this response
-            return SHORT_WAIT_S
+            return max(SHORT_WAIT_S, (self._services.clock.now() - self._session.served_at) / 10)
         if not self._session.asks_in_turn or len(image.brokers) == 1:
             return WAIT_MAX_S
         if image.level < QUEUES:  # without summons, it gets only one record of a key in each round

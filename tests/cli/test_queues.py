@@ -7,6 +7,8 @@ from confluent_kafka import AcknowledgeType
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Kind, Resource
+from quorumlog.admin.errors import Refused
+from quorumlog.admin.features import Direction
 from quorumlog.testing import Cluster
 from quorumlog.testing.sharing import borrowed
 from tests.cli.queueing import finish, send, worker
@@ -119,3 +121,17 @@ def test_the_user_of_a_tenant_needs_no_acl():
                 assert "1 record" in run(secured, "dlq", *words, "shop.dlq.jobs", *login)
         assert "shop.jobs" in run(secured, "queues", "list", *login)
         run(secured, "queues", "delete", "shop.jobs", *login)
+
+
+def test_a_downgrade_waits_for_the_backlog_of_a_key():
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        cluster.create_topic("jobs")
+        settings = {"share.ordering": "key", "share.auto.offset.reset": "earliest", "share.partition.max.waiting.records": 100}
+        admin.configs.alter(Resource.group("jobs"), settings)
+        send(cluster, "jobs", *["job"] * 15, key="busy")
+        with worker(cluster, "jobs") as consumer:
+            finish(consumer, AcknowledgeType.ACCEPT)
+            with pytest.raises(Refused, match="long backlog in the share groups jobs"):
+                admin.features.update(3, Direction.SAFE_DOWNGRADE)
+            finish(consumer, AcknowledgeType.ACCEPT, 14)
+        admin.features.update(3, Direction.SAFE_DOWNGRADE)

@@ -1,6 +1,7 @@
 """The state of one share group, as its records make it."""
 
 from collections.abc import Sequence
+from itertools import repeat
 from typing import NoReturn
 from uuid import UUID
 
@@ -53,9 +54,11 @@ class ShareGroup:
                 self.epoch = group.epoch
 
     def start_offset(self, place: Place) -> int | None:
-        """All records before it are finished. None if the group has not read the partition."""
+        """All records before it have been finished once. None if the group has not read the partition."""
         position = self.positions.get(place)
-        return None if position is None else position.start_offset
+        if position is None or position.start_offset is None:
+            return None
+        return max(position.start_offset, position.totals.reached_offset)
 
     def replacing(self, place: Place, position: pb.Position | None) -> list[ShareRecord]:
         """The records that replace or delete a position. Any first part of them leaves a valid state."""
@@ -88,4 +91,4 @@ class ShareGroup:
 
 
 def places_of(member: pb.Member) -> list[Place]:
-    return [(UUID(bytes=topic.topic_id), index) for topic in member.assignment for index in topic.partitions]
+    return [place for topic in member.assignment for place in zip(repeat(UUID(bytes=topic.topic_id)), topic.partitions)]

@@ -130,10 +130,9 @@ class ShareGroups:
                 if place in group.positions or place in group.withheld:
                     continue
                 if topic.name in group.missing_topics:
-                    start = pb.Position(partition_count=len(topic.partitions), progress=pb.Progress(leader_epoch=-1))
+                    start = pb.Position(partition_count=len(topic.partitions), is_added=True)
                     self._log(SharePosition(group.group_id, place, start))
-                else:
-                    unread.append(place)
+                unread.append(place)
         if unread:
             self._context.journal.effect(LoadPositions(group.group_id, tuple(unread)))
 

@@ -89,11 +89,12 @@ class Positions:
         if progress is not None:
             answer.progress.CopyFrom(progress)
         else:
-            answer.is_added = any(
+            answer.is_added = held.stored.is_added or any(
                 one[0] == place[0] and 0 < of.stored.partition_count <= place[1] for one, of in group.positions.items()
             )
         if held.stored.lease != request.lease:
-            position = pb.Position(lease=request.lease, partition_count=held.stored.partition_count, progress=progress)
+            position = held.with_progress(progress, 0)
+            position.lease, position.is_added = request.lease, answer.is_added
             self._replace(group, place, position)
 
     def _count_read(self, group: ShareGroup, topic: Topic) -> int:

@@ -86,7 +86,7 @@ class Shares(Feature):
         config, leading = parts.config, parts.leading
         self._config = config
         self._cluster, self._replicas, self._clock, self._tasks = leading.cluster, leading.replicas, leading.clock, leading.tasks
-        self.sessions = ShareSessions(config.group_share_max_share_sessions, self.release)
+        self.sessions = ShareSessions(config.group_share_max_share_sessions, self._on_closed)
         self.outcomes: dict[str, Counter[str]] = {}  # by group, while it has a share partition here
         self._keeper = PositionKeeper(parts)
         self.inspections = Inspections(parts, find=self.find, load=self.load)
@@ -233,12 +233,20 @@ class Shares(Feature):
     # --- what the node says
 
     def _on_image(self, old: Image, image: Image, _records: object) -> None:
-        if (image.level >= QUEUES) != (old.level >= QUEUES):
+        if image.level < QUEUES <= old.level:
             self.unload()
+        for share in self if old.level < QUEUES <= image.level else ():
+            share.on_level_raised()
         if image.group_configs is not old.group_configs:
             for share in self:
                 if (config := self.config_of(share.group_id)) != share.config:
                     share.apply_config(config)
+
+    def _on_closed(self, session: ShareSession) -> None:
+        for place in session.used:
+            if place in session.owed and self.find(session.group_id, place) is None:  # its lock has moved
+                self.indirect.acknowledge(session.group_id, session.member_id, place, ())
+        self.release(session)
 
     def _on_dropped(self, share: SharePartition) -> None:
         if (led := self._led.get(share.partition)) is not None:  # otherwise the duty is ending
@@ -259,6 +267,7 @@ class Shares(Feature):
                 if share.is_idle and self._clock.now() - share.used_at > IDLE_S and not self._is_wanted(share):
                     share.drop(UNLOADED)
                 else:
+                    share.skip_gaps()
                     self._keeper.send(share)
             self.outcomes = {share.group_id: self.outcomes[share.group_id] for share in self}
         self._checking = None

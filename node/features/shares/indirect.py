@@ -76,7 +76,10 @@ class Indirect:
         partition.status.check_leads(-1)
         share = self._load(message.group_id, partition)
         await share.loaded()
-        share.acknowledge(message.member_id, [(one.first, one.end, Kind(one.kind)) for one in message.ranges])
+        if message.ranges:
+            share.acknowledge(message.member_id, [(one.first, one.end, Kind(one.kind)) for one in message.ranges])
+        else:
+            share.take_back(message.member_id)
         await _stored(share)
 
     # --- of operators

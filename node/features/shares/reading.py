@@ -25,6 +25,7 @@ from ..feature import Parts
 READ_BYTES_MIN, READ_BYTES_MAX = 4 << 10, 1 << 20
 # Work is counted in records that are parsed, about a microsecond each. Other requests have their turn after so much.
 WORK_MAX, WORK_OF_READ, WORK_OF_BATCH, BYTES_OF_WORK = 20_000, 100, 8, 1_000
+KEYS_OF_WORK = 50  # that the search for a backlog compares
 SEARCH_TIMEOUT_S = 30.0
 UNITS_S = (86_400, 3_600, 60, 1)
 
@@ -118,7 +119,7 @@ class ShareReader:
     def _offer_batch(
         self, walk: Walk, batch: Buffer, header: BatchHeader, contents: Contents | None, taken: Taken, room: int
     ) -> None:
-        taken.work += WORK_OF_BATCH
+        taken.work += WORK_OF_BATCH + walk.searches * (1 + header.record_count // KEYS_OF_WORK)
         if walk.demand.has_records and taken.size + len(batch) > room:
             walk.offset = None
         elif spans := walk.offer(header.base_offset, header.next_offset, contents):

@@ -28,6 +28,7 @@ def _fields(tp: TopicPartition, inspected: Inspected, *, shows_keys: bool) -> De
     if (progress := inspected.progress) is not None:
         fields |= {"start_offset": progress.start_offset, "expired": progress.expired, "failed": progress.failed}
         fields |= {"accepted": progress.accepted, "deleted": progress.deleted, "archiving": sum(progress.archiving.lengths)}
+        fields["backlogs"] = len(progress.backlogs)
     if (finding := inspected.finding) is None:
         return fields
     oldest = Lock(age_ms=finding.oldest_lock_ms, offset=finding.oldest_lock_offset, member_id=finding.oldest_lock_member_id)

@@ -33,9 +33,19 @@ class ShareSession:
     wanted: dict[Place, None] = field(default_factory=dict)  # in the order in which they are read next
     used: dict[Place, None] = field(default_factory=dict)  # where the member may hold locks
     owed: set[Place] = field(default_factory=set)  # in a queue: where it has not acknowledged since its last job
-    asks_in_turn: bool = False  # it requests from one node at a time, and only when it has finished its records
+    served_at: float = 0.0  # when it got its last job
     passes: dict[NodeId, Passes] = field(default_factory=dict)
     wakes: list[Callable[[], None]] = field(default_factory=list)  # of its requests that wait
+
+    @property
+    def asks_in_turn(self) -> bool:
+        """Whether its client requests from one node at a time, and only when it has finished its records."""
+        return "rdkafka" in "".join(self.client.software)
+
+    @property
+    def may_fetch_ahead(self) -> bool:
+        """Whether its client may request more while it works, as franz-go does."""
+        return not self.asks_in_turn and self.client.software[0] != "apache-kafka-java"
 
     def change(self, added: Iterable[Place], forgotten: Iterable[Place]) -> list[Place]:
         """Returns the partitions that are new. Raises INVALID_REQUEST if there would be too many."""

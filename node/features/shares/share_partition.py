@@ -10,9 +10,11 @@ import asyncio
 import logging
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 from quorumlog.coordinators.deliveries.acknowledgments import Acknowledgment
 from quorumlog.coordinators.deliveries.acquiring import Demand
+from quorumlog.coordinators.deliveries.backlogs import BACKLOGS_MAX
 from quorumlog.coordinators.deliveries.deliveries import Deliveries
 from quorumlog.coordinators.deliveries.loading import deliveries_of, held_spans, hold_keys, queue_by_keys
 from quorumlog.coordinators.deliveries.progress import Moment, truncated
@@ -97,9 +99,6 @@ class SharePartition:
         self.used_at = now = clock.now()
         if self.deliveries is None:
             return None
-        if demand.member_id in self.deliveries.inherited:
-            self.deliveries.take_back(demand.member_id)
-            self._around.wake(self)
         try:
             return self.reader.take(self.deliveries, demand, room, prefetched, now=now, wall_ms=clock.wall_ms())
         finally:
@@ -109,13 +108,19 @@ class SharePartition:
         """Raises ClusterError."""
         if self.deliveries is None:
             raise not_loaded(self.partition)
-        self.deliveries.acknowledge(member_id, acknowledgments, self._around.clock.now())
-        self.on_changed()
+        try:
+            self.deliveries.acknowledge(member_id, acknowledgments, self._around.clock.now())
+        finally:
+            self.on_changed()
 
     def held_by(self, member_id: str) -> int:
-        """Without inherited locks, which end at the member's next fetch."""
-        deliveries = self.deliveries
-        return 0 if deliveries is None or member_id in deliveries.inherited else deliveries.locked.of(member_id).size
+        """Without inherited locks, which its client may never acknowledge."""
+        held = () if self.deliveries is None else self.deliveries.locked.of(member_id)
+        return sum([end - first for first, end, lock in held if not lock.is_inherited])
+
+    def take_back(self, member_id: str) -> None:
+        if self.deliveries is not None and self.deliveries.take_back(member_id):
+            self.on_changed()
 
     def release(self, member_id: str) -> None:
         if self.deliveries is not None and member_id in self.deliveries.locked.by_member:
@@ -166,12 +171,28 @@ class SharePartition:
         self.deliveries.tick(self._around.clock.now())
         self.on_changed()
 
+    def skip_gaps(self) -> None:
+        """Pass the markers and deleted offsets before the next record, also without a member."""
+        if self.deliveries is not None and self.bytes_ready:
+            clock, nothing = self._around.clock, Demand("", 1, is_exact=True, has_records=True)  # no batch fits beside them
+            with suppress(ClusterError):  # the next member gets the error
+                self.reader.take(self.deliveries, nothing, 0, Prefetched(), now=clock.now(), wall_ms=clock.wall_ms())
+            self._settle()
+
+    def on_level_raised(self) -> None:
+        self._storing.has_level = True
+        if self.deliveries is not None:
+            self.deliveries.backlogs.room = BACKLOGS_MAX
+            self.deliveries.store_whole()
+            self.on_changed()
+
     def apply_config(self, config: ShareConfig) -> None:
         old, self.config = self.config, config
         if self.deliveries is None or old.share_ordering != config.share_ordering:
             self.drop(moved("the settings of the group have changed"))
         else:
             self.reader.close()
+            self.deliveries.store_whole()
             self.deliveries.config, self.reader = config, self._around.new_reader(self.partition, config)
             self.on_changed()
 

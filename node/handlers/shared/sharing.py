@@ -74,6 +74,7 @@ def _acknowledge(
         _readable_topic(services, call, place)
         acknowledgments = acknowledgments_in(batches, may_renew=call.message.is_renew_ack)
         stored = shares.indirect.acknowledge(session.group_id, session.member_id, place, acknowledgments)
+        session.used.pop(place, None)  # the end of the session must not overtake them
     else:
         partition = led_partition(services, call, place)
         acknowledgments = acknowledgments_in(batches, may_renew=call.message.is_renew_ack)

@@ -92,3 +92,13 @@ async def test_a_stopping_node_waits_for_a_short_job_and_hands_over_a_long_one(c
     other = await staying.member("other", joins=False)
     assert await other.fetch(max_wait_ms=1_000) == [(2, 2, 1)]
     assert await other.fetch([(2, 2, ACCEPT)]) == []
+
+
+@on_nodes(2)
+async def test_a_lock_that_has_moved_ends_with_the_connection_to_the_former_leader(cluster):
+    old, new = await queues_of(cluster, [1, 2])
+    await old.produce(1)
+    await (crashing := await old.member("crashing", joins=False)).fetch()
+    await cluster.elect("jobs", [2, 1])
+    crashing.disconnect()
+    assert await (await new.member("idle", joins=False)).fetch() == [(0, 0, 2)]

@@ -10,10 +10,12 @@ from quorumlog.coordinators.groups.share.records import ShareChange, SharePositi
 from quorumlog.node.recovery.batches import GroupRecords
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.interventions import replayer
 from quorumlog.wire.records.record import Compression, Record, sealed
 
 from .stage import ACCEPT, RELEASE, partitions_in, records_in
 from .test_requests import deliveries, on_a_queue
+from .test_scripts import intervene
 
 ONE = {"share.member.max.record.locks": "1"}
 ORDERED = {"share.ordering": "key", "share.partition.max.waiting.records": "100"}
@@ -58,7 +60,7 @@ async def run_jobs(queue, member, count):
 
 
 async def set_level(queue, level):
-    update = {"feature": "quorumlog.version", "max_version_level": level, "upgrade_type": 2}
+    update = {"feature": "quorumlog.version", "max_version_level": level, "upgrade_type": 1 if level == 4 else 2}
     answer = await queue.ask(ApiKey.UPDATE_FEATURES, 2, {"feature_updates": [update], "timeout_ms": 1_000})
     await asyncio.sleep(0.1)
     return answer["error_message"]
@@ -208,3 +210,33 @@ async def test_a_lost_acknowledgment_does_not_keep_a_worker_from_working(queue):
     member = await queue.member()
     member.client.software = "librdkafka", "2"
     assert [await member.fetch(), await member.fetch()] == [[(0, 0, 1)], [(0, 0, 2)]]
+
+
+@on_a_queue({"share.record.lock.duration.ms": "600000"})
+async def test_an_upgrade_of_the_level_keeps_the_running_locks_and_stores_them(queue):
+    assert await set_level(queue, 3) is None
+    await queue.produce(1)
+    assert await (await queue.member("busy")).fetch() == [(0, 0, 1)]
+    assert await set_level(queue, 4) is None
+    queue.fail_over()
+    assert await (await queue.member("idle")).fetch() == []
+
+
+@on_a_queue(ORDERED)
+async def test_replayed_records_of_one_key_hold_back_no_other_key_and_no_new_partition(queue):
+    await queue.produce([b"failed"] * 120)
+    await accept_all(member := await queue.member())
+    assert await intervene(queue, replayer(1), ["release", "0-119"]) == ""
+    queue.fail_over()
+    await queue.produce([b"other"])
+    assert await member.fetch() == [(0, 0, 1), (120, 120, 1)]
+    assert queue.node.services.groups.led_by_us("workers").loaded()._position("workers", "jobs", 0) == 120
+
+
+@on_a_queue(ONE)
+async def test_a_leader_passes_deleted_offsets_without_a_member(queue):
+    await (await queue.member()).fetch()
+    await queue.produce(3)
+    await delete_before(queue, 2)
+    await asyncio.sleep(6)
+    assert await queue.offsets() == [(2, 1)]

@@ -69,6 +69,8 @@ async def perform_as(member, words):
         case ["disconnect"]:
             member.disconnect()
             member.epoch = 0
+        case ["uses", software]:
+            member.client.software = software, "1"
         case ["leave"]:
             await member.heartbeat(-1)
         case [kind, *ranges]:
