@@ -8,6 +8,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from quorumlog.host.ports import Buffer
+from quorumlog.wire.batches import BatchHeader
 from quorumlog.wire.ids import LeaderEpoch, Offset
 from quorumlog.wire.values import Value
 
@@ -126,3 +127,9 @@ class ReadResult:
     diverging: Diverging | None = None
     aborted: tuple[AbortedTransaction, ...] = ()  # for `read_committed`: those that may have records here
     miss: CacheMiss | None = None  # there are more records, but the reader did not want to block for them
+
+    def is_aborted(self, header: BatchHeader) -> bool:
+        return header.is_transactional and any(
+            one.producer_id == header.producer_id and one.first_offset <= header.base_offset <= one.last_offset
+            for one in self.aborted
+        )

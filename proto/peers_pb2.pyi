@@ -1,4 +1,5 @@
 from quorumlog.proto import controller_pb2 as _controller_pb2
+from quorumlog.proto import lag_pb2 as _lag_pb2
 from quorumlog.proto import raft_pb2 as _raft_pb2
 from quorumlog.proto import replication_pb2 as _replication_pb2
 from quorumlog.proto import shares_pb2 as _shares_pb2

@@ -300,4 +300,20 @@ class Deliveries(TypedDict):
     blocking_keys: NotRequired[list[BlockingKey]]
 
 
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """Offsets that were deleted before a group finished them, since its last reset. `now_ms` is the coordinator's time."""
+
+    group: str
+    topic: str
+    offsets: int
+    noticed_ms: int  # the last of them
+    now_ms: int
+
+    @property
+    def age_s(self) -> float:
+        return max(0, self.now_ms - self.noticed_ms) / 1000
+
+
+LOSSES = Report[list[Loss]]("quorumlog.share.losses")  # of a broker, for the groups that it coordinates
 DELIVERIES = Report[list[Deliveries]]("quorumlog.share.deliveries")

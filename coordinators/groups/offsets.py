@@ -267,6 +267,9 @@ class Offsets:
             if (offset := _committed(stored).offset) >= 0
         }
 
+    def topics_of(self, group_id: str) -> Iterable[str]:
+        return self._committed.get(group_id, ())
+
     def has_topic(self, group_id: str, topic: str) -> bool:
         return topic in self._committed.get(group_id, ())
 

@@ -29,6 +29,7 @@ from .consumer.groups import ConsumerGroups
 from .context import Context
 from .holds import Holds
 from .offsets import CopiedOffset, Offsets, WantedGroup
+from .readers import Reader, readers_in
 from .records import GroupMetadata, OffsetCommit
 from .share.group import SHARE, ShareGroup
 from .share.groups import ShareGroups
@@ -256,6 +257,9 @@ class GroupShard:
             }
             for _, group in sorted(self._context.groups.items())
         ]
+
+    def readers(self) -> list[Reader]:
+        return list(readers_in(self._context, self._offsets))
 
     # --- time and the cluster
 

@@ -49,6 +49,9 @@ class Feature:
     TITLE: ClassVar[str]  # of its section in docs/metrics.md
     METRICS: ClassVar[Sequence[Metric]]
 
+    async def measure(self) -> None:
+        """The observers run next. A feature gets here, within a few seconds, what they cannot read from its state."""
+
     def observers(self) -> Mapping[str, Observe]:
         """One for each of its metrics, by name."""
         return {}

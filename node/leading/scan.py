@@ -37,6 +37,7 @@ class View(Enum):
     """Which batches a scan returns."""
 
     READABLE = auto()  # as a consumer gets them, also from the object store. Deleted records are skipped
+    COMMITTED = auto()  # as READABLE, for a consumer of committed transactions
     STABLE = auto()  # as a consumer of committed transactions gets them, from the local log. Deleted records are an error
     STABLE_STORED = auto()  # as STABLE, with the entries of delayed records
     STORED = auto()  # as they are in the local log, with the entries of delayed records. Deleted records are an error
@@ -119,8 +120,9 @@ class Scan(AsyncIterator[ReadResult]):
 
 def _read(partition: Partition, offset: Offset, end: Offset, view: View, max_bytes: int, prefetched: Prefetched) -> ReadResult:
     reader = partition.reader
-    if view is View.READABLE:
-        return reader.read(max(offset, partition.log_start_offset), max_bytes=max_bytes, prefetched=prefetched)
+    if view in (View.READABLE, View.COMMITTED):
+        start = max(offset, partition.log_start_offset)
+        return reader.read(start, max_bytes=max_bytes, isolation_committed=view is View.COMMITTED, prefetched=prefetched)
     if offset < partition.tier.local_from:
         raise ClusterError(ErrorCode.offset_out_of_range, f"{partition.tp}: offset {offset} was deleted during a scan")
     if view is not View.STORED:

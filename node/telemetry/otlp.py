@@ -6,7 +6,7 @@ The standard variables OTEL_EXPORTER_OTLP_* (HEADERS, CERTIFICATE, COMPRESSION, 
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from typing import Any
 
@@ -82,9 +82,10 @@ class MetricsExport:
         self._interval_s = interval_s
         self._fails = False
 
-    async def run(self) -> None:
+    async def run(self, measure: Callable[[], Awaitable[None]]) -> None:
         while True:
             await sleep(self._interval_s)
+            await measure()
             await self.send()
 
     async def send(self) -> None:

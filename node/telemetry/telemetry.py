@@ -1,6 +1,7 @@
 """Everything that a node says about itself, except for its log: assembled, started and stopped."""
 
 import asyncio
+import logging
 import os
 import time
 from collections.abc import Awaitable, Callable, Mapping
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
     from .otlp import MetricsExport
     from .traces import Traces
 
+logger = logging.getLogger(__name__)
+
 
 class Telemetry:
     """Owned by the node's process, which has only one, because Prometheus keeps one registry."""
@@ -34,7 +37,7 @@ class Telemetry:
         """Raises ConfigError if traces have no destination."""
         self._sources = sources
         self._renderer = ThreadWorker("metrics")
-        self._page = Shared(lambda: self._renderer.run(generate_latest))
+        self._page = Shared(self._make_page)
         self._worker = ThreadWorker("collector")  # another one, because a collector may not answer for seconds
         self._export: MetricsExport | None = None
         self._of_clients: ClientMetricsExport | None = None
@@ -76,7 +79,7 @@ class Telemetry:
         name_epochs(lambda tp: replicas.partitions[tp].leader_epoch if tp in replicas.partitions else None)
         tasks.spawn(self._sources.starvation.watch(), "starvation")
         if self._export is not None:
-            tasks.spawn(self._export.run(), "metrics to a collector")
+            tasks.spawn(self._export.run(self._measure), "metrics to a collector")
         if self._of_clients is not None:
             tasks.spawn(self._of_clients.run(), "metrics of clients to a collector")
             self._sources.services.client_metrics.forward = self._of_clients.take
@@ -86,6 +89,17 @@ class Telemetry:
     async def render(self) -> bytes:
         """The metrics in Prometheus' text format. With 4,000 partitions, this takes half a second."""
         return await self._page.get()
+
+    async def _make_page(self) -> bytes:
+        await self._measure()
+        return await self._renderer.run(generate_latest)
+
+    async def _measure(self) -> None:
+        for feature in self._sources.features:
+            try:
+                await feature.measure()
+            except Exception:  # the other metrics are still wanted
+                logger.exception("the metrics of %r cannot be measured", feature.TITLE)
 
     async def close(self) -> None:
         """After the tasks."""

@@ -55,9 +55,10 @@ def test_metrics_are_those_of_the_page(cluster: LocalCluster, topic: str, leader
         "throttled",
         "authentications",
         "certificate.expiry",
+        "subscription.state",
         *(name for name in METRICS if name.startswith("tenant.")),
     }
-    always = {"registry.subjects", "registry.schemas", "share.sessions", "audit.lost"}  # also where their features are idle
+    always = {"registry.subjects", "registry.schemas", "share.sessions", "audit.lost", "group.lag.omitted"}  # also if idle
     unused |= {metric.name for feature in FEATURES for metric in feature.METRICS} - always
     assert declared.keys() - found.keys() == {METRICS[name].prometheus_name for name in unused}
 
@@ -92,7 +93,10 @@ def test_metrics_of_tiers_queues_delays_and_mirrors(tmp_path) -> None:
             wanted |= {"mirror.problems": 1, "mirror.stopped.partitions": 0, "mirror.lag": 0, "mirror.lag.records": 0}
             until(lambda: {name: total(name) for name in wanted} == wanted, "the values")
             assert all(total(name) for name in ("remote.uploaded", "remote.size", "delays.size", "share.outcomes"))
-            assert all(total(name) is not None for name in METRICS if name.startswith(("remote.", "share.", "delays.")))
+            missing = {
+                name for name in METRICS if name.startswith(("remote.", "share.", "delays.", "group.lag")) and total(name) is None
+            }
+            assert missing == {"share.deleted", "share.deleted.age"}
 
 
 def samples_of(http: str) -> Iterator[tuple[str, dict[str, str], float]]:

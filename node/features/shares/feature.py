@@ -79,7 +79,6 @@ class Shares(Feature):
             labels=("group", *PARTITION, "state"),
             kafka="InFlightMessageCount",
         ),
-        gauge("share.lag", "Offsets that a group has not finished, while it reads the partition", labels=("group", *PARTITION)),
     )
 
     def __init__(self, parts: Parts) -> None:
@@ -195,13 +194,13 @@ class Shares(Feature):
         return [Reporter(DELIVERIES, ResourceKind.GROUP, partial(deliveries_of, self.inspections))]
 
     def observers(self) -> dict[str, Observe]:
-        def served() -> Iterator[tuple[dict[str, str | int], Partition, Deliveries]]:
+        def served() -> Iterator[tuple[dict[str, str | int], Deliveries]]:
             for share in self:
                 if (deliveries := share.deliveries) is not None:
-                    yield {"group": share.group_id, **labels_of(share.partition.tp)}, share.partition, deliveries
+                    yield {"group": share.group_id, **labels_of(share.partition.tp)}, deliveries
 
         def records() -> Iterator[Observation]:
-            for labels, _, one in served():
+            for labels, one in served():
                 sizes = one.locked.size, one.backing_off.size, one.waiting_for_key, one.archiving.size
                 for state, size in zip(("acquired", "backing_off", "waiting_for_key", "archiving"), sizes, strict=True):
                     yield Observation(size, labels | {"state": state})
@@ -214,10 +213,6 @@ class Shares(Feature):
                 for outcome, count in dict(counts).items()
             ],
             "share.records": records,
-            "share.lag": lambda: [
-                Observation(max(0, partition.high_watermark - one.end_offset) + one.unfinished, labels)
-                for labels, partition, one in served()
-            ],
         }
 
     # --- requests that wait

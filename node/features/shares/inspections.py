@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from uuid import UUID
 
 from quorumlog.coordinators.deliveries.findings import describe
+from quorumlog.coordinators.deliveries.losses import uncounted_losses
 from quorumlog.coordinators.groups.share.group import LoadPositions
 from quorumlog.coordinators.groups.share.records import Place
 from quorumlog.host.ports import PeerGone
@@ -30,6 +31,7 @@ class Inspected(Value, frozen=True):
 
     progress: pb.Progress | None
     finding: pb.Findings.Finding | None
+    deleted: int = 0  # offsets that left the log before they were finished
 
     @property
     def lag(self) -> int:
@@ -64,11 +66,17 @@ class Inspections:
         positions: dict[Place, pb.Progress | None] = outcome["positions"]
         findings, names = await self._findings(group_id, positions, loads=False), self._cluster.image.topic_names
         found = {
-            TopicPartition(names[place[0]], place[1]): Inspected(progress, findings.get(place))
+            TopicPartition(names[place[0]], place[1]): self._inspected(progress, findings.get(place))
             for place, progress in positions.items()
             if place[0] in names
         }
         return dict(sorted(found.items()))
+
+    def _inspected(self, progress: pb.Progress | None, finding: pb.Findings.Finding | None) -> Inspected:
+        if progress is None:
+            return Inspected(None, finding)
+        lost = 0 if finding is None else uncounted_losses(progress, finding.log_start_offset, self._clock.wall_ms())
+        return Inspected(progress, finding, progress.deleted + lost)
 
     def _load_positions(self, effect: LoadPositions) -> None:
         async def remind() -> None:

@@ -108,7 +108,7 @@ class ShareReader:
             covered = end
             if walk.offset >= end:
                 continue
-            if header.is_control or not header.record_count or (read.aborted and _is_aborted(header, read)):
+            if header.is_control or not header.record_count or (read.aborted and read.is_aborted(header)):
                 taken.work += WORK_OF_BATCH
                 walk.skip(end)
             else:
@@ -192,13 +192,6 @@ def _batches(read: ReadResult) -> Iterator[tuple[memoryview, BatchHeader]]:
         view = memoryview(buffer)
         for position, header in iterate_headers(view):
             yield view[position : position + header.size], header
-
-
-def _is_aborted(header: BatchHeader, read: ReadResult) -> bool:
-    return header.is_transactional and any(
-        one.producer_id == header.producer_id and one.first_offset <= header.base_offset <= one.last_offset
-        for one in read.aborted
-    )
 
 
 def _duration_ms(policy: str) -> int:

@@ -27,8 +27,8 @@ def _fields(tp: TopicPartition, inspected: Inspected, *, shows_keys: bool) -> De
     fields: Deliveries = {"topic": tp.topic, "partition": tp.partition, "start_offset": -1, "lag": inspected.lag}
     if (progress := inspected.progress) is not None:
         fields |= {"start_offset": progress.start_offset, "expired": progress.expired, "failed": progress.failed}
-        fields |= {"accepted": progress.accepted, "deleted": progress.deleted, "archiving": sum(progress.archiving.lengths)}
         fields["backlogs"] = len(progress.backlogs)
+        fields |= {"accepted": progress.accepted, "deleted": inspected.deleted, "archiving": sum(progress.archiving.lengths)}
     if (finding := inspected.finding) is None:
         return fields
     oldest = Lock(age_ms=finding.oldest_lock_ms, offset=finding.oldest_lock_offset, member_id=finding.oldest_lock_member_id)

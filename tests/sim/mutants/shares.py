@@ -75,8 +75,8 @@ SHARES: tuple[Mutant, ...] = (
         needs="An aborted transaction in a topic that such a group reads.",
         edits=(
             edit(
-                "quorumlog.node.features.shares.reading:_is_aborted",
-                "c30a237a53ac",
+                "quorumlog.partitions.results:ReadResult.is_aborted",
+                "c7ad844049e8",
                 ("one.first_offset <= header", "one.first_offset < header"),
             ),
         ),
@@ -87,7 +87,7 @@ SHARES: tuple[Mutant, ...] = (
         name="skips-what-follows-an-abort",
         breaks="An abort hides only the records of its own transaction.",
         needs="A producer that aborts and then commits, and one read that has both.",
-        edits=(edit("quorumlog.node.features.shares.reading:_is_aborted", "c30a237a53ac", (" <= one.last_offset", "")),),
+        edits=(edit("quorumlog.partitions.results:ReadResult.is_aborted", "c7ad844049e8", (" <= one.last_offset", "")),),
         judge="unit",
     ),
     Mutant(

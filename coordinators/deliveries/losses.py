@@ -1,0 +1,21 @@
+"""Counts the unfinished offsets that retention has deleted. A leader counts them only when a member reads past them."""
+
+from quorumlog.proto import shares_pb2 as pb
+from quorumlog.wire.ids import Offset
+
+from .progress import Moment, states_in
+from .states import Failure, Lock
+
+
+def uncounted_losses(progress: pb.Progress, log_start_offset: Offset, wall_ms: int) -> int:
+    """The losses that `progress.deleted` lacks. A running job can still be accepted, and a failed one is counted already."""
+    if log_start_offset <= progress.start_offset:
+        return 0
+    listed = sum(
+        end - first
+        for first, end, state in states_in(progress, Moment(0.0, wall_ms)).take(0, log_start_offset)
+        if not isinstance(state, Failure) and not (isinstance(state, Lock) and state.until > 0.0)
+    )
+    # Only the log knows where the records of a backlog are. Those that cannot fit into the rest of its range are lost.
+    of_keys = sum(max(0, one.count - max(0, one.end - log_start_offset)) for one in progress.backlogs)
+    return listed + of_keys + max(0, log_start_offset - progress.end_offset)

@@ -1,0 +1,82 @@
+"""Which groups read which topics, and how far they are, in one form for all types of groups. The lag is measured from there."""
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import NamedTuple
+
+from quorumlog.metadata.image import Topic
+from quorumlog.proto import shares_pb2 as pb
+from quorumlog.wire.ids import Offset
+
+from .context import Context
+from .offsets import Offsets
+from .share.group import ShareGroup
+from .share.position import Position
+
+
+class Bookmark(NamedTuple):
+    """The group has got no record of the partition from `offset` on. `position` has a share group's earlier records."""
+
+    partition: int
+    offset: Offset
+    position: Position | None = None
+
+
+class Reader(NamedTuple):
+    """One group in one topic. A consumer group does not tell its isolation level, and is taken to read committed records."""
+
+    group_id: str
+    topic: Topic
+    is_share: bool
+    has_members: bool
+    is_committed: bool
+    bookmarks: Callable[[], list[Bookmark]]
+
+
+def readers_in(context: Context, offsets: Offsets) -> Iterator[Reader]:
+    """A consumer group reads only the topics in which it has committed, because some keep their offsets elsewhere."""
+    topics = context.image.topics
+    for group_id, group in context.groups.items():
+        if isinstance(group, ShareGroup):
+            yield from _share_readers(context, group)
+            continue
+        for topic in [topics[name] for name in offsets.topics_of(group_id) if name in topics]:
+            if all(offsets.position(group_id, topic.name, index) is None for index in topic.partitions):
+                continue
+            bookmarks = partial(_commits, offsets, group_id, topic)
+            yield Reader(group_id, topic, is_share=False, has_members=not group.is_empty, is_committed=True, bookmarks=bookmarks)
+
+
+def _commits(offsets: Offsets, group_id: str, topic: Topic) -> list[Bookmark]:
+    return [Bookmark(index, offsets.position(group_id, topic.name, index) or 0) for index in topic.partitions]
+
+
+def _share_readers(context: Context, group: ShareGroup) -> Iterator[Reader]:
+    image, config = context.image, context.config_of(group.group_id).share
+    names = group.subscribed_topics() | {image.topic_names.get(topic_id, "") for topic_id, _ in group.positions}
+    for topic in [image.topics[name] for name in sorted(names) if name in image.topics]:
+        yield Reader(
+            group.group_id,
+            topic,
+            is_share=True,
+            has_members=not group.is_empty,
+            is_committed=config.share_isolation_level == "read_committed",
+            bookmarks=partial(_positions, group, topic, begins_at_end=config.share_auto_offset_reset == "latest"),
+        )
+
+
+def _positions(group: ShareGroup, topic: Topic, *, begins_at_end: bool) -> list[Bookmark]:
+    """The positions are copies. All records of a partition that was added after the group had begun are meant for it."""
+    held = {index: group.positions.get((topic.topic_id, index)) for index in topic.partitions}
+    added_from = min(
+        (one.stored.partition_count for one in held.values() if one and one.stored.partition_count), default=len(held)
+    )
+    found = []
+    for index, one in held.items():
+        if one is not None and one.start_offset is not None:
+            found.append(Bookmark(index, one.totals.end_offset, Position(one.stored, list(one.changes))))
+        elif index >= added_from:
+            found.append(Bookmark(index, 0, Position(pb.Position(progress=pb.Progress()))))
+        elif not begins_at_end:
+            found.append(Bookmark(index, 0))
+    return found

@@ -1,0 +1,129 @@
+"""Measures the lag of the groups that this node coordinates. Nothing is stored, and nothing runs between two measurements.
+
+Lag.measure -> GroupShard.readers -> Remainders.after -> (gRPC) Tally.add -> TopicLag.take -> observers
+"""
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+
+from quorumlog.coordinators.groups.readers import Reader
+from quorumlog.host.sleep import sleep
+from quorumlog.metadata.records import ResourceKind
+from quorumlog.wire.acls import Operation, ResourceType
+from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.reports import LOSSES, Loss
+
+from ...leading.reports import Question, Reporter
+from ...measures.metrics import PARTITION, SECONDS, Observation, Observe, gauge, single
+from ..feature import Feature, Parts
+from .lags import TopicLag
+from .remainders import Remainders
+
+READERS_MAX, PARTITIONS_MAX = 2_000, 20_000
+LABELS = ("group", "topic")
+
+
+class Lag(Feature):
+    TITLE = "Lag of groups"
+    METRICS = (
+        gauge("group.lag.records", "Records that a group of any type has not committed or finished", labels=LABELS),
+        gauge("group.lag", "Age of the oldest of these records, by its timestamp", SECONDS, labels=LABELS),
+        gauge("group.lag.unknown.partitions", "Partitions that the lag lacks, because no leader has responded", labels=LABELS),
+        gauge("group.lag.omitted", "Pairs of a group and a topic that are not measured, because the node has too many"),
+        gauge("share.lag", "Records that a share group has not finished", labels=("group", *PARTITION)),
+        gauge("share.retention.used", "Age of the oldest unfinished record, as a fraction of `retention.ms`", labels=LABELS),
+        gauge("share.deleted", "Offsets that were deleted before the group finished them, since its last reset", labels=LABELS),
+        gauge("share.deleted.age", "Time since the last such loss was noticed", SECONDS, labels=LABELS),
+    )
+
+    def __init__(self, parts: Parts) -> None:
+        self._groups, self._clock, self._is_fresh = parts.groups, parts.leading.clock, parts.is_fresh
+        self._remainders = Remainders(parts)
+        self._lags: list[TopicLag] = []
+        self._omitted = 0
+        self._losses: dict[tuple[str, str], Loss] = {}  # by group and topic
+
+    async def measure(self) -> None:
+        readers = self._readers()
+        chosen = _within_limits(readers)
+        self._lags, self._omitted = await self._lags_of(chosen, counts=True), len(readers) - len(chosen)
+
+    def _readers(self) -> list[Reader]:
+        """A node that may have been deposed has none, because its successor reports them."""
+        readers = list[Reader]()
+        for led in self._groups.served() if self._is_fresh() else ():
+            with suppress(ClusterError):  # the shard is loading
+                readers += led.loaded().readers()
+        return readers
+
+    async def _lags_of(self, readers: Iterable[Reader], *, counts: bool) -> list[TopicLag]:
+        lags = []
+        for reader in readers:
+            lags.append(TopicLag(reader))
+            await sleep(0)
+        remainders = await self._remainders.after((cursor for lag in lags for cursor in lag.cursors), counts=counts)
+        for lag in lags:
+            lag.take(remainders, self._clock.wall_ms())
+            await sleep(0)
+        self._losses = {(lag.group_id, lag.topic): loss for lag in lags if (loss := self._loss_of(lag)) is not None}
+        return lags
+
+    def _loss_of(self, lag: TopicLag) -> Loss | None:
+        """A loss keeps the time at which it was first noticed, also while a leader does not respond."""
+        known = self._losses.get((lag.group_id, lag.topic))
+        if known is not None and (lag.deleted == known.offsets or (lag.unknown and lag.deleted < known.offsets)):
+            noticed_ms, offsets = known.noticed_ms, known.offsets
+        else:
+            noticed_ms, offsets = lag.deleted_at_ms, lag.deleted
+        return Loss(lag.group_id, lag.topic, offsets, noticed_ms, self._clock.wall_ms()) if offsets else None
+
+    # --- for operators
+
+    def reporters(self) -> list[Reporter]:
+        return [Reporter(LOSSES, ResourceKind.BROKER, self._report_losses)]
+
+    async def _report_losses(self, question: Question) -> list[Loss]:
+        def may_see(kind: ResourceType, name: str) -> bool:
+            authorizer = question.authorizer
+            return not authorizer.is_enforced or authorizer.allows(question.client, Operation.DESCRIBE, kind, name)
+
+        await self._lags_of(_within_limits(one for one in self._readers() if one.is_share), counts=False)
+        losses = self._losses.values()
+        return [one for one in losses if may_see(ResourceType.GROUP, one.group) and may_see(ResourceType.TOPIC, one.topic)]
+
+    def observers(self) -> dict[str, Observe]:
+        def of_lags(value_of: Callable[[TopicLag], float | None]) -> Observe:
+            return lambda: [
+                Observation(value, {"group": lag.group_id, "topic": lag.topic})
+                for lag in self._lags
+                if (value := value_of(lag)) is not None
+            ]
+
+        def of_losses(value_of: Callable[[Loss], float]) -> Observe:
+            return lambda: [Observation(value_of(one), {"group": one.group, "topic": one.topic}) for one in self._losses.values()]
+
+        return {
+            "group.lag.records": of_lags(lambda lag: lag.records),
+            "group.lag": of_lags(lambda lag: lag.seconds),
+            "group.lag.unknown.partitions": of_lags(lambda lag: lag.unknown),
+            "group.lag.omitted": single(lambda: self._omitted),
+            "share.lag": lambda: [
+                Observation(records, {"group": lag.group_id, "topic": lag.topic, "partition": index})
+                for lag in self._lags
+                if lag.is_share
+                for index, records in lag.by_partition.items()
+            ],
+            "share.retention.used": of_lags(lambda lag: lag.retention_used if lag.is_share and lag.seconds is not None else None),
+            "share.deleted": of_losses(lambda loss: loss.offsets),
+            "share.deleted.age": of_losses(lambda loss: loss.age_s),
+        }
+
+
+def _within_limits(readers: Iterable[Reader]) -> list[Reader]:
+    """Share groups come first, and then groups with members: a flood of groups usually consists of abandoned ones."""
+    chosen, room = list[Reader](), PARTITIONS_MAX
+    for reader in sorted(readers, key=lambda one: (not one.is_share, not one.has_members, one.group_id, one.topic.name)):
+        if len(chosen) < READERS_MAX and len(reader.topic.partitions) <= room:
+            chosen.append(reader)
+            room -= len(reader.topic.partitions)
+    return chosen

@@ -1,0 +1,76 @@
+"""Computes the lag of one group in one topic from its bookmarks and the responses of the leaders."""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from quorumlog.coordinators.deliveries.losses import uncounted_losses
+from quorumlog.coordinators.groups.readers import Bookmark, Reader
+
+from .remainders import Cursor, Remainder
+
+
+class TopicLag:
+    """Lives for one measurement. While partitions are not known, a value is a lower bound, and None in the place of 0."""
+
+    def __init__(self, reader: Reader) -> None:
+        self.group_id, self.topic, self.is_share = reader.group_id, reader.topic.name, reader.is_share
+        self.by_partition: dict[int, int] = {}  # records
+        self.retention_used = 0.0
+        self.deleted = self.deleted_at_ms = 0
+        self._ages_ms: list[int] = []
+        topic_id = reader.topic.topic_id.bytes
+        self._questions = [_question(reader, topic_id, one) for one in reader.bookmarks()]
+
+    @property
+    def cursors(self) -> list[Cursor]:
+        return [cursor for one in self._questions for cursor in (one.oldest, one.unread)]
+
+    @property
+    def unknown(self) -> int:
+        return len(self._questions) - len(self.by_partition)
+
+    @property
+    def records(self) -> int | None:
+        return sum(self.by_partition.values()) or (None if self.unknown else 0)
+
+    @property
+    def seconds(self) -> float | None:
+        return max(self._ages_ms, default=0) / 1000 or (None if len(self._ages_ms) < len(self._questions) else 0)
+
+    def take(self, remainders: Mapping[Cursor, Remainder], wall_ms: int) -> None:
+        for bookmark, oldest_cursor, unread_cursor in self._questions:
+            oldest, unread = remainders.get(oldest_cursor), remainders.get(unread_cursor)
+            begun = self._count_losses(bookmark, 0 if unread is None else unread.log_start_offset, wall_ms)
+            if oldest is None or unread is None:
+                continue
+            self.by_partition[bookmark.partition] = begun + unread.records
+            first = oldest if begun else unread
+            if first.HasField("age_ms"):
+                self._ages_ms.append(first.age_ms)
+            if first.retention_ms:
+                self.retention_used = max(self.retention_used, first.age_ms / first.retention_ms)
+
+    def _count_losses(self, bookmark: Bookmark, log_start_offset: int, wall_ms: int) -> int:
+        """Returns the number of unfinished records that remain before the bookmark."""
+        if (position := bookmark.position) is None:
+            return 0
+        totals, lost = position.totals, 0
+        if totals.start_offset < log_start_offset and (progress := position.progress()) is not None:
+            lost = uncounted_losses(progress, log_start_offset, wall_ms)
+        self.deleted += totals.deleted + lost
+        self.deleted_at_ms = max(self.deleted_at_ms, wall_ms if lost else totals.deleted_at_ms)
+        return totals.unfinished + max(0, log_start_offset - totals.end_offset) - lost
+
+
+class Question(NamedTuple):
+    """The two cursors differ if a share group has begun records, and not finished them."""
+
+    bookmark: Bookmark
+    oldest: Cursor
+    unread: Cursor
+
+
+def _question(reader: Reader, topic_id: bytes, bookmark: Bookmark) -> Question:
+    index, offset, position = bookmark
+    unread = Cursor(reader.topic.partitions[index].leader, topic_id, index, offset, reader.is_committed)
+    return Question(bookmark, unread if position is None else unread._replace(offset=position.totals.start_offset), unread)

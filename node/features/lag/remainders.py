@@ -1,0 +1,141 @@
+"""Finds what remains to be read after some offsets: the coordinator's one call to each leader, and the leader's response."""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Collection, Hashable, Iterable
+from contextlib import suppress
+from typing import NamedTuple
+from uuid import UUID
+
+from quorumlog.host.ports import PeerGone
+from quorumlog.host.sleep import sleep
+from quorumlog.metadata.image import NO_LEADER
+from quorumlog.partitions.partition import Partition, Role
+from quorumlog.proto import lag_pb2 as pb
+from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.ids import NodeId, Offset
+
+from ...leading.scan import View
+from ...peers.parsing import parsed
+from ..feature import Parts
+from .tally import Tally
+
+METHOD = "MeasureLag"
+CALL_TIMEOUT_S = 1.5  # besides the time for reading
+SEARCH_S, COUNT_S = 1.0, 0.2  # of one call: to find the first records, and to count further ones
+READ_BYTES, COUNTED_READS = 64 << 10, 8
+CURSORS_PER_TURN = 500
+
+Remainder = pb.Remainders.Remainder
+
+
+class Cursor(NamedTuple):
+    leader: NodeId
+    topic_id: bytes
+    partition: int
+    offset: Offset
+    is_committed: bool
+
+
+class Count(NamedTuple):
+    """The work for one cursor that is not at the end of its partition."""
+
+    partition: Partition
+    view: View
+    end: Offset
+    tally: Tally
+    is_new: bool
+    remainder: Remainder
+
+
+class Remainders:
+    """Owned by `Lag`."""
+
+    def __init__(self, parts: Parts) -> None:
+        self._replicas, self._clock = parts.leading.replicas, parts.leading.clock
+        self._peers, self._is_fresh, self._scans = parts.peers, parts.is_fresh, parts.leading.scans.on(parts.cold_reads)
+        self._tallies: dict[NodeId, dict[Hashable, Tally]] = {}  # of the last call of each coordinator
+        parts.peers.serve_call(METHOD, self._on_call)
+
+    async def after(self, cursors: Iterable[Cursor], *, counts: bool) -> dict[Cursor, Remainder]:
+        """Without the cursors whose leader does not respond, or has a version that lacks the method."""
+        by_leader = defaultdict[NodeId, list[Cursor]](list)
+        for cursor in dict.fromkeys(cursors):
+            by_leader[cursor.leader].append(cursor)
+        by_leader.pop(NO_LEADER, None)
+        answers = await asyncio.gather(*(self._call(leader, led, counts) for leader, led in by_leader.items()))
+        return {
+            cursor: remainder
+            for led, answer in zip(by_leader.values(), answers, strict=True)
+            for cursor, remainder in zip(led, answer.remainders, strict=False)
+            if remainder.is_leader
+        }
+
+    async def _call(self, leader: NodeId, cursors: Iterable[Cursor], counts: bool) -> pb.Remainders:
+        request = pb.Cursors(counts=counts)
+        for one in cursors:
+            request.cursors.add(topic_id=one.topic_id, partition=one.partition, offset=one.offset, is_committed=one.is_committed)
+        if leader == self._replicas.node_id:
+            return await self._answer(leader, request)
+        timeout_s = CALL_TIMEOUT_S + (SEARCH_S + COUNT_S if counts else 0)
+        try:
+            return parsed(pb.Remainders, await self._peers.call(leader, METHOD, request.SerializeToString(), timeout_s))
+        except PeerGone:
+            return pb.Remainders()
+
+    # --- on a leader
+
+    async def _on_call(self, source: NodeId, request: bytes) -> bytes:
+        return (await self._answer(source, parsed(pb.Cursors, request))).SerializeToString()
+
+    async def _answer(self, source: NodeId, request: pb.Cursors) -> pb.Remainders:
+        answer, counts = pb.Remainders(), list[Count]()
+        known, tallies = self._tallies.get(source, {}), dict[Hashable, Tally]()
+        for number, cursor in enumerate(request.cursors if self._is_fresh() else ()):
+            if number % CURSORS_PER_TURN == 0:
+                await sleep(0)
+            partition = self._replicas.find((UUID(bytes=cursor.topic_id), cursor.partition))
+            if partition is None or partition.role is not Role.LEADER:
+                answer.remainders.add()
+                continue
+            remainder = answer.remainders.add(is_leader=True, log_start_offset=partition.log_start_offset, age_ms=0)
+            start = max(cursor.offset, partition.log_start_offset)
+            end = partition.last_stable_offset if cursor.is_committed else partition.high_watermark
+            if start < end:
+                view = View.COMMITTED if cursor.is_committed else View.READABLE
+                key = cursor.topic_id, cursor.partition, partition.leader_epoch, partition.compaction.last_run_ms, view, start
+                tally = tallies.setdefault(key, known.get(key) or Tally(start))
+                counts.append(Count(partition, view, end, tally, key not in known, remainder))
+        if request.counts:
+            self._tallies[source] = tallies
+            await self._count(counts)
+        return answer
+
+    async def _count(self, counts: list[Count]) -> None:
+        """The time may not suffice for all. So groups that stand still come first, and the object store comes last."""
+        counts.sort(key=lambda one: (one.tally.offset < one.partition.local_start_offset, one.is_new))
+        await self._read_all(counts, reads=1, timeout_s=SEARCH_S)
+        await self._read_all(counts, reads=COUNTED_READS, timeout_s=COUNT_S)
+        wall_ms = self._clock.wall_ms()
+        for partition, _, end, tally, _, remainder in counts:
+            remainder.records = tally.records_to(end)
+            remainder.retention_ms = max(0, partition.config.retention_ms) if partition.has_retention else 0
+            if tally.first_ms >= 0:
+                remainder.age_ms = max(0, wall_ms - tally.first_ms)
+            elif remainder.records:
+                remainder.ClearField("age_ms")
+
+    async def _read_all(self, counts: Collection[Count], *, reads: int, timeout_s: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                for one in counts:
+                    if one.tally.reads < reads and one.tally.offset < one.end:
+                        await self._read(one, reads)
+                        await sleep(0)
+
+    async def _read(self, count: Count, reads: int) -> None:
+        with suppress(ClusterError):  # the next call continues
+            async for read in self._scans.scan(count.partition, count.tally.offset, count.end, count.view, read_bytes=READ_BYTES):
+                count.tally.add(read)
+                if count.tally.reads >= reads:
+                    return

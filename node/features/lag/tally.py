@@ -1,0 +1,45 @@
+"""Counts the records that a consumer would get from one offset on."""
+
+from contextlib import suppress
+from dataclasses import dataclass
+
+from quorumlog.partitions.results import ReadResult
+from quorumlog.wire.batches import BatchError, BatchHeader, Buffer, iterate_headers
+from quorumlog.wire.ids import Offset
+from quorumlog.wire.records.record import iterate_records
+
+DECOMPRESSED_BYTES_MAX = 4 << 20
+
+
+@dataclass(slots=True)
+class Tally:
+    """Lives while a group stays at the offset at which it began, so that no batch is read twice for it."""
+
+    offset: Offset  # the next one to examine
+    records: int = 0
+    first_ms: int = -1  # the timestamp of the first batch with records
+    reads: int = 0  # from that batch on
+
+    def add(self, read: ReadResult) -> None:
+        for buffer in read.buffers:
+            for at, header in iterate_headers(buffer):
+                if header.next_offset > self.offset and not header.is_control and not read.is_aborted(header):
+                    count = _records_from(self.offset, memoryview(buffer)[at : at + header.size], header)
+                    if count and not self.records:
+                        self.first_ms = header.max_timestamp
+                    self.records += count
+        self.offset = max(self.offset, read.next_offset)
+        self.reads += self.records > 0
+
+    def records_to(self, end: Offset) -> int:
+        """An offset that is not examined counts as a record."""
+        return self.records + max(0, end - self.offset)
+
+
+def _records_from(offset: Offset, batch: Buffer, header: BatchHeader) -> int:
+    has_holes = 0 < header.record_count <= header.last_offset_delta
+    if has_holes and offset > header.base_offset:
+        with suppress(BatchError):
+            records = iterate_records(batch, header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
+            return sum(record.offset >= offset for record in records)
+    return min(header.record_count, header.next_offset - offset)
