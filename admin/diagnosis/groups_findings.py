@@ -58,6 +58,7 @@ Kind = Literal[
     "blocking_key",
     "limit",
     "old_lock",
+    "busy_member",
     "backing_off",
     "failed",
 ]

@@ -3,13 +3,15 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+import msgspec
+
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError, partly
 from quorumlog.admin.mirrors.status import ENDED, PAUSED, Status, visible_mirrors
 from quorumlog.admin.node_states import node_states
 from quorumlog.admin.tiers import store_problems
-from quorumlog.admin.wording import about_partitions, counted
+from quorumlog.admin.wording import about_partitions, counted, some_of
 from quorumlog.wire import reports
 from quorumlog.wire.ids import TopicPartition
 
@@ -18,6 +20,7 @@ from .subscriptions import subscription_warnings
 
 TOPICS_MAX = 500  # whose settings are requested
 MIRROR_LAG_S = 60  # from which a lag is a warning
+LOSS_SHOWN_S = 86_400
 MIN_IN_SYNC = "min.insync.replicas"
 NODE_STATES: Mapping[str, str] = {
     "down": "is down",
@@ -73,6 +76,7 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     reasons += [f"mirror {one.name}: {stop}" for one in mirrors for stop in one.stops()]
     warnings += [f"mirror {one.name}: {text}" for one in mirrors for text in _mirror_warnings(one)]
     warnings += subscription_warnings(admin, state)
+    warnings += [] if state.complaint else _lost_jobs(admin, sorted(state.up))
     lags = {one.name: MirrorLag(one.lag_records, one.lag_ms / 1000) for one in mirrors}
     return replace(found, healthy=not reasons, reasons=reasons, warnings=warnings, mirrors=lags)
 
@@ -84,6 +88,13 @@ def _damaged_leaders(admin: Admin, nodes: Iterable[int]) -> list[str]:
         for node, found in node_states(admin, nodes, reports.DAMAGE.name).items()
         if found["led"]
     ]
+
+
+def _lost_jobs(admin: Admin, nodes: Iterable[int]) -> list[str]:
+    found = node_states(admin, nodes, reports.LOSSES.name).values()
+    losses = [one for some in found for one in msgspec.convert(some, list[reports.Loss]) if one.age_s < LOSS_SHOWN_S]
+    names = sorted({f"{one.group} (up to {counted(one.offsets, 'record')} of {one.topic})" for one in losses})
+    return [f"records were deleted before their share group finished them: {some_of(names)}"] if names else []
 
 
 def _mirror_warnings(mirror: Status) -> list[str]:

@@ -25,6 +25,7 @@ const KINDS = {
   dead_letters: ["bad", "Dead letters wait"],
   blocking_key: ["warn", "A key blocks"],
   limit: ["warn", "A limit is reached"],
+  busy_member: ["warn", "Records wait for one member"],
   old_lock: ["warn", "An old lock"],
   backing_off: ["info", "Records back off"],
   failed: ["info", "Records have failed"],
