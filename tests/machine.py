@@ -112,7 +112,7 @@ PROBES: Mapping[str, Probe] = {
     "loopbacks": _loopbacks,
     "openssl": _programs("openssl", source="Debian package openssl"),
     "postgres": _postgres,
-    "promtool": _programs("promtool", source="Debian package prometheus"),
+    "promtool": _programs("promtool", "prometheus", source="Debian package prometheus"),
     "redis": _programs("redis-server", source="Debian package redis-server"),
     "schemathesis": _programs("schemathesis", source="`make nightly JOB=openapi` installs it"),
     "seaweedfs": _programs("weed", source="conda-forge's package seaweedfs"),

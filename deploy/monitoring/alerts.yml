@@ -130,6 +130,29 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "no gateway takes the records of push subscription {{ $labels.group }}"
+      - alert: GroupLags
+        expr: max by (job, group, topic) (quorumlog_group_lag_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
+      - alert: GroupLagUnknown
+        expr: max by (job) (quorumlog_group_lag_unknown_partitions) > 0 or max by (job) (quorumlog_group_lag_omitted) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the lag of some groups is not measured"
+      - alert: JobsNearRetention
+        expr: max by (job, group, topic) (quorumlog_share_retention_used) > 0.75
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "retention will soon delete records of {{ $labels.topic }} that share group {{ $labels.group }} has not finished"
+      - alert: JobsDeleted
+        expr: min by (job, group, topic) (quorumlog_share_deleted_age_seconds) < 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "records of {{ $labels.topic }} were deleted before share group {{ $labels.group }} finished them"
       - alert: DeadLettersWait
         expr: quorumlog_share_records{state="archiving"} > 0
         for: 10m

@@ -20,6 +20,9 @@ tests:
       - {series: 'quorumlog_disk_size_bytes{instance="node-1:9292"}', values: "10000000x60"}
       - {series: 'quorumlog_starved{instance="node-1:9292"}', values: "0x60"}
       - {series: 'quorumlog_certificate_expiry_seconds{instance="node-1:9292", use="clients"}', values: "9000000x60"}
+      - {series: 'quorumlog_group_lag_seconds{instance="node-1:9292", group="workers", topic="jobs"}', values: "20x60"}
+      - {series: 'quorumlog_group_lag_unknown_partitions{instance="node-1:9292", group="workers", topic="jobs"}', values: "0x37 1x3 0x20"}
+      - {series: 'quorumlog_share_deleted_age_seconds{instance="node-1:9292", group="workers", topic="jobs"}', values: "86400+60x60"}
     promql_expr_test:
       - {expr: &firing 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: []}
       - {expr: *firing, eval_time: 60m, exp_samples: []}
@@ -159,6 +162,30 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 10m, exp_samples: []}
       - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="SubscriptionUnserved"}', value: 1}]}
+  - name: GroupLags
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_group_lag_seconds{instance="node-1:9292", group="workers", topic="jobs"}', values: "0+60x25"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="GroupLags"}', value: 1}]}
+  - name: GroupLagUnknown
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_group_lag_unknown_partitions{instance="node-1:9292", group="workers", topic="jobs"}', values: "1x25"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="GroupLagUnknown"}', value: 1}]}
+  - name: JobsNearRetention
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_share_retention_used{instance="node-1:9292", group="workers", topic="jobs"}', values: "0.8x25"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="JobsNearRetention"}', value: 1}]}
+  - name: JobsDeleted
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_share_deleted_age_seconds{instance="node-1:9292", group="workers", topic="jobs"}', values: "0+60x25"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="JobsDeleted"}', value: 1}]}
   - name: DeadLettersWait
     interval: 1m
     input_series:
