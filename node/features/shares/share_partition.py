@@ -282,8 +282,8 @@ class SharePartition:
 
     async def _begun(self, is_added: bool) -> Deliveries:
         """With `latest`, the records that a new partition got before its first reader would be lost."""
-        if is_added:
-            return Deliveries(self.config, self.partition.log_start_offset)
+        if is_added:  # what retention has deleted since then is counted
+            return Deliveries(self.config, 0 if self.partition.mirror is None else self.partition.log_start_offset)
         return Deliveries(self.config, await self.reader.first_offset(self._latest, self._around.clock.wall_ms()))
 
     async def _continued(self, progress: pb.Progress) -> Deliveries:
