@@ -27,6 +27,7 @@ class Demand:
     records: int
     is_exact: bool  # record_limit; otherwise a slice that is begun is taken to its end
     has_records: bool = False
+    turns: int = 1  # a lock lasts so many times its duration, because the member may first run the jobs of other nodes
 
 
 class Walk:
@@ -37,7 +38,7 @@ class Walk:
         self.acquired: list[tuple[Offset, Offset, int]] = []  # first, end, delivery count
         self._deliveries = deliveries
         self._now, self._wall_ms = now, wall_ms
-        self._until = now + deliveries.config.share_record_lock_duration_ms / 1000
+        self._until = now + demand.turns * deliveries.config.share_record_lock_duration_ms / 1000
         self._free = self._blocked = 0  # of the records that this walk has read first
         self._deferred = 0  # the last of them, which have all joined backlogs
         self.offset = self._next_offset(0)

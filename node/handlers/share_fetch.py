@@ -138,6 +138,9 @@ class ShareFetch:
         """Returns the bytes that it has taken."""
         if not self._session.may_fetch_ahead:
             share.take_back(self._session.member_id)
+        if self._config.limits_members and not self._session.asks_in_turn:
+            image = self._services.image
+            self._demand.turns = min(len(image.brokers), len(image.topics[share.partition.tp.topic].partitions))
         try:
             taken = share.take(self._demand, room, self._prefetched)
         except ClusterError as error:

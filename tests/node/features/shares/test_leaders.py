@@ -102,3 +102,12 @@ async def test_a_lock_that_has_moved_ends_with_the_connection_to_the_former_lead
     await cluster.elect("jobs", [2, 1])
     crashing.disconnect()
     assert await (await new.member("idle", joins=False)).fetch() == [(0, 0, 2)]
+
+
+@on_nodes(2)
+async def test_a_worker_that_requests_from_all_nodes_has_the_time_for_a_job_of_each(cluster):
+    first, _ = await queues_of(cluster, [1], [2])
+    await first.produce(1)
+    await (await first.member("java", joins=False)).fetch()
+    idle = await first.member("idle", joins=False)
+    assert [await idle.fetch(max_wait_ms=59_000), await idle.fetch(max_wait_ms=2_000)] == [[], [(0, 0, 2)]]
