@@ -50,7 +50,7 @@ class Consumers:
         ]
         site.share_books = [one.book for one in self._workers]
         for worker in self._workers:
-            worker.ledger, worker.forgets = ledger, has_faults
+            worker.ledger, worker.forgets = ledger, has_faults and worker.forgets
 
     async def run(self) -> None:
         for worker in self._workers:
