@@ -1,6 +1,7 @@
 """Avro: the branches of numbers, and small inputs that would take much time or memory."""
 
 import json
+import struct
 import tracemalloc
 
 import pytest
@@ -8,6 +9,7 @@ import pytest
 from quorumlog.web.gateway import schemas
 from quorumlog.web.gateway.avro_json import AvroJson
 from quorumlog.web.gateway.failures import Rejected
+from tests.gateway.oracle_avro import RECORDED, SCHEMA, UNUSUAL
 
 EMPTY = {"type": "record", "name": "E", "fields": [{"name": "a", "type": "null"}]}
 
@@ -31,6 +33,32 @@ def array(items):
 )
 def test_a_number_takes_the_branch_that_keeps_it(branches, number, branch):
     assert codec(branches).decode(codec(branches).encode(b"%r" % number)) == {branch: number}
+
+
+def test_values_are_those_of_the_java_encoder_and_are_stored_again_unchanged():
+    """Java writes a float with the digits of a double, so floats are compared in 32 bits."""
+
+    def narrowed(found):
+        is_float = isinstance(found.get("float"), float)
+        return {"float": struct.unpack("f", struct.pack("f", found["float"]))} if is_float else found
+
+    avro = codec(SCHEMA)
+    for digits, by_java in (line.split(" ", 1) for line in RECORDED.read_text("utf-8").splitlines()):
+        text = json.dumps(avro.decode(data := bytes.fromhex(digits)))
+        assert json.loads(text, object_hook=narrowed) == json.loads(by_java, object_hook=narrowed)
+        assert avro.decode(avro.encode(by_java.encode())) == avro.decode(data)
+        assert avro.encode(text.encode()) == data or digits in UNUSUAL
+
+
+@pytest.mark.parametrize("number", [19.99, 0.1, 1e-10, 16777216.0, 3.4028235e38])
+def test_a_float_gets_no_further_digits(number):
+    assert codec("float").decode(codec("float").encode(b"%r" % number)) == number
+
+
+@pytest.mark.parametrize("data", [b"", b"\1", b"\4", b"\2\1", b"\2\4a", b"\0\0", b"\x80" * 11])
+def test_damaged_data_is_refused(data):
+    with pytest.raises(ValueError, match=r"than|no index"):
+        codec(["null", "string"]).decode(data)
 
 
 def test_a_float_does_not_become_infinite():

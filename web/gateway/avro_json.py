@@ -5,12 +5,14 @@ only if there is no other. Bytes are texts in Latin-1.
 A logical type is the type beneath it, so nothing is rounded. A decimal can also be given as a number.
 """
 
+import contextlib
 import io
 import json
 import math
 import re
+import struct
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any
@@ -18,7 +20,7 @@ from typing import Any
 import fastavro
 
 from quorumlog.admin.schemas.avro_parsed import ParsedAvro
-from quorumlog.admin.schemas.avro_values import BITS, KINDS
+from quorumlog.admin.schemas.avro_values import BITS
 from quorumlog.registry.parsed import Effort, TooMuchWork
 
 NOT_FINITE = {"NaN": math.nan, "Infinity": math.inf, "-Infinity": -math.inf}
@@ -28,6 +30,7 @@ STEPS_PER_BYTE = 20  # of a value: without the names of branches, each level of 
 EXPONENT_MAX = 1_000
 AMOUNT = re.compile(r"-?[0-9]+\.[0-9]{2,}")  # as bytes, fewer than one in a million large decimals look like this
 SHOWN_MAX = 60
+FLOAT, DOUBLE = struct.Struct("<f"), struct.Struct("<d")
 
 
 class AvroJson:
@@ -51,10 +54,10 @@ class AvroJson:
 
     def decode(self, data: bytes) -> Any:
         source = io.BytesIO(self._parsed.readable(data))
-        found: Any = fastavro.schemaless_reader(source, self._parsed.schema, None, return_named_type=True)
+        value = self._read(source, self._type)
         if source.read(1):
             raise ValueError("it is longer than its schema says")
-        return self._spelled(found["value"], self._type)
+        return value
 
     def _defined(self, schema: Any) -> dict[str, Any]:
         found: dict[str, Any] = self._parsed.names.get(schema, {"type": schema}) if isinstance(schema, str) else schema
@@ -121,31 +124,79 @@ class AvroJson:
                 problem = str(error) if name != "null" and len(named.keys() - {"null"}) == 1 else problem
         raise ValueError(problem)
 
-    def _spelled(self, value: Any, schema: Any) -> Any:
-        if value is None:
-            return None
+    def _read(self, source: io.BytesIO, schema: Any) -> Any:
+        """fastavro's reader does not say whether a number has the branch int or long, float or double."""
         if isinstance(schema, list):
-            name, value = value if isinstance(value, tuple) else (self._kind_in(value, schema), value)
-            return {name: self._spelled(value, next(one for one in schema if self._name(one) == name))}
-        schema = self._defined(schema)
-        match value:
-            case bytes():
-                return value.decode("latin-1")
-            case float() if not math.isfinite(value):
-                return json.dumps(value)
-            case list():
-                return [self._spelled(one, schema["items"]) for one in value]
-            case dict() if schema["type"] == "map":
-                return {name: self._spelled(one, schema["values"]) for name, one in value.items()}
-            case dict():
-                return {field["name"]: self._spelled(value[field["name"]], field["type"]) for field in schema["fields"]}
-        return value
+            value = self._read(source, branch := _read_choice(source, schema))
+            return None if value is None else {self._name(branch): value}
+        match (schema := self._defined(schema))["type"]:
+            case "record" | "error":
+                return {field["name"]: self._read(source, field["type"]) for field in schema["fields"]}
+            case "array":
+                return [self._read(source, schema["items"]) for _ in _items(source)]
+            case "map":
+                return {self._read(source, "string"): self._read(source, schema["values"]) for _ in _items(source)}
+        value = _read_scalar(source, schema)
+        return json.dumps(value) if isinstance(value, float) and not math.isfinite(value) else value
 
-    def _kind_in(self, value: Any, branches: list[Any]) -> str:
-        """fastavro names only the branches that have a name. Of int and long, or float and double, the wider one is chosen."""
-        names = {self._name(one) for one in branches}
-        kinds = {name: KINDS[name] for name in ("boolean", "long", "int", "double", "float", "string", "array", "map")}
-        return next((name for name, kind in kinds.items() if name in names and isinstance(value, kind)), "bytes")
+
+def _read_scalar(source: io.BytesIO, schema: dict[str, Any]) -> Any:
+    match schema["type"]:
+        case "string":
+            return _take(source, _read_long(source)).decode()
+        case "int" | "long":
+            return _read_long(source)
+        case "boolean":
+            return _take(source, 1) != b"\0"
+        case "float":
+            return _shortest_float(_take(source, FLOAT.size))
+        case "double":
+            return DOUBLE.unpack(_take(source, DOUBLE.size))[0]
+        case "bytes" | "fixed" as kind:
+            return _take(source, schema["size"] if kind == "fixed" else _read_long(source)).decode("latin-1")
+        case "enum":
+            return _read_choice(source, schema["symbols"])
+    assert schema["type"] == "null", schema
+    return None
+
+
+def _take(source: io.BytesIO, size: int) -> bytes:
+    if len(data := source.read(size)) != size:
+        raise ValueError("it is shorter than its schema says")
+    return data
+
+
+def _read_long(source: io.BytesIO) -> int:
+    number = 0
+    for shift in range(0, 64, 7):
+        number |= ((byte := _take(source, 1)[0]) & 0x7F) << shift
+        if byte < 0x80:
+            return (number >> 1) ^ -(number & 1)
+    raise ValueError("a number has more than ten bytes")
+
+
+def _read_choice(source: io.BytesIO, choices: list[Any]) -> Any:
+    if not 0 <= (index := _read_long(source)) < len(choices):
+        raise ValueError(f"a union or an enum has no index {index}")
+    return choices[index]
+
+
+def _items(source: io.BytesIO) -> Iterator[int]:
+    """Yield once before each item of an array or a map. A negative count is followed by the size of its block."""
+    while count := _read_long(source):
+        if count < 0:
+            _read_long(source)
+        yield from range(abs(count))
+
+
+def _shortest_float(data: bytes) -> float:
+    """Round a float to as few digits as keep its 32 bits: 19.99, and not 19.989999771118164."""
+    exact: float = FLOAT.unpack(data)[0]
+    for digits in range(6, 10):  # the format drops zeros at the end
+        with contextlib.suppress(OverflowError):
+            if FLOAT.pack(rounded := float(f"{exact:.{digits}g}")) == data:
+                return rounded
+    return exact
 
 
 def _without_logical_types(text: str) -> str:
