@@ -104,7 +104,7 @@ def _loaded(text: bytes) -> Any:
 
 def _with_all_digits(text: bytes) -> bytes:
     """JSON on one line. A float would round long decimals."""
-    return exact.dumps(exact.loads(text, exact.BY_VALUE)).encode()
+    return exact.dumps(exact.loads(text, exact.BY_VALUE)).encode(errors="backslashreplace")  # for an unpaired surrogate
 
 
 class AvroCodec:
@@ -148,7 +148,7 @@ class JsonCodec:
         return json.loads(data)
 
     def encode(self, value: Any) -> bytes:
-        data = json.dumps(value, ensure_ascii=False).encode()
+        data = json.dumps(value, ensure_ascii=False).encode(errors="backslashreplace")
         try:
             problem = self._schema.mismatch(data, (), Effort(UNITS_MAX))
         except TooMuchWork:

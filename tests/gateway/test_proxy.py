@@ -353,3 +353,23 @@ def test_a_producer_that_fails_between_two_requests_is_not_used_again():
     assert sender.is_ready_for(topic)
     producer.poll.side_effect = KafkaException(KafkaError(KafkaError.CLUSTER_AUTHORIZATION_FAILED))
     assert not sender.is_ready_for(topic)
+
+
+@pytest.mark.parametrize(("form", "schemas"), [("json", {}), ("jsonschema", {"key_schema": "{}", "value_schema": "{}"})])
+def test_json_may_have_unpaired_surrogates(rest, topic, form, schemas):
+    values = ["cut \ud83d", {"\ude00": "\ud83d😀"}, "\\ud83d", "\\\ud83d", "\\ud83d\ude00"]
+    body = json.dumps({"records": [{"key": one, "value": one} for one in values], **schemas})
+    rest.post(f"/topics/{topic}", body, headers={"Content-Type": type_of(form)})
+    records = rest.get(f"/topics/{topic}/partitions/0/records", format=form)["records"]
+    assert [one["key"] for one in records] == [one["value"] for one in records] == values
+    assert "surrogate" in rest.post("/consumers/g", json.dumps({"name": "\ud83d"}), fails=42204)
+
+
+def test_a_reader_can_take_undecodable_records_as_binary(rest, topic):
+    rest.produce(topic, ["MQ==", "/w==", "Mw=="], "binary")
+    rest.post(f"{(one := rest.instance())}/assignments", {"partitions": [place(topic)]})
+    records = rest.poll(one, 3, undecodable="binary")
+    assert [(record["value"], "error" in record) for record in records] == [(1, False), ("/w==", True), (3, False)]
+    assert rest.values(topic, undecodable="binary") == [1, "/w==", 3]
+    with rest.http.stream("GET", f"/topics/{topic}/events?format=json&offset=0&undecodable=binary") as response:
+        assert any('"value":3' in line for line in response.iter_lines())

@@ -11,7 +11,7 @@ import msgspec
 from starlette.datastructures import Headers
 
 from .failures import Rejected
-from .formats import compact
+from .formats import masked
 
 STRUCTURED = "application/cloudevents+json"
 REQUIRED = ("specversion", "id", "source", "type")
@@ -40,7 +40,7 @@ def _structured(body: bytes) -> dict[str, Any]:
     if body.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):  # it would be stored, and stop consumers
         raise Rejected(400, "the CloudEvent begins with a byte order mark; save it as UTF-8 without one")
     try:
-        members = msgspec.json.decode(compact(body), type=dict[str, msgspec.Raw])
+        members = msgspec.json.decode(masked(body), type=dict[str, msgspec.Raw])
         if len(members) > ATTRIBUTES_MAX:
             raise Rejected(400, f"the CloudEvent has {len(members)} attributes; allowed are {ATTRIBUTES_MAX}")
         attributes = {name: msgspec.json.decode(one) for name, one in members.items() if name not in ("data", "data_base64")}

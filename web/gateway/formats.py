@@ -1,6 +1,7 @@
 """The formats in which keys and values appear in JSON. Numbers are never parsed, so they keep all their digits."""
 
 import codecs
+import re
 from typing import Any, Literal
 
 import msgspec
@@ -14,8 +15,12 @@ from .failures import Code, Rejected
 from .schemas import Schemas
 
 Format = Literal["binary", "json", "avro", "jsonschema", "protobuf"]
+Undecodable = Literal["fail", "binary"]
 RESPONSE_BYTES_MAX = 4 << 20  # of keys and values, as they are stored
 RECORD_BYTES = 32  # counted for each record, so that empty ones have a limit, too
+SURROGATE = re.compile(rb"\\(?=u[dD][89a-fA-F][0-9a-fA-F]{2})")
+ESCAPE = re.compile(rb"(?i)\\(?:\\|ud[89ab][0-9a-f]{2}\\ud[c-f][0-9a-f]{2}|(?P<unpaired>(?-i:u)d[89a-f][0-9a-f]{2}))")
+MASK = b"\xff"  # UTF-8 never has it
 
 
 class Header(msgspec.Struct, forbid_unknown_fields=True):
@@ -24,7 +29,7 @@ class Header(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Record(msgspec.Struct, omit_defaults=True):
-    """`timestamp` is in milliseconds since 1970."""
+    """`timestamp` is in milliseconds since 1970. A record with `error` does not have the format, and is shown as binary."""
 
     topic: str
     key: Any
@@ -33,10 +38,21 @@ class Record(msgspec.Struct, omit_defaults=True):
     offset: int
     timestamp: int
     headers: list[Header] = []
+    error: str | None = None
 
 
-def shown(message: Message, form: Format, schemas: Schemas) -> Record:
-    """Raises Rejected for a record that does not have this format."""
+def shown(message: Message, form: Format, schemas: Schemas, undecodable: Undecodable = "fail") -> Record:
+    """Raises Rejected for a record that does not have this format, unless it may be shown as binary."""
+    try:
+        return _converted(message, form, schemas)
+    except Rejected as error:
+        if undecodable == "binary":
+            return msgspec.structs.replace(_converted(message, "binary", schemas), error=error.failure.message)
+        advice = f"read it with undecodable=binary, or continue at offset {(message.offset() or 0) + 1}"
+        raise Rejected(error.failure.error_code, f"{error}; {advice}") from error
+
+
+def _converted(message: Message, form: Format, schemas: Schemas) -> Record:
     topic, partition, offset = message.topic() or "", message.partition() or 0, message.offset() or 0
     headers = headers_or_mark(message) or ()
 
@@ -52,9 +68,8 @@ def shown(message: Message, form: Format, schemas: Schemas) -> Record:
             if name == KEY and form != "json" and (isinstance(error, UnknownSchema) or not schema_header(headers, KEY)):
                 return content
             place = f"{topic}, partition {partition}, offset {offset}"
-            advice = f"read it as binary, or continue at offset {offset + 1}"
             reason = f"it {error}" if isinstance(error, PayloadError) else error
-            problem = f"{name} deserialization error for format {form} at {place}: {reason}; {advice}"
+            problem = f"{name} deserialization error for format {form} at {place}: {reason}"
             raise Rejected(Code.NOT_CONVERTED, problem) from error
 
     key, value = part(KEY, message.key()), part(VALUE, message.value())
@@ -75,16 +90,31 @@ def in_utf8(text: bytes) -> bytes:
 
 def compact(text: bytes | bytearray) -> bytes:
     """JSON without blanks. Raises ValueError."""
+    return unmasked(masked(text))
+
+
+def masked(text: bytes | bytearray) -> bytes:
+    """JSON without blanks, for msgspec's decoder. Raises ValueError.
+
+    RFC 8259 allows the escape of an unpaired surrogate, but msgspec refuses it. With MASK in place of its backslash, it passes
+    as part of a `Raw`, and is refused as part of a `str`.
+    """
+    text.decode()
+    if SURROGATE.search(text):
+        text = ESCAPE.sub(lambda found: MASK + found["unpaired"] if found["unpaired"] else found[0], text)
     try:
-        text.decode()
         return msgspec.json.format(text, indent=-1)
     except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError(str(error)) from None
 
 
+def unmasked(text: bytes) -> bytes:
+    return text.replace(MASK, b"\\")
+
+
 def as_key(text: bytes) -> bytes:
     """A key must have the same bytes, whichever characters its client escapes. Raises ValueError."""
     try:
-        return compact(exact.dumps(exact.loads(text)).encode()) if b"\\" in text else text
+        return compact(exact.dumps(exact.loads(text)).encode(errors="backslashreplace")) if b"\\" in text else text
     except RecursionError:
         raise ValueError("is nested too deeply") from None

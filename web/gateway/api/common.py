@@ -6,11 +6,11 @@ from typing import Annotated, Any, TypeVar
 
 import msgspec
 from anyio import to_thread
-from fastapi import Depends, Request, Response
+from fastapi import Depends, Query, Request, Response
 
 from quorumlog.web.gateway.callers import TOPIC_NAME, Caller, place_in
 from quorumlog.web.gateway.failures import Code, Failure, Rejected
-from quorumlog.web.gateway.formats import Format, compact, in_utf8
+from quorumlog.web.gateway.formats import Format, Undecodable, in_utf8, masked
 from quorumlog.web.gateway.producing import Target
 
 Body = TypeVar("Body")
@@ -23,6 +23,7 @@ REFERENCE = "#/components/schemas/{name}"
 TopicName = Annotated[str, msgspec.Meta(pattern=f"^{TOPIC_NAME}$")]
 Number = Annotated[int, msgspec.Meta(ge=0, le=2**31 - 1)]
 Offset = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 2)]
+IfUndecodable = Annotated[Undecodable, Query(description="With binary, a record of another format has base64, and `error`")]
 
 components: dict[str, Any] = {}  # of OpenAPI
 
@@ -73,16 +74,18 @@ def format_of(request: Request) -> Format:
 
 
 def body_of(request: Request, kind: type[Body], code: int = 422) -> Body:
-    """No body is an empty object. Numbers and booleans may be written as texts."""
+    """No body is an empty object. Numbers and booleans may be written as texts. Each `Raw` is still masked."""
     if body := request.state.body:
         format_of(request)
     try:
-        text = compact(in_utf8(body) or b"{}")
+        text = masked(in_utf8(body) or b"{}")
     except ValueError as error:
         raise Rejected(400, f"the body is not JSON in UTF-8: {error}") from None
     try:
         return msgspec.json.decode(b"{}" if text == b"null" else text, type=kind, strict=False)
-    except msgspec.DecodeError as error:
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:  # the version of msgspec decides which one a mask causes
+        if isinstance(error, UnicodeDecodeError) or str(error).startswith("Invalid UTF-8"):
+            raise Rejected(code, "a string has an unpaired surrogate; only keys and values in JSON may have one") from None
         is_binary = re.search("`bytes|base64", str(error)) and "headers" not in str(error)
         advice = f"; for keys and values in JSON, send the Content-Type {type_of('json')}" if is_binary else ""
         raise Rejected(code, f"{error}{advice}") from None

@@ -23,6 +23,7 @@ from quorumlog.web.gateway.instances import ONE_WAY, Instance, InstanceOptions
 from .common import (
     GENERAL,
     NEGOTIATED,
+    IfUndecodable,
     Number,
     Offset,
     Strict,
@@ -199,6 +200,7 @@ def read_records(
     found: Found,
     timeout: Annotated[int, Query(ge=-1, description=f"Milliseconds; at most {TIMEOUT_MAX_MS} are used")] = -1,
     max_bytes: Annotated[int, Query(ge=-1, description="Of keys, values and headers; the first record may have more")] = -1,
+    undecodable: IfUndecodable = "fail",
 ) -> Response:
     """With automatic commits, this request confirms the records of the previous one."""
     caller, options = caller_of(request), found.options
@@ -216,7 +218,9 @@ def read_records(
         if is_over:
             with found.member() as member:
                 return respond(
-                    request, member.deliver(bytes_max, lambda one: shown(one, options.form, caller.schemas)), media_type
+                    request,
+                    member.deliver(bytes_max, lambda one: shown(one, options.form, caller.schemas, undecodable)),
+                    media_type,
                 )
 
 

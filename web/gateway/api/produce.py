@@ -10,7 +10,7 @@ from fastapi import APIRouter, Request, Response
 from quorumlog.admin import AdminError
 from quorumlog.admin.schemas.decoder import KEY, VALUE, subject_of
 from quorumlog.web.gateway.failures import Code, Rejected
-from quorumlog.web.gateway.formats import Header, as_key
+from quorumlog.web.gateway.formats import Header, as_key, unmasked
 from quorumlog.web.gateway.producing import EVENT_ID, Outcome, Outgoing
 from quorumlog.web.gateway.schemas import TYPES, Codec, Schemas
 
@@ -153,7 +153,7 @@ def _encoded(batch: Batch[Any], part: str, encode: Callable[[bytes], bytes]) -> 
     try:
         for record in batch.records:
             text = getattr(record, part)
-            made.append(None if text == NULL else encode(bytes(text)))
+            made.append(None if text == NULL else encode(unmasked(bytes(text))))
     except ValueError as error:
         raise Rejected(Code.NOT_CONVERTED, f"records[{len(made)}].{part} {error}; no record was sent") from error
     return made

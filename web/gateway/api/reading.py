@@ -1,8 +1,9 @@
 """Read by offset: a page of one partition, or server-sent events. The client keeps its position, so any gateway can respond."""
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
+from functools import partial
 from typing import Annotated
 
 import msgspec
@@ -24,7 +25,7 @@ from quorumlog.web.gateway.failures import EVENTS, Code, Rejected, rejection
 from quorumlog.web.gateway.formats import RESPONSE_BYTES_MAX, Format, Record, shown, size_of
 from quorumlog.web.gateway.positions import confirmed, head_of, parsed, part_of
 
-from .common import JSON, caller_of, described, respond
+from .common import JSON, IfUndecodable, caller_of, described, respond
 from .consumers import TIMEOUT_MAX_MS
 
 router = APIRouter(tags=["Without state"])
@@ -40,6 +41,7 @@ SETTINGS = {
 Start = Annotated[str, Query(description="An offset, earliest, latest, -N from the end, an age like 2h, or a time in ISO 8601")]
 Form = Annotated[Format, Query(alias="format")]
 Batches = Iterator[list[Message]]
+Show = Callable[[Message], Record]
 
 
 class Page(msgspec.Struct):
@@ -76,6 +78,7 @@ def read_page(
     partition: int,
     offset: Start = "earliest",
     form: Form = "binary",
+    undecodable: IfUndecodable = "fail",
     count: Annotated[int, Query(ge=1, le=COUNT_MAX)] = 100,
     timeout: Annotated[int, Query(ge=0, le=TIMEOUT_MAX_MS, description="Milliseconds to wait at the end of the log")] = 0,
     position: Annotated[str | None, Query(description="The last next_position; empty to begin at `offset`")] = None,
@@ -83,15 +86,16 @@ def read_page(
     """Committed records. A page ends before a record that does not have the format; the next request then fails."""
     caller, deadline_s = caller_of(request), time.monotonic() + timeout / 1000
     place = place_in(caller.topic(topic), partition)
+    show = partial(shown, form=form, schemas=caller.schemas, undecodable=undecodable)
     start = last = None
     if position is not None:
         start = _starts(caller, [place], offset, parsed(position, "position") if position else {})[partition]
     page = Page([], (span := _spans(caller, {place: str(start.offset) if start else offset})[place]).start)
     if span.count:
-        last = _fill(page, caller, _batches(stack, caller, {place: span}, TIMEOUT_S), form, count, span.end)
+        last = _fill(page, _batches(stack, caller, {place: span}, TIMEOUT_S), show, count, span.end)
     if not page.records and timeout:
         coming = _batches(stack, caller, {place: Span(page.next_offset, ENDLESS)}, None)
-        last = _fill(page, caller, _first_batch(request, coming, deadline_s), form, count, 0)
+        last = _fill(page, _first_batch(request, coming, deadline_s), show, count, 0)
     if start is not None:
         page.next_position = _next_position(caller, place, start, start.advanced(page.next_offset, last))
     return respond(request, page, JSON)
@@ -114,12 +118,12 @@ def _first_batch(request: Request, batches: Batches, deadline_s: float) -> Batch
             return
 
 
-def _fill(page: Page, caller: Caller, batches: Batches, form: Format, count: int, end: int) -> Message | None:
+def _fill(page: Page, batches: Batches, show: Show, count: int, end: int) -> Message | None:
     """Returns the last record. If all batches fit, the page continues at `end`: not every offset has a record."""
     size, last = 0, None
     for message in (one for batch in batches for one in batch):
         try:
-            page.records.append(record := shown(message, form, caller.schemas))
+            page.records.append(record := show(message))
         except Rejected:
             if page.records:
                 return last
@@ -139,6 +143,7 @@ def stream_events(
     partition: Annotated[list[int] | None, Query(description="By default all")] = None,
     offset: Start = "latest",
     form: Form = "binary",
+    undecodable: IfUndecodable = "fail",
     last_event_id: Annotated[str, Header(description="Continue behind this event, whatever `offset` is")] = "",
 ) -> Response:
     """The data of each event is a Record. After an error, the last event has the type `failure`."""
@@ -148,7 +153,8 @@ def stream_events(
     if len(places) > PARTITIONS_MAX:
         raise Rejected(400, f"a stream has at most {PARTITIONS_MAX} partitions, not {len(places)}: choose some with partition")
     starts = _starts(caller, places, offset, parsed(last_event_id, "Last-Event-ID") if last_event_id else {})
-    chunks = _until_failure(_events(caller, found, stack, starts, form))
+    show = partial(shown, form=form, schemas=caller.schemas, undecodable=undecodable)
+    chunks = _until_failure(_events(caller, found, stack, starts, show))
     return StreamingResponse(chunks, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})
 
 
@@ -165,9 +171,7 @@ def _starts(
     return known | confirmed(caller.admin, topic, new)
 
 
-def _events(
-    caller: Caller, topic: Topic, stack: ExitStack, starts: Mapping[int, StoredPosition], form: Format
-) -> Iterator[bytes]:
+def _events(caller: Caller, topic: Topic, stack: ExitStack, starts: Mapping[int, StoredPosition], show: Show) -> Iterator[bytes]:
     """It ends if the topic gets partitions, so that the client reconnects. Empty chunks let the server notice a disconnect."""
     wanted = {TopicPartition(topic.name, number): one.rest() for number, one in starts.items()}
     offsets = {number: part_of(number, one.offset, one.epoch) for number, one in starts.items()}
@@ -179,7 +183,7 @@ def _events(
         chunk = bytearray()
         try:
             for message in batch:
-                record = shown(message, form, caller.schemas)
+                record = show(message)
                 offsets[record.partition] = part_of(record.partition, record.offset + 1, message.leader_epoch())
                 chunk += b"%s%s\ndata: %s\n\n" % (head, b",".join(offsets.values()), msgspec.json.encode(record))
         except (Rejected, AdminError):
