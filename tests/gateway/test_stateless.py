@@ -116,7 +116,7 @@ def test_a_stream_continues_behind_its_last_event(rest, cluster):
     for number in (1, 2):
         rest.post(f"/topics/{topic}/records", f"[\n{number}]", partition=number % 2)
         with rest.http.stream("GET", path, headers={"Last-Event-ID": last}) as response:
-            event = next(one for one in events(response) if "data" in one)
+            event = next(one for one in events(response) if "data" in one and "event" not in one)
         assert json.loads(event["data"])["value"] == [number]
         last = event["id"]
     rest.post(f"/topics/{topic}/records", "no JSON", partition=0)
@@ -139,6 +139,15 @@ def test_a_browser_that_reconnects_in_an_outage_keeps_trying(rest, topic, monkey
     response = rest.http.get(f"/topics/{topic}/events", headers={"Last-Event-ID": "0:0"})
     (event,) = events(response)
     assert (response.status_code, event["event"], json.loads(event["data"])["error_code"]) == (200, "failure", 50003)
+    assert event["id"] == "0:0"
+
+
+def test_the_first_id_comes_with_data_and_a_record_has_one_line(rest, topic):
+    rest.produce(topic, [text := "a\x85b\u2028c\u2029"])
+    with rest.http.stream("GET", f"/topics/{topic}/events?format=json&offset=0") as response:
+        first, second = next(stream := events(response)), next(stream)
+    assert (first["event"], first["data"], first["id"][-3:]) == ("position", "{}", "0:0")
+    assert json.loads(second["data"])["value"] == text
 
 
 @pytest.mark.parametrize(("headers", "content_type"), [({}, b"a/b"), ({"Content-Type": "c/d"}, b"c/d")])

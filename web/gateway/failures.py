@@ -62,7 +62,8 @@ async def response_to(request: Request, error: Exception) -> Response:
     """A browser that reconnects to a stream gives up for good at any status but 200."""
     rejected = rejection(error)
     if rejected.status in (429, 503) and "last-event-id" in request.headers and request.scope["path"].endswith("/events"):
-        return Response(b"retry: 3000\n" + rejected.event(), media_type=EVENTS)
+        last_id = request.headers["last-event-id"].encode("latin-1")  # by the HTML standard, a first event without it clears it
+        return Response(b"retry: 3000\nid: %s\n" % last_id + rejected.event(), media_type=EVENTS)
     return Response(msgspec.json.encode(rejected.failure), rejected.status, rejected.headers, "application/json")
 
 

@@ -146,7 +146,7 @@ def stream_events(
     undecodable: IfUndecodable = "fail",
     last_event_id: Annotated[str, Header(description="Continue behind this event, whatever `offset` is")] = "",
 ) -> Response:
-    """The data of each event is a Record. After an error, the last event has the type `failure`."""
+    """An event without a type is a Record. The first event has the type `position`, and the last after an error `failure`."""
     caller = caller_of(request)
     found = caller.topic(topic)
     places = [place_in(found, one) for one in partition] if partition else found.places()
@@ -176,7 +176,8 @@ def _events(caller: Caller, topic: Topic, stack: ExitStack, starts: Mapping[int,
     wanted = {TopicPartition(topic.name, number): one.rest() for number, one in starts.items()}
     offsets = {number: part_of(number, one.offset, one.epoch) for number, one in starts.items()}
     head = b"id: " + head_of(starts[min(starts)])
-    yield b"%s%s\n\n" % (head, b",".join(offsets.values()))  # a client that reconnects before the first record misses none
+    # For a client that reconnects before the first record. Some libraries take an id only from an event with data.
+    yield b"%s%s\nevent: position\ndata: {}\n\n" % (head, b",".join(offsets.values()))
     checked_s = time.monotonic()
     for batch in _batches(stack, caller, wanted, None):
         caller.verify()
@@ -185,7 +186,7 @@ def _events(caller: Caller, topic: Topic, stack: ExitStack, starts: Mapping[int,
             for message in batch:
                 record = show(message)
                 offsets[record.partition] = part_of(record.partition, record.offset + 1, message.leader_epoch())
-                chunk += b"%s%s\ndata: %s\n\n" % (head, b",".join(offsets.values()), msgspec.json.encode(record))
+                chunk += b"%s%s\ndata: %s\n\n" % (head, b",".join(offsets.values()), _one_line(record))
         except (Rejected, AdminError):
             yield bytes(chunk)
             raise
@@ -195,6 +196,14 @@ def _events(caller: Caller, topic: Topic, stack: ExitStack, starts: Mapping[int,
             if len(now.partitions) != len(topic.partitions):
                 return
             yield b":\n\n"
+
+
+def _one_line(record: Record) -> bytes:
+    """Clients that use Python's `splitlines` also end a line at these characters."""
+    text = msgspec.json.encode(record)
+    for character in "\x85\u2028\u2029":
+        text = text.replace(character.encode(), b"\\u%04x" % ord(character))
+    return text
 
 
 def _until_failure(chunks: Iterator[bytes]) -> Iterator[bytes]:
