@@ -1,11 +1,14 @@
 """The producers of one caller. The event loop takes their acknowledgments: a thread would wait for the GIL for each record."""
 
 import asyncio
+import contextlib
 import threading
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
+from weakref import WeakValueDictionary
 
 from anyio import to_thread
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
@@ -38,6 +41,11 @@ SETTINGS = {
     "queue.buffering.max.kbytes": 64 << 10,
     "allow.auto.create.topics": False,
 }
+OF_ANOTHER_RECORD = "_INVALID_DIFFERENT_RECORD"  # older versions of librdkafka lack this error
+OF_WHOLE_BATCH = {  # refusals that one record causes for all records of its batch
+    *(ErrorCode.invalid_record, ErrorCode.invalid_timestamp, ErrorCode.corrupt_message, ErrorCode.policy_violation),
+    *(ErrorCode.message_too_large, ErrorCode.record_list_too_large),
+}
 Headers = list[tuple[str, Any]]
 Outgoing = tuple[bytes | None, bytes | None, int | None, Headers | None]  # key, value, partition, headers
 Outcome = Message | AdminError
@@ -61,13 +69,30 @@ class Target:
         return max(size for size in (ALONE, clients.CAUTIOUS_BATCH_BYTES, clients.BATCH_BYTES) if size <= fitting)
 
 
+class _Kind(NamedTuple):
+    """A caller has one producer of each kind. An exclusive one serves one request at a time for each topic."""
+
+    batch_size: int
+    is_idempotent: bool = True
+    is_exclusive: bool = False
+
+
+class _SharedRefusal(Unavailable):
+    """A batch of this partition was refused, and the cause may be a record of another request."""
+
+    def __init__(self, partition: int) -> None:
+        super().__init__("not stored: the cluster has refused a batch with records of several requests; send it again")
+        self.partition = partition
+
+
 class Producers:
     """Owned by a caller."""
 
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
         self._targets = Cache(TOPICS_MAX)
-        self._senders: dict[tuple[int, bool], _Sender] = {}  # by the size of their batches, and their idempotence
+        self._senders: dict[_Kind, _Sender] = {}
+        self._turns = WeakValueDictionary[str, asyncio.Lock]()  # at the exclusive producers, by topic
         self._lock = threading.Lock()
 
     def known(self, name: str) -> Target | None:
@@ -86,14 +111,31 @@ class Producers:
 
         The topic then drops the producer's retries, too. With idempotence, each duplicate would use up an offset.
         """
-        kind = (ALONE, False) if has_event_ids and target.deduplicates else (target.batch_size, True)
-        sender = self._senders.get(kind)
-        if sender is None or not sender.is_ready_for(target.topic):
-            sender = await to_thread.run_sync(self._prepared, kind, target.topic)
-        return await sender.send(target.topic.name, records)
+        kind = _Kind(ALONE, is_idempotent=False) if has_event_ids and target.deduplicates else _Kind(target.batch_size)
+        outcomes = await self._send(kind, target.topic, records)
+        if again := _to_resend(records, outcomes):
+            with contextlib.suppress(TimeoutError, Rejected, AdminError):  # nothing was sent, so the outcomes are still true
+                resent = await self._send_exclusively(kind, target.topic, [*again.values()])
+                for index, outcome in zip(again, resent, strict=True):
+                    outcomes[index] = outcome
+        return outcomes
 
-    def _prepared(self, kind: tuple[int, bool], topic: Topic) -> "_Sender":
-        settings = SETTINGS | {"batch.size": kind[0], "enable.idempotence": kind[1]}
+    async def _send_exclusively(self, kind: _Kind, topic: Topic, records: Sequence[Outgoing]) -> list[Outcome]:
+        turn = self._turns.setdefault(topic.name, asyncio.Lock())
+        await asyncio.wait_for(turn.acquire(), DELIVERY_S)
+        try:
+            return await self._send(kind._replace(is_exclusive=True), topic, records)
+        finally:
+            turn.release()
+
+    async def _send(self, kind: _Kind, topic: Topic, records: Sequence[Outgoing]) -> list[Outcome]:
+        sender = self._senders.get(kind)
+        if sender is None or not sender.is_ready_for(topic):
+            sender = await to_thread.run_sync(self._prepared, kind, topic)
+        return await sender.send(topic.name, records)
+
+    def _prepared(self, kind: _Kind, topic: Topic) -> "_Sender":
+        settings = SETTINGS | {"batch.size": kind.batch_size, "enable.idempotence": kind.is_idempotent}
         with self._lock:
             if kind not in self._senders or self._senders[kind].is_broken:
                 self._senders[kind] = _Sender(clients.producer(self._admin.transport.known_servers(), settings))
@@ -105,12 +147,26 @@ class Producers:
         self._senders.clear()  # this destroys them; no request waits for one
 
 
+def _to_resend(records: Sequence[Outgoing], outcomes: Sequence[Outcome]) -> dict[int, Outgoing]:
+    """The records with a shared refusal, by index. A record must not be stored behind a later one of its request."""
+    refused = {index: one.partition for index, one in enumerate(outcomes) if isinstance(one, _SharedRefusal)}
+    if not refused:
+        return {}
+    last_stored = {one.partition(): index for index, one in enumerate(outcomes) if not isinstance(one, AdminError)}
+    return {
+        index: (key, value, refused[index], headers)
+        for index, (key, value, _, headers) in enumerate(records)
+        if index in refused and index > last_stored.get(refused[index], -1)
+    }
+
+
 class _Sender:
     """One producer. It is polled while requests wait for it."""
 
     def __init__(self, producer: Producer) -> None:
         self._producer = producer
         self._shapes: dict[str, tuple[object, int]] = {}  # the id of each topic, and its number of partitions
+        self._refusals = defaultdict[str, Counter[int]](Counter)  # records of refused batches, by topic and partition
         self._requests = 0
         self._timer: asyncio.TimerHandle | None = None
         self._fatal: AdminError | None = None
@@ -133,7 +189,7 @@ class _Sender:
         self._shapes[topic.name] = topic.id, len(topic.partitions)
 
     async def send(self, topic: str, records: Sequence[Outgoing]) -> list[Outcome]:
-        receipts, produce = _Receipts(len(records)), self._producer.produce
+        receipts, produce = _Receipts(len(records), self._refusals[topic]), self._producer.produce
         for index, (key, value, partition, headers) in enumerate(records):
             note = partial(receipts.note, index)
             try:
@@ -149,6 +205,7 @@ class _Sender:
                 receipts.fail_from(index, self._fatal or _failure(error.args[0]))
                 break
         await self._wait(receipts)
+        receipts.mark_shared_refusals()
         unknown = self._fatal or Unavailable("the record was not acknowledged in time; it may have been stored")
         return [unknown if one is None else one for one in receipts.outcomes]
 
@@ -173,21 +230,34 @@ class _Sender:
 
 
 class _Receipts:
-    """The outcomes of the records of one request."""
+    """The outcomes of the records of one request. All requests for a topic count their refused records in `refusals`."""
 
-    def __init__(self, count: int) -> None:
+    def __init__(self, count: int, refusals: Counter[int]) -> None:
         self.outcomes: list[Outcome | None] = [None] * count
         self.complete = asyncio.get_running_loop().create_future()
         self._missing = count
+        self._refusals, self._earlier = refusals, refusals.copy()
+        self._refused: dict[int, int] = {}  # the partitions of this request's refused records, by index
 
     def note(self, index: int, error: KafkaError | None, message: Message) -> None:
         if error is None:
             self.outcomes[index] = message
         elif error.code() not in (KafkaError._PURGE_QUEUE, KafkaError._PURGE_INFLIGHT):  # those follow a fatal error
-            self.outcomes[index] = _failure(error)
+            self.outcomes[index] = failure = _failure(error)
+            if failure.code in OF_WHOLE_BATCH:
+                self._refused[index] = partition = message.partition() or 0
+                self._refusals[partition] += 1
         self._missing -= 1
         if not self._missing:
             self.complete.set_result(None)
+
+    def mark_shared_refusals(self) -> None:
+        """One poll reports all records of a batch. If no other request has got a refusal meanwhile, no batch was shared."""
+        if self._refused:
+            of_others = self._refusals - self._earlier - Counter(self._refused.values())
+            for index, partition in self._refused.items():
+                if of_others[partition]:
+                    self.outcomes[index] = _SharedRefusal(partition)
 
     def fail_from(self, index: int, error: AdminError) -> None:
         count = len(self.outcomes) - index
@@ -200,6 +270,8 @@ class _Receipts:
 def _failure(error: KafkaError) -> AdminError:
     if error.code() > 0:  # the others are librdkafka's own
         return Refused(error.code(), error.str())
+    if error.name() == OF_ANOTHER_RECORD:
+        return Refused(ErrorCode.invalid_record, "not stored: another record of this request is invalid")
     if error.code() in (KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION):
         return Refused(ErrorCode.unknown_topic_or_partition, error.str())
     return Unavailable(f"{sentence(error)}; the record may have been stored")
