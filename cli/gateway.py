@@ -22,6 +22,10 @@ PORT = 19082
 
 @click.command()
 @listening_options(PORT)
+@click.option("--public-url", metavar="URL", help="This gateway's URL at a proxy, with its path prefix. base_uri begins with it.")
+@click.option(
+    "--cors-origin", "cors_origins", multiple=True, metavar="ORIGIN", help="Let pages of this origin use the gateway. Repeatable."
+)
 @click.option(
     "--push-allow",
     multiple=True,
@@ -33,6 +37,8 @@ PORT = 19082
 @connection_option_without_login
 def gateway(
     registry: str | None,
+    public_url: str | None,
+    cors_origins: tuple[str, ...],
     push_allow: tuple[str, ...],
     push_config: str | None,
     metrics: str | None,
@@ -56,7 +62,7 @@ def gateway(
 
         logging.basicConfig(format="%(asctime)s %(levelname)s %(message)s")
         settings = Listening(replace(bootstrap_servers, registry=registry or bootstrap_servers.registry), **listening)
-        running = stack.enter_context(Gateway(settings))
+        running = stack.enter_context(Gateway(settings, cors_origins=cors_origins, public_url=public_url))
         checks = [signals.check, running.check]
         if push_allow or push_config:
             pusher = _pusher(bootstrap_servers, push_allow, push_config)

@@ -44,7 +44,7 @@ class Guard(ABC):
         try:
             if (name := foreign_name(request.headers, self._host_names)) is not None:
                 raise HttpError(421, f"the {self.program} does not know the host name {name!r}: name it in --host-name")
-            if not self._is_page(request) and is_from_other_site(request.headers):
+            if not self._allows_other_site(request) and is_from_other_site(request.headers):
                 raise HttpError(403, f"the {self.program} takes no requests from pages of other sites")
             await self._serve(request, send_guarded)
         except self.refusals as error:
@@ -57,8 +57,8 @@ class Guard(ABC):
     async def _serve(self, request: Request, send: Send) -> None:
         """Check the body and the login, and call the application."""
 
-    def _is_page(self, request: Request) -> bool:
-        """Whether a link on another site may lead here."""
+    def _allows_other_site(self, request: Request) -> bool:
+        """Whether a page of another site may send this request."""
         return False
 
     def _more_headers(self, request: Request) -> Mapping[str, str]:

@@ -62,6 +62,7 @@ class Rest:
 
 
 @contextlib.contextmanager
-def serving(servers, **settings):
-    with Gateway(Listening(servers, **settings)) as gateway, (client := Rest(gateway)).http:
+def serving(servers, *, cors_origins=(), public_url=None, **settings):
+    gateway = Gateway(Listening(servers, **settings), cors_origins=cors_origins, public_url=public_url)
+    with gateway, (client := Rest(gateway)).http:
         yield client

@@ -7,9 +7,9 @@ from dataclasses import replace
 import httpx2
 import pytest
 
-from quorumlog.admin import Admin, Security, Servers
+from quorumlog.admin import Admin, InvalidInput, Security, Servers
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
-from quorumlog.web.gateway import callers, guard
+from quorumlog.web.gateway import access, callers, guard
 from quorumlog.web.settings import Listening
 from tests.cluster.listeners import cluster_with
 from tests.cluster.raw import eventually
@@ -30,6 +30,35 @@ def allowed(user, operation):
 def test_pages_of_other_sites_are_refused(rest, headers, code):
     rest.post("/topics/a/records", b"x", headers=headers, fails=code)
     rest.get("/topics", headers=headers, fails=code)
+
+
+def test_pages_of_a_named_origin_pass_the_preflight_and_can_read_refusals(cluster):
+    page = {"Origin": "https://shop.example", "Sec-Fetch-Site": "cross-site"}
+    wanted = {"Access-Control-Request-Method": "DELETE", "Access-Control-Request-Headers": "authorization,ce-id"}
+    with serving(
+        Servers(cluster.bootstrap_servers, Security("SASL_PLAINTEXT")), cors_origins=["https://Shop.example:443/"]
+    ) as rest:
+        preflight, refusal = rest.http.options("/topics", headers=page | wanted), rest.http.get("/topics", headers=page)
+        assert (preflight.status_code, refusal.status_code) == (200, 401)
+        assert preflight.headers["access-control-allow-headers"] == "authorization,ce-id"
+        for one in (preflight, refusal):
+            assert one.headers["access-control-allow-origin"] == page["Origin"] and "Origin" in one.headers["vary"]
+        other = rest.http.post("/topics/a/records", headers=page | {"Origin": "https://shop.example:8443"})
+        assert other.status_code == 403 and "access-control-allow-origin" not in other.headers
+
+
+def test_the_public_url_is_in_base_uri_and_in_the_description(cluster):
+    with serving(Servers(cluster.bootstrap_servers), public_url="https://proxy.example/kafka/") as rest:
+        created = rest.post("/consumers/g", {"name": "a"}, headers={"Host": "proxy.example"})
+        assert created["base_uri"] == "https://proxy.example/kafka/consumers/g/instances/a"
+        assert rest.get("/openapi.json")["servers"] == [{"url": "https://proxy.example/kafka"}]
+
+
+@pytest.mark.parametrize("check", [access.checked_origin, access.checked_url])
+@pytest.mark.parametrize("given", ["*", "null", "/kafka", "https://a:b@c", "https://a/?b", "http://[:]", "http://a:99999"])
+def test_a_wrong_origin_or_public_url(check, given):
+    with pytest.raises(InvalidInput, match="such as https"):
+        check(given)
 
 
 def test_a_large_body_is_refused_before_it_is_sent(rest, monkeypatch):

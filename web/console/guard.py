@@ -37,11 +37,15 @@ class ConsoleGuard(Guard):
             self._viewers.known(self._viewers.token_of(request))
         await self._app(request.scope, request.receive, send)
 
-    def _is_page(self, request: Request) -> bool:
-        return not request.scope["path"].startswith("/api/")
+    def _allows_other_site(self, request: Request) -> bool:
+        return _is_page(request)  # a link may lead here
 
     def _more_headers(self, request: Request) -> Mapping[str, str]:
-        return HEADERS | {"Cache-Control": "no-cache"} if self._is_page(request) else HEADERS
+        return HEADERS | {"Cache-Control": "no-cache"} if _is_page(request) else HEADERS
+
+
+def _is_page(request: Request) -> bool:
+    return not request.scope["path"].startswith("/api/")
 
 
 def _checked_size(headers: Headers) -> int:

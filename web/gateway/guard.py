@@ -30,10 +30,13 @@ class GatewayGuard(Guard):
     program = "gateway"
     refusals = (HttpError, AdminError)
 
-    def __init__(self, app: ASGIApp, host_names: Iterable[str], callers: Callers) -> None:
+    def __init__(self, app: ASGIApp, host_names: Iterable[str], callers: Callers, origins: Iterable[str] = ()) -> None:
         super().__init__(app, host_names, response_to)
-        self._callers = callers
+        self._callers, self._origins = callers, frozenset(origins)
         self._held = Counter[str | None]()  # bytes of bodies, by user
+
+    def _allows_other_site(self, request: Request) -> bool:
+        return request.headers.get("origin") in self._origins
 
     async def _serve(self, request: Request, send: Send) -> None:
         anyio.to_thread.current_default_thread_limiter().total_tokens = CONNECTIONS_MAX  # polls must not delay other requests

@@ -1,7 +1,9 @@
 """`Gateway`: the application, and the server that runs it."""
 
+from collections.abc import Iterable
 from importlib.metadata import version
 from typing import Any
+from urllib.parse import urlsplit
 
 from fastapi import FastAPI, Response
 
@@ -9,6 +11,7 @@ from quorumlog.web.errors import HANDLED
 from quorumlog.web.server import Server
 from quorumlog.web.settings import Listening
 
+from .access import checked_origin, checked_url, with_cors
 from .api import ROUTERS
 from .api.common import components
 from .callers import Callers
@@ -21,9 +24,14 @@ DESCRIPTION = "REST Proxy v2, and routes without state. Numbers of JSON keep all
 class Gateway(Server):
     """The cluster need not be up. Raises InvalidInput."""
 
-    def __init__(self, settings: Listening) -> None:
+    def __init__(self, settings: Listening, *, cors_origins: Iterable[str] = (), public_url: str | None = None) -> None:
+        origins, host_names = [*map(checked_origin, cors_origins)], [*settings.host_names]
+        if public_url is not None:
+            public_url = checked_url(public_url)
+            host_names.append(str(urlsplit(public_url).hostname))
         self._callers = Callers(settings)
-        super().__init__("gateway", GatewayGuard(application(), settings.host_names, self._callers), settings)
+        guard = GatewayGuard(application(public_url), host_names, self._callers, origins)
+        super().__init__("gateway", with_cors(guard, origins), settings)
 
     def check(self) -> None:
         """It also closes the clients that are no longer used."""
@@ -44,17 +52,19 @@ class _Application(FastAPI):
         return description
 
 
-def application() -> FastAPI:
+def application(public_url: str | None = None) -> FastAPI:
     app = _Application(
         title="quorumlog gateway",
         description=DESCRIPTION,
         version=version("quorumlog"),
+        servers=[{"url": public_url}] if public_url else None,
         docs_url=None,  # these two pages load their scripts from the internet
         redoc_url=None,
         redirect_slashes=False,
         exception_handlers=dict.fromkeys(HANDLED, response_to),
         generate_unique_id_function=lambda route: route.name,
     )
+    app.state.public_url = public_url
     for router in ROUTERS:
         app.include_router(router)
     app.add_route("/healthz", lambda _request: Response("ok\n", media_type="text/plain"), include_in_schema=False)

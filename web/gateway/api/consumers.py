@@ -130,7 +130,8 @@ def create_instance(request: Request, group: Annotated[str, Path(pattern=NAME)])
         group, name, InstanceOptions(form, timeout_s, max(1, body.fetch_min_bytes or 1), settings)
     )
     scheme = "https" if request.headers.get("x-forwarded-proto") == "https" else request.scope["scheme"]
-    uri = f"{scheme}://{request.headers['host']}/consumers/{quote(group, safe='')}/instances/{quote(name, safe='')}"
+    base = request.app.state.public_url or f"{scheme}://{request.headers['host']}"
+    uri = f"{base}/consumers/{quote(group, safe='')}/instances/{quote(name, safe='')}"
     return respond(request, Created(name, uri))
 
 
