@@ -10,11 +10,11 @@ from collections.abc import Generator, Iterator
 from contextlib import suppress
 from enum import Enum
 
-from quorumlog.wire.client.conversation import Conversation, Login, LoginFailed, Request, UnsupportedVersion
+from quorumlog.wire.client.conversation import KEYS_UNAVAILABLE, Conversation, Login, LoginFailed, Request, UnsupportedVersion
 from quorumlog.wire.codec import DecodeError, EncodeError, Struct
 
 from .errors import InvalidInput, Unavailable, Unsupported
-from .settings.oauth import TokenError
+from .settings.oauth import ProviderUnavailable, TokenError
 from .settings.servers import OAUTHBEARER, Security, token_source
 
 ADDRESS = re.compile(r"(\[[0-9a-fA-F:.]+\]|[^\s:,\[\]]+):(\d{1,5})")
@@ -31,6 +31,7 @@ class Finding(Enum):
     LEADERLESS = "knows no leader of the quorum"
     FOREIGN = "does not speak Kafka's protocol"
     SILENT = "does not answer"
+    UNVERIFIED = "cannot verify this client now"
     REFUSING = "refuses this client"
 
 
@@ -43,6 +44,10 @@ class NodeUnavailable(Unavailable):
         self.address, self.finding, self.detail = address, finding, detail
         self.is_retriable = is_guess or finding is not Finding.REFUSING
         super().__init__(f"{address} {finding.value}{f' ({detail})' if detail else ''}")
+
+    @property
+    def is_wrong_login(self) -> bool:
+        return self.finding is Finding.REFUSING and isinstance(self.__cause__, LoginFailed | TokenError)
 
 
 def split_address(address: str) -> tuple[str, int] | None:
@@ -174,7 +179,8 @@ def _explanation(address: str, error: BaseException) -> Exception | None:
         case EncodeError():
             return InvalidInput(f"the request cannot be sent: {error}")
         case LoginFailed() | TokenError():
-            return NodeUnavailable(address, Finding.REFUSING, str(error))
+            is_outage = isinstance(error, ProviderUnavailable) or str(error).endswith(KEYS_UNAVAILABLE)
+            return NodeUnavailable(address, Finding.UNVERIFIED if is_outage else Finding.REFUSING, str(error))
         case ssl.SSLCertVerificationError():
             return NodeUnavailable(address, Finding.REFUSING, f"its certificate is not trusted: {error.verify_message}")
         case ssl.SSLError() if not isinstance(error, ssl.SSLEOFError):

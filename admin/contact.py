@@ -13,7 +13,7 @@ from quorumlog.wire.client.conversation import Request
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
 from .connection import Connection, Finding, NodeUnavailable
-from .errors import AdminError, Unavailable
+from .errors import AdminError, Unavailable, WrongLogin
 
 QUORUM = {"topics": [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]}
 QUORUM_TIMEOUT_S = 8.0  # longer than a node searches for a leader before it says that there is none
@@ -85,8 +85,9 @@ def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
     if leaderless := [one.address for one in failures if one.finding is Finding.LEADERLESS]:
         complaint = f"the cluster has no quorum: a majority of its voters must be up and reach each other. {details}"
         return Contact(leaderless[0], complaint=complaint)
-    if refusals := [one for one in failures if one.finding is Finding.REFUSING]:
-        raise (Unavailable if all(one.is_retriable for one in refusals) else AdminError)("; ".join(map(str, refusals)))
+    if refusals := [one for one in failures if one.finding in (Finding.REFUSING, Finding.UNVERIFIED)]:
+        kind = WrongLogin if any(one.is_wrong_login for one in refusals) else AdminError
+        raise (Unavailable if all(one.is_retriable for one in refusals) else kind)("; ".join(map(str, refusals)))
     if all(one.finding is Finding.FOREIGN for one in failures):
         raise Unavailable(f"{details}: is this the port for Kafka clients, and does it need TLS?")
     reasons, where = {one.detail for one in failures}, ",".join(one.address for one in failures)

@@ -47,6 +47,10 @@ class Unsupported(AdminError):
     """The cluster lacks an API, or a feature of quorumlog."""
 
 
+class WrongLogin(AdminError):
+    """A node or the identity provider refuses the credentials."""
+
+
 class Unavailable(AdminError):
     """A node does not respond, or the cluster has no quorum. A change that was requested may have taken effect."""
 

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator
 
 from quorumlog.admin import Admin, AdminError, Servers
+from quorumlog.admin.errors import WrongLogin
 
 from .cache import Cache
 from .errors import HttpError
@@ -47,10 +48,10 @@ class Login:
             with self._open_admin(self.servers) as admin:
                 try:
                     admin.transport.contact()
-                except AdminError as error:
-                    if not error.is_retriable:
-                        self.is_ended = True
-                        raise HttpError(UNAUTHORIZED, f"the cluster refuses this login: {error}") from None
+                except WrongLogin as error:
+                    self.is_ended = True
+                    raise HttpError(UNAUTHORIZED, f"the cluster refuses this login: {error}") from None
+                except AdminError:
                     if not tolerates_outage:
                         raise
             return True

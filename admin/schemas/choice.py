@@ -20,7 +20,9 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from quorumlog.admin.connection import Connection, NodeUnavailable, join_address, split_address
+from quorumlog.admin.errors import Unavailable, WrongLogin
 from quorumlog.admin.schemas.registry import PROBE_TIMEOUT_S, Refusal, Registry, Unreachable
+from quorumlog.admin.settings.oauth import ProviderUnavailable, TokenError
 from quorumlog.admin.settings.servers import LOOPBACK, OAUTHBEARER, Servers, token_source
 from quorumlog.wire import reports
 from quorumlog.wire.client.conversation import Request
@@ -150,7 +152,10 @@ def _opened(urls: str, servers: Servers, *, is_direct: bool = False) -> Registry
 
 
 def _token(servers: Servers) -> str:
-    return token_source(servers.security).token().text
+    try:
+        return token_source(servers.security).token().text
+    except TokenError as error:
+        raise (Unavailable if isinstance(error, ProviderUnavailable) else WrongLogin)(str(error)) from error
 
 
 def _hosts(servers: Servers) -> set[str]:

@@ -8,7 +8,9 @@ from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 TIMEOUT_S = 10.0
-RENEWAL_S = 30.0  # before its end a token is not used any more
+RENEWAL_S = 30.0  # before its end a token is renewed
+RETRY_S = 5.0  # after a failed renewal
+REFUSALS = (400, 401, 403)  # other statuses say nothing about the credentials
 LIFETIME_S = 300.0  # if the provider does not say
 ANSWER_BYTES_MAX = 1 << 20
 HEADERS = {"User-Agent": "quorumlog", "Accept": "application/json"}  # web firewalls refuse the default agent of urllib
@@ -18,13 +20,17 @@ class TokenError(Exception):
     """The provider gives no token. The message contains no secret."""
 
 
+class ProviderUnavailable(TokenError):
+    """The provider has not judged the credentials."""
+
+
 class Token(NamedTuple):
     text: str
     expires_at: float  # Unix time in seconds
 
 
 class TokenSource:
-    """Keeps a token until shortly before its end. Several threads may use it."""
+    """Keeps a token until shortly before its end, or until its end if the provider is unavailable. Several threads may use it."""
 
     def __init__(self, url: str, client_id: str, client_secret: str, scope: str, audience: str = "") -> None:
         self._url = url
@@ -33,14 +39,21 @@ class TokenSource:
         self._form = {"grant_type": "client_credentials"} | {name: value for name, value in optional.items() if value}
         self._secrets = (client_secret, quote(client_secret, safe=""), base64.b64encode(self._credentials.encode()).decode())
         self._lock = threading.Lock()
-        self._held: Token | None = None
+        self.held: Token | None = None
+        self._renews_at = 0.0
 
     def token(self) -> Token:
         """Raises TokenError."""
         with self._lock:
-            if self._held is None or time.time() > self._held.expires_at - RENEWAL_S:
-                self._held = self._request()
-            return self._held
+            if self.held is None or time.time() > self._renews_at:
+                try:
+                    self.held = self._request()
+                    self._renews_at = self.held.expires_at - RENEWAL_S
+                except ProviderUnavailable:
+                    if self.held is None or time.time() >= self.held.expires_at:
+                        raise
+                    self._renews_at = min(time.time() + RETRY_S, self.held.expires_at)
+            return self.held
 
     def _request(self) -> Token:
         from http.client import HTTPException
@@ -48,14 +61,15 @@ class TokenSource:
         try:
             status, body = self._post()
         except (OSError, HTTPException, ValueError) as error:
-            raise TokenError(f"no token from {self._url}: {getattr(error, 'reason', error)}") from error
+            raise ProviderUnavailable(f"no token from {self._url}: {getattr(error, 'reason', error)}") from error
         try:
             answer = json.loads(body)
             if status == 200 and isinstance(answer["access_token"], str):
                 return Token(answer["access_token"], time.time() + float(answer.get("expires_in") or LIFETIME_S))
         except (ValueError, KeyError, TypeError):
             pass
-        raise TokenError(f"no token from {self._url}: status {status}, {self._reason_in(body)}")
+        kind = TokenError if status in REFUSALS else ProviderUnavailable
+        raise kind(f"no token from {self._url}: status {status}, {self._reason_in(body)}")
 
     def _post(self) -> tuple[int, bytes]:
         import urllib.error
@@ -80,3 +94,17 @@ class TokenSource:
         for secret in filter(None, self._secrets):
             reason = reason.replace(secret, "***")
         return repr(reason[:500]) if reason else "and the response has no valid access_token"
+
+
+class GivenTokens:
+    """The tokens that one user has brought. Clients log in with the one that lasts longest."""
+
+    def __init__(self, first: Token) -> None:
+        self.held = first
+
+    def add(self, token: Token) -> None:
+        if token.expires_at > self.held.expires_at:
+            self.held = token
+
+    def token(self) -> Token:
+        return self.held

@@ -7,13 +7,14 @@ settings      the same for confluent-kafka
 
 import os
 import re
+import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from quorumlog.admin.settings.oauth import TokenSource
+from quorumlog.admin.settings.oauth import GivenTokens, Token, TokenSource
 from quorumlog.admin.settings.properties import LOGIN, PropertyError, as_text, parse_login, without_password
 from quorumlog.host.text import meant_path
 
@@ -78,6 +79,7 @@ CREDENTIALS = {
     True: ("sasl.oauthbearer.client.id", "sasl.oauthbearer.client.secret"),
 }
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
+TOKEN_POLL_S = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +101,7 @@ class Security:
     token_audience: str = ""
     ca_text: str = field(default="", repr=False)  # authorities in PEM, beside those of ca_file
     extensions: tuple[tuple[str, str], ...] = ()  # names and values that are sent with a token
+    tokens: TokenSource | GivenTokens | None = field(default=None, repr=False)  # of a server's user; the server renews them
 
     @property
     def uses_tls(self) -> bool:
@@ -293,10 +296,23 @@ def _check_provider(security: Security) -> None:
         raise PropertyError(f"{OAUTHBEARER} needs sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret")
 
 
-@lru_cache(maxsize=8)
-def token_source(security: Security) -> TokenSource:
+def token_source(security: Security) -> TokenSource | GivenTokens:
     """One for all clients of a command, so that they share a token."""
+    return security.tokens or _shared_token_source(security)
+
+
+def new_token_source(security: Security) -> TokenSource:
     return TokenSource(security.token_url, security.user, security.password, security.token_scope, security.token_audience)
+
+
+_shared_token_source = lru_cache(maxsize=8)(new_token_source)
+
+
+def _token_for_librdkafka(security: Security) -> Token:
+    """A server's poll must neither wait for the provider nor fail. While a token is expired, librdkafka requests it again."""
+    if security.tokens is None or (held := security.tokens.held) is None:
+        return token_source(security).token()
+    return Token(held.text, max(held.expires_at, time.time() + TOKEN_POLL_S))
 
 
 def without_secrets(properties: Mapping[str, str]) -> dict[str, str]:
@@ -322,7 +338,7 @@ def librdkafka_settings(security: Security) -> dict[str, Any]:
         }
     if security.uses_sasl and security.mechanism == OAUTHBEARER:
         more = ("", dict(security.extensions)) if security.extensions else ()  # the first is a principal, which is not sent
-        settings |= {"sasl.mechanism": OAUTHBEARER, "oauth_cb": lambda _config: (*token_source(security).token(), *more)}
+        settings |= {"sasl.mechanism": OAUTHBEARER, "oauth_cb": lambda _config: (*_token_for_librdkafka(security), *more)}
     elif security.uses_sasl:
         settings |= {
             "sasl.mechanism": security.mechanism,

@@ -21,6 +21,7 @@ from quorumlog.security.sasl.exchange import Authenticated, AuthenticationFailed
 from quorumlog.security.sasl.mechanisms import OAUTHBEARER, PLAIN, SCRAM, password_exchange
 from quorumlog.security.sasl.session import SaslSession
 from quorumlog.security.sasl.tokens import account_of_token
+from quorumlog.wire.client.conversation import KEYS_UNAVAILABLE
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..config import NodeConfig
@@ -131,9 +132,11 @@ class Authenticator:
     async def _step_with_fresh_keys(self, host: str, session: SaslSession, message: bytes) -> Step:
         try:
             return await self._step(host, session, message)
-        except UnknownKey:
+        except UnknownKey as error:
             assert self._provider_keys is not None, session.mechanism
             await self._provider_keys.renewed()
+            if not self._provider_keys.are_current:
+                raise UnknownKey(f"{error}; {KEYS_UNAVAILABLE}") from None
             session.begin(session.mechanism, self._exchange(session.mechanism), is_bare=session.is_bare)
             return await self._step(host, session, message)
 

@@ -35,6 +35,7 @@ class ProviderKeys:
 
     def __init__(self, source: str, rules: TokenRules, worker: Worker, *, read: Callable[[str], bytes] | None = None) -> None:
         self.keys = KeySet([])
+        self.are_current = False  # the last attempt to read the keys has succeeded
         self._source = source
         self._rules = rules
         self._worker = worker
@@ -66,8 +67,10 @@ class ProviderKeys:
         self._worker.close()
 
     async def _refresh(self) -> None:
+        self.are_current = False
         try:
             self.keys = await self._worker.run(lambda: public_keys(json.loads(self._read(self._source))))
+            self.are_current = True
         except (OSError, HTTPException, ValueError, RecursionError) as error:
             logger.warning("cannot read the keys of the identity provider from %s: %s", self._source, error)
 

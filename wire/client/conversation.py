@@ -14,6 +14,7 @@ from quorumlog.wire.encoding import Body
 from quorumlog.wire.headers import RequestHeader, encode_request_header, read_response_header
 
 ALL_VERSIONS = range(1 << 15)
+KEYS_UNAVAILABLE = "the keys of the identity provider cannot be read now"  # ends a node's message: SASL has only one error code
 
 
 class LoginFailed(Exception):
