@@ -47,7 +47,7 @@ def gateway(
 ) -> None:
     """Produce and consume over HTTP, until Ctrl-C: REST Proxy v2, CloudEvents and server-sent events.
 
-    If the cluster needs SASL, each request has its caller's user and password, as HTTP Basic authentication.
+    If the cluster needs SASL, each request has its caller's user and password (HTTP Basic), or a bearer token.
 
     \b
     quorumlog gateway

@@ -25,7 +25,7 @@ STOP_S = 2
 class Server:
     """Serves on a thread of its own, inside a `with` statement. `name` is for messages. Raises InvalidInput."""
 
-    def __init__(self, name: str, app: ASGIApp, settings: Listening) -> None:
+    def __init__(self, name: str, app: ASGIApp, settings: Listening, connections_max: int = CONNECTIONS_MAX) -> None:
         self._name = name
         config = uvicorn.Config(
             app,
@@ -39,7 +39,7 @@ class Server:
             ws="none",
             proxy_headers=False,
             server_header=False,
-            limit_concurrency=CONNECTIONS_MAX,
+            limit_concurrency=connections_max,
             timeout_graceful_shutdown=STOP_S,
         )
         _check_certificate(settings)

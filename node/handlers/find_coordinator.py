@@ -3,6 +3,7 @@
 """Returns the broker that coordinates a group or a transactional id. Creates the coordinators' topics when needed.
 
 Our own key type REGISTRY returns this node with its HTTP port, so that any user can find the schema registry without a guess.
+Our key type USER returns the client's user name as `host`: only the nodes know which claim of a token has it.
 """
 
 from quorumlog.metadata.image import Broker, Endpoint
@@ -19,7 +20,7 @@ from ..kafka.permissions import DESCRIBE, Choice, Permission, versions_from
 from ..kafka.request_parts import parts
 from ..kafka.services import CoordinatorServices
 
-GROUP, TRANSACTION, REGISTRY = 0, 1, 100
+GROUP, TRANSACTION, REGISTRY, USER = 0, 1, 100, 101
 MANY_KEYS_VERSION = 4
 
 
@@ -41,6 +42,8 @@ async def _find(
     if call.message.key_type == REGISTRY:
         http = parse_address("http_listen", services.config.http_listen)
         return {"error_message": all_is_well, "node_id": services.config.node_id, "port": http.port}
+    if call.message.key_type == USER:
+        return {"error_message": all_is_well, "node_id": services.config.node_id, "host": call.client.principal.name}
     try:
         broker = await _coordinator(services, call.message.key_type).find(key)
         endpoint = _endpoint(broker, call.client.listener)

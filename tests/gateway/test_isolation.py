@@ -1,11 +1,14 @@
 """A request does not suffer from the records or the load of others."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
+import pytest
 from confluent_kafka import Message
 
 from quorumlog.admin import Servers
-from quorumlog.web.gateway import producing
+from quorumlog.web.gateway import producing, slots
+from quorumlog.web.gateway.failures import Rejected
 from tests.gateway.client import serving
 
 
@@ -25,3 +28,13 @@ def test_a_record_is_not_resent_behind_a_later_one():
     outcomes = [producing._SharedRefusal(0), producing._SharedRefusal(1), Message(partition=0), producing._SharedRefusal(0)]
     again = producing._to_resend([(b"k", b"v", None, None)] * 4, outcomes)
     assert again == {1: (b"k", b"v", 1, None), 3: (b"k", b"v", 0, None)}
+
+
+def test_slots_remain_beside_many_users_whose_requests_wait():
+    requests = slots.Requests()
+    with ExitStack() as waiting:
+        for user, share in zip("abcde", (256, 128, 64, 32, 16), strict=True):
+            for _ in range(share):
+                waiting.enter_context(requests.of_user(user))
+            with pytest.raises(Rejected, match=f"{share} requests of user '{user}'"):
+                waiting.enter_context(requests.of_user(user))

@@ -1,40 +1,40 @@
 """The users of the gateway. Each login has clients and caches of its own, so the cluster decides what it may do."""
 
 import contextlib
+import math
 import re
 import threading
 import time
 from collections.abc import AsyncIterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 
 from anyio import to_thread
 
 from quorumlog.admin import Admin, AdminError, NotFound, Servers, TopicPartition
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.settings.oauth import GivenTokens, Token
+from quorumlog.admin.settings.servers import OAUTHBEARER, new_token_source
+from quorumlog.web.cache import Cache
 from quorumlog.web.errors import HttpError
 from quorumlog.web.login import Login, LoginLimit
 from quorumlog.web.settings import Listening
 
 from . import CLIENT_ID
+from .credentials import Credentials, check_unexpired, read_authorization, user_of
 from .failures import Code, Rejected
 from .instances import Instances
 from .producing import Producers
 from .schemas import Schemas
-from .slots import Slots
+from .slots import Requests, Slots
 
 TIMEOUT_S = 10.0
 CALLERS_MAX = 100
+TOKENS_MAX = 1_000  # whose users are remembered
 IDLE_S = 300.0
 VERIFIED_S = 10.0
 INSTANCES_MAX, INSTANCES_OF_USER_MAX = 200, 50
 READS_MAX, READS_OF_USER_MAX = 100, 25
 TOPIC_NAME = "[A-Za-z0-9._-]{1,249}"
-
-
-@dataclass(frozen=True, slots=True)
-class Credentials:
-    user: str
-    password: str = field(repr=False)
 
 
 class Caller(Login):
@@ -75,6 +75,20 @@ class Caller(Login):
         super().close()
 
 
+@dataclass(frozen=True, slots=True)
+class Call:
+    """One request. It must not outlast its own token, although its caller may have a newer one."""
+
+    caller: Caller
+    token: Token | None
+
+    def verify(self) -> None:
+        """As `Caller.verify`."""
+        if self.token is not None:
+            check_unexpired(self.token)
+        self.caller.verify()
+
+
 def place_in(topic: Topic, partition: int) -> TopicPartition:
     try:
         return topic.places([partition])[0]
@@ -93,24 +107,58 @@ class Callers:
         self._ended: list[Caller] = []  # to be closed after their last request
         self._lock = threading.Lock()
         self._logins = LoginLimit(TIMEOUT_S)
+        self._users = Cache(TOKENS_MAX)  # by token
+        self._requests = Requests()
 
     @contextlib.asynccontextmanager
-    async def calling(self, login: Credentials | None) -> AsyncIterator[Caller]:
+    async def calling(self, authorization: str) -> AsyncIterator[Call]:
         """For the time of one request. Raises HttpError and AdminError."""
-        if not self._settings.needs_login:
-            login = None
-        elif login is None:
-            raise Rejected(Code.LOGIN, "send your user and password for the cluster, as HTTP Basic authentication")
-        known = self._take(login)
-        caller = await to_thread.run_sync(self._admit, login) if known is None else known
+        login, token = read_authorization(authorization) if self._settings.needs_login else None, None
+        if isinstance(login, Token):
+            login, token = Credentials(await self._user_of(login)), login
+        if (caller := self._take(login)) is None:
+            with self._requests.of_stranger():
+                caller = await to_thread.run_sync(self._admit, login, token)
         try:
-            if not caller.is_trusted:
-                await to_thread.run_sync(caller.verify)
-            yield caller
+            if token is not None and isinstance(tokens := caller.admin.servers.security.tokens, GivenTokens):
+                tokens.add(token)
+            with self._requests.of_user(caller.user):
+                if not caller.is_trusted:
+                    await to_thread.run_sync(caller.verify)
+                yield Call(caller, token)
         finally:
             with self._lock:
                 caller.requests -= 1
                 caller.used_s = time.monotonic()
+
+    async def _user_of(self, token: Token) -> str:
+        """A token that was valid before is verified again without waiting for the logins of strangers."""
+        if (user := self._users.peek(token.text, VERIFIED_S)) is not None:
+            return str(user)
+        user = self._users.peek(token.text, math.inf)
+
+        def request() -> str:
+            with contextlib.nullcontext() if user else self._logins.admitted(), _admin(self._servers_with(token)) as admin:
+                return user_of(admin)
+
+        with self._requests.of_user(user) if user else self._requests.of_stranger():
+            return await to_thread.run_sync(lambda: self._users(token.text, VERIFIED_S, request))
+
+    def _servers_with(self, token: Token, user: str = "") -> Servers:
+        """With the nodes that callers have learned of: a new token comes also if the configured ones are down."""
+        known = [self._settings.servers, *(one.servers for one in self._callers.copy().values())]
+        servers = known[0].at(dict.fromkeys(address for one in known for address in one.addresses.split(",")))
+        security = replace(servers.security, mechanism=OAUTHBEARER, user=user, password="", tokens=GivenTokens(token))
+        return replace(servers, security=security, registry_login="")
+
+    def _servers_of(self, login: Credentials | None, token: Token | None) -> Servers:
+        if login is None:
+            return self._settings.servers
+        if token is not None:
+            return self._servers_with(token, login.user)
+        servers = self._settings.servers_of(login.user, login.password or "")
+        tokens = new_token_source(servers.security) if servers.security.mechanism == OAUTHBEARER else None
+        return replace(servers, security=replace(servers.security, tokens=tokens))
 
     def _take(self, login: Credentials | None, new: Caller | None = None) -> Caller | None:
         with self._lock:
@@ -123,15 +171,14 @@ class Callers:
                 caller.requests += 1
             return caller
 
-    def _admit(self, login: Credentials | None) -> Caller:
+    def _admit(self, login: Credentials | None, token: Token | None) -> Caller:
         """A login that the cluster refuses takes no slot."""
-        servers = self._settings.servers if login is None else self._settings.servers_of(login.user, login.password)
         with self._logins.admitted():
             if (known := self._take(login)) is not None:
                 return known
-            new = Caller(servers, self._instances, self._reads)
+            new = Caller(self._servers_of(login, token), self._instances, self._reads)
             new.verify()
-            for other in [one for key, one in self._callers.copy().items() if one.user == new.user and key != login]:
+            for other in [one for key, one in self._callers.copy().items() if key and key.password and key.user == new.user]:
                 with contextlib.suppress(HttpError, AdminError):
                     other.verify_credentials(0)  # with a former password, its instances must leave their groups
             return self._take(login, new) or new

@@ -10,12 +10,15 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from quorumlog.admin import AdminError, ErrorCode, InvalidInput, NotFound, PartialFailure, Unsupported
+from quorumlog.admin.connection import NodeUnavailable
+from quorumlog.admin.errors import WrongLogin
 from quorumlog.admin.schemas.registry import Refusal
 from quorumlog.web.errors import HttpError
 
 EVENTS = "text/event-stream"
 MESSAGE_MAX = 2_000
-HEADERS = {401: {"WWW-Authenticate": 'Basic realm="quorumlog", charset="UTF-8"'}, 429: {"Retry-After": "1"}}
+HEADERS = {429: {"Retry-After": "1"}}
+BASIC, BEARER = 'Basic realm="quorumlog", charset="UTF-8"', 'Bearer realm="quorumlog"'
 
 
 class Code(IntEnum):
@@ -64,7 +67,12 @@ async def response_to(request: Request, error: Exception) -> Response:
     if rejected.status in (429, 503) and "last-event-id" in request.headers and request.scope["path"].endswith("/events"):
         last_id = request.headers["last-event-id"].encode("latin-1")  # by the HTML standard, a first event without it clears it
         return Response(b"retry: 3000\nid: %s\n" % last_id + rejected.event(), media_type=EVENTS)
-    return Response(msgspec.json.encode(rejected.failure), rejected.status, rejected.headers, "application/json")
+    response = Response(msgspec.json.encode(rejected.failure), rejected.status, rejected.headers, "application/json")
+    if rejected.status == 401:
+        has_token = request.headers.get("authorization", "").lower().startswith("bearer")
+        for challenge in [f'{BEARER}, error="invalid_token"'] if has_token else [BASIC, BEARER]:
+            response.headers.append("WWW-Authenticate", challenge)
+    return response
 
 
 def rejection(error: Exception) -> Rejected:
@@ -86,6 +94,8 @@ def rejection(error: Exception) -> Rejected:
 def _code(error: AdminError) -> int:
     if isinstance(error, PartialFailure):
         return _code(next(iter(error.errors.values())))
+    if isinstance(error, WrongLogin) or (isinstance(error, NodeUnavailable) and error.is_wrong_login):
+        return Code.LOGIN
     if isinstance(error, Refusal):
         return Code.NOT_PERMITTED if error.status in (401, 403) else Code.REGISTRY
     if error.is_not_permitted:

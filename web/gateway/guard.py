@@ -1,23 +1,24 @@
 """The gateway's part of the guard: the caller's login, and the size of its body."""
 
+import contextlib
 import re
 from collections import Counter
 from collections.abc import Iterable
 
 import anyio
-from starlette.datastructures import Headers
 from starlette.requests import Request
 from starlette.types import ASGIApp, Send
 
 from quorumlog.admin import AdminError
-from quorumlog.security.basic import user_and_password
 from quorumlog.web.errors import HttpError
 from quorumlog.web.guard import Guard
-from quorumlog.web.server import CONNECTIONS_MAX
 
-from .callers import Callers, Credentials
-from .failures import Rejected, response_to
+from .callers import Callers
+from .failures import HEADERS, Rejected, response_to
+from .slots import REQUESTS_MAX
 
+CONNECTIONS_MAX = 2 * REQUESTS_MAX  # the others are idle, get a refusal, or check the health
+DISCARD_S = 1.0
 BODY_BYTES_MAX = 8 << 20
 OTHER_BODY_BYTES_MAX = 256 << 10  # of a request that does not produce: a stream holds its body without end
 BODIES_BYTES_MAX, BODIES_OF_USER_BYTES_MAX = 128 << 20, 32 << 20  # of the requests in progress
@@ -25,7 +26,7 @@ WITHOUT_LOGIN = ("/healthz", "/openapi.json")
 
 
 class GatewayGuard(Guard):
-    """A route finds `caller` and `body` in the state of its request."""
+    """A route finds `call` and `body` in the state of its request."""
 
     program = "gateway"
     refusals = (HttpError, AdminError)
@@ -46,12 +47,21 @@ class GatewayGuard(Guard):
         _check_size(request, int(request.headers.get("content-length", 0)))
         if path in WITHOUT_LOGIN:
             await self._app(request.scope, request.receive, send)
-        else:
-            async with self._callers.calling(_credentials(request.headers)) as request.state.caller:
-                await self._serve_with_body(request, send)
+            return
+        async with contextlib.AsyncExitStack() as stack:
+            try:
+                request.state.call = await stack.enter_async_context(
+                    self._callers.calling(request.headers.get("authorization", ""))
+                )
+            except HttpError as error:
+                if error.status != 429:
+                    raise
+                await _discard_body(request)
+                raise Rejected(429, str(error), HEADERS[429] | {"Connection": "close"}) from None  # idle connections count, too
+            await self._serve_with_body(request, send)
 
     async def _serve_with_body(self, request: Request, send: Send) -> None:
-        body, user = bytearray(), request.state.caller.user
+        body, user = bytearray(), request.state.call.caller.user
         try:
             async for chunk in request.stream():
                 body += chunk
@@ -71,18 +81,14 @@ class GatewayGuard(Guard):
             raise Rejected(429, f"the bodies of the requests in progress have more than {BODIES_BYTES_MAX} bytes")
 
 
+async def _discard_body(request: Request) -> None:
+    """If a connection is closed with unread bytes, it is reset, and the client can lose the response."""
+    with anyio.move_on_after(DISCARD_S):
+        async for _ in request.stream():
+            pass
+
+
 def _check_size(request: Request, size: int) -> None:
     produces = request.method == "POST" and request.scope["path"].startswith("/topics/")
     if size > (size_max := BODY_BYTES_MAX if produces else OTHER_BODY_BYTES_MAX):
         raise Rejected(413, f"the body has at least {size} bytes; allowed are {size_max}")
-
-
-def _credentials(headers: Headers) -> Credentials | None:
-    scheme, _, encoded = headers.get("authorization", "").partition(" ")
-    try:
-        user, password = user_and_password(encoded)
-    except ValueError:
-        return None
-    return (
-        Credentials(user, password) if scheme.lower() == "basic" and user and password and "\0" not in user + password else None
-    )

@@ -10,6 +10,7 @@ from typing import Any
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.records import clients
+from quorumlog.admin.settings.oauth import RETRY_S, TokenError
 
 from .failures import Code, Rejected
 from .formats import Format
@@ -45,7 +46,7 @@ class Instance:
         self._admin, self._on_closed = admin, on_closed
         self._member = Member(admin.transport.known_servers(), options.settings)
         self._matches: Callable[[str], object] | None = None  # the pattern of the subscription
-        self._used_s = self._matched_s = time.monotonic()
+        self._used_s = self._matched_s = self._renewed_s = time.monotonic()
         self._turn = threading.Lock()
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._run, name="consumer instance", daemon=True)
@@ -122,6 +123,7 @@ class Instance:
     def _run(self) -> None:
         try:
             while not self._ended.wait(TEND_S) and time.monotonic() - self._used_s < IDLE_S:
+                self._renew_token()
                 self._tend()
         except Exception:
             log.exception("a consumer instance has failed, and is deleted")
@@ -132,6 +134,13 @@ class Instance:
                     self._member.close()
             finally:
                 self._on_closed()
+
+    def _renew_token(self) -> None:
+        """The consumer needs a token also between requests. The next request reports a failure."""
+        if (tokens := self._admin.servers.security.tokens) is not None and time.monotonic() - self._renewed_s > RETRY_S:
+            with contextlib.suppress(TokenError):
+                tokens.token()
+            self._renewed_s = time.monotonic()
 
     def _tend(self) -> None:
         if (matches := self._matches) is not None and time.monotonic() - self._matched_s > PATTERN_AGE_S:

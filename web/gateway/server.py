@@ -16,9 +16,10 @@ from .api import ROUTERS
 from .api.common import components
 from .callers import Callers
 from .failures import response_to
-from .guard import GatewayGuard
+from .guard import CONNECTIONS_MAX, GatewayGuard
 
 DESCRIPTION = "REST Proxy v2, and routes without state. Numbers of JSON keep all their digits, also beyond 2^53."
+LOGINS = {"login": {"type": "http", "scheme": "basic"}, "token": {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}}
 
 
 class Gateway(Server):
@@ -31,7 +32,7 @@ class Gateway(Server):
             host_names.append(str(urlsplit(public_url).hostname))
         self._callers = Callers(settings)
         guard = GatewayGuard(application(public_url), host_names, self._callers, origins)
-        super().__init__("gateway", with_cors(guard, origins), settings)
+        super().__init__("gateway", with_cors(guard, origins), settings, CONNECTIONS_MAX)
 
     def check(self) -> None:
         """It also closes the clients that are no longer used."""
@@ -47,8 +48,8 @@ class Gateway(Server):
 class _Application(FastAPI):
     def openapi(self) -> dict[str, Any]:
         description = super().openapi()
-        description["components"] = {"schemas": components, "securitySchemes": {"login": {"type": "http", "scheme": "basic"}}}
-        description["security"] = [{"login": []}, {}]
+        description["components"] = {"schemas": components, "securitySchemes": LOGINS}
+        description["security"] = [*({name: []} for name in LOGINS), {}]
         return description
 
 

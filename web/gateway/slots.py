@@ -1,8 +1,13 @@
-"""A limit for things that each have a consumer, with its threads and its queue."""
+"""Limits that keep one user from taking all consumers or all connections of the gateway."""
 
+import contextlib
 import threading
+from collections import Counter
+from collections.abc import Iterator
 
 from .failures import Rejected
+
+REQUESTS_MAX = 512
 
 
 class Slots:
@@ -24,3 +29,34 @@ class Slots:
     def release(self, user: str | None) -> None:
         with self._lock:
             self._users.remove(user)
+
+
+class Requests:
+    """The requests in progress. Only the event loop uses it.
+
+    A user gets a further slot only while it has fewer than are free. So slots remain also if many users are throttled.
+    """
+
+    def __init__(self) -> None:
+        self._counts = Counter[str | None]()
+
+    def of_user(self, user: str | None) -> contextlib.AbstractContextManager[None]:
+        """Without logins, the user is None, and only the total is limited. Raises Rejected."""
+        return self._held(user and f"user {user!r}")
+
+    def of_stranger(self) -> contextlib.AbstractContextManager[None]:
+        """A name that is not verified yet must not use the slots of its user. Raises Rejected."""
+        return self._held("new logins")
+
+    @contextlib.contextmanager
+    def _held(self, owner: str | None) -> Iterator[None]:
+        if REQUESTS_MAX - self._counts.total() <= (self._counts[owner] if owner else 0):
+            count = f"{self._counts[owner]} requests of {owner or 'all clients'}"
+            raise Rejected(429, f"{count} are in progress, which is the limit now; a quota of the cluster may delay them")
+        self._counts[owner] += 1
+        try:
+            yield
+        finally:
+            self._counts[owner] -= 1
+            if not self._counts[owner]:
+                del self._counts[owner]

@@ -8,7 +8,7 @@ import msgspec
 from anyio import to_thread
 from fastapi import Depends, Query, Request, Response
 
-from quorumlog.web.gateway.callers import TOPIC_NAME, Caller, place_in
+from quorumlog.web.gateway.callers import TOPIC_NAME, Call, Caller, place_in
 from quorumlog.web.gateway.failures import Code, Failure, Rejected
 from quorumlog.web.gateway.formats import Format, Undecodable, in_utf8, masked
 from quorumlog.web.gateway.producing import Target
@@ -32,9 +32,13 @@ class Strict(msgspec.Struct, forbid_unknown_fields=True):
     pass
 
 
+def call_of(request: Request) -> Call:
+    call: Call = request.state.call
+    return call
+
+
 def caller_of(request: Request) -> Caller:
-    caller: Caller = request.state.caller
-    return caller
+    return call_of(request).caller
 
 
 async def target_of(caller: Caller, topic: str, partitions: Collection[int]) -> Target:

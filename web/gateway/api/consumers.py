@@ -29,6 +29,7 @@ from .common import (
     Strict,
     TopicName,
     body_of,
+    call_of,
     caller_of,
     described,
     respond,
@@ -213,7 +214,7 @@ def read_records(
     deadline_s = time.monotonic() + _seconds(timeout, options.timeout_s)
     while True:
         is_over = found.await_records(options.bytes_min, bytes_max) or time.monotonic() >= deadline_s
-        caller.verify()
+        call_of(request).verify()
         if from_thread.run(request.is_disconnected):  # the records stay for the next request
             return respond(request, [], media_type)
         if is_over:

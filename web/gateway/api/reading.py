@@ -20,12 +20,12 @@ from quorumlog.admin.records.positions import ENDLESS, Exactly, Span, goal, span
 from quorumlog.admin.records.reading import Reader, low_memory_settings
 from quorumlog.web.errors import HttpError
 from quorumlog.web.gateway import CLIENT_ID
-from quorumlog.web.gateway.callers import TIMEOUT_S, Caller, place_in
+from quorumlog.web.gateway.callers import TIMEOUT_S, Call, Caller, place_in
 from quorumlog.web.gateway.failures import EVENTS, Code, Rejected, rejection
 from quorumlog.web.gateway.formats import RESPONSE_BYTES_MAX, Format, Record, shown, size_of
 from quorumlog.web.gateway.positions import confirmed, head_of, parsed, part_of
 
-from .common import JSON, IfUndecodable, caller_of, described, respond
+from .common import JSON, IfUndecodable, call_of, caller_of, described, respond
 from .consumers import TIMEOUT_MAX_MS
 
 router = APIRouter(tags=["Without state"])
@@ -112,7 +112,7 @@ def _next_position(caller: Caller, place: TopicPartition, start: StoredPosition,
 
 def _first_batch(request: Request, batches: Batches, deadline_s: float) -> Batches:
     for batch in batches:
-        caller_of(request).verify()
+        call_of(request).verify()
         if batch or time.monotonic() >= deadline_s or from_thread.run(request.is_disconnected):
             yield batch
             return
@@ -154,7 +154,7 @@ def stream_events(
         raise Rejected(400, f"a stream has at most {PARTITIONS_MAX} partitions, not {len(places)}: choose some with partition")
     starts = _starts(caller, places, offset, parsed(last_event_id, "Last-Event-ID") if last_event_id else {})
     show = partial(shown, form=form, schemas=caller.schemas, undecodable=undecodable)
-    chunks = _until_failure(_events(caller, found, stack, starts, show))
+    chunks = _until_failure(_events(call_of(request), found, stack, starts, show))
     return StreamingResponse(chunks, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})
 
 
@@ -171,7 +171,7 @@ def _starts(
     return known | confirmed(caller.admin, topic, new)
 
 
-def _events(caller: Caller, topic: Topic, stack: ExitStack, starts: Mapping[int, StoredPosition], show: Show) -> Iterator[bytes]:
+def _events(call: Call, topic: Topic, stack: ExitStack, starts: Mapping[int, StoredPosition], show: Show) -> Iterator[bytes]:
     """It ends if the topic gets partitions, so that the client reconnects. Empty chunks let the server notice a disconnect."""
     wanted = {TopicPartition(topic.name, number): one.rest() for number, one in starts.items()}
     offsets = {number: part_of(number, one.offset, one.epoch) for number, one in starts.items()}
@@ -179,8 +179,8 @@ def _events(caller: Caller, topic: Topic, stack: ExitStack, starts: Mapping[int,
     # For a client that reconnects before the first record. Some libraries take an id only from an event with data.
     yield b"%s%s\nevent: position\ndata: {}\n\n" % (head, b",".join(offsets.values()))
     checked_s = time.monotonic()
-    for batch in _batches(stack, caller, wanted, None):
-        caller.verify()
+    for batch in _batches(stack, call.caller, wanted, None):
+        call.verify()
         chunk = bytearray()
         try:
             for message in batch:
@@ -192,7 +192,7 @@ def _events(caller: Caller, topic: Topic, stack: ExitStack, starts: Mapping[int,
             raise
         yield bytes(chunk)
         if time.monotonic() - checked_s > HEARTBEAT_S:
-            now, checked_s = same_topic(caller.admin, topic.name, topic.id), time.monotonic()
+            now, checked_s = same_topic(call.caller.admin, topic.name, topic.id), time.monotonic()
             if len(now.partitions) != len(topic.partitions):
                 return
             yield b":\n\n"

@@ -1,0 +1,63 @@
+"""The header Authorization: a user with a password (RFC 7617), or a bearer token (RFC 6750), which the cluster verifies."""
+
+import base64
+import json
+import re
+import time
+from dataclasses import dataclass, field
+
+from quorumlog.admin import Admin, Unsupported
+from quorumlog.admin.settings.oauth import Token
+from quorumlog.security.basic import user_and_password
+from quorumlog.wire.codes import ApiKey
+
+from .failures import Code, Rejected
+
+JWT = re.compile(r"[\w-]+\.([\w-]+)\.[\w-]+", re.ASCII)
+LIFETIME_S_MAX = 365 * 86_400  # librdkafka counts microseconds in 64 bits
+USER = 101  # a kind of coordinator that only quorumlog has
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """Without a password, they stand for all verified tokens of the user."""
+
+    user: str
+    password: str | None = field(default=None, repr=False)
+
+
+def read_authorization(header: str) -> Credentials | Token:
+    """Raises Rejected."""
+    scheme, _, encoded = header.partition(" ")
+    if scheme.lower() == "bearer":
+        return _token(encoded.strip())
+    try:
+        user, password = user_and_password(encoded)
+    except ValueError:
+        user = password = ""
+    if scheme.lower() != "basic" or not user or not password or "\0" in user + password:
+        raise Rejected(Code.LOGIN, "send your user and password for the cluster as HTTP Basic authentication, or a bearer token")
+    return Credentials(user, password)
+
+
+def _token(text: str) -> Token:
+    claims = found[1] if (found := JWT.fullmatch(text)) else ""
+    try:
+        expires_at = float(json.loads(base64.urlsafe_b64decode(claims + "=="))["exp"])
+    except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
+        raise Rejected(Code.LOGIN, "the bearer token is not a signed JWT with the claim 'exp'") from None
+    check_unexpired(token := Token(text, min(expires_at, time.time() + LIFETIME_S_MAX)))
+    return token
+
+
+def check_unexpired(token: Token) -> None:
+    if not time.time() < token.expires_at:
+        raise Rejected(Code.LOGIN, "the bearer token has expired")
+
+
+def user_of(admin: Admin) -> str:
+    """Log in, and request the name that ACLs have for this client. Raises AdminError."""
+    found = admin.transport.send(ApiKey.FIND_COORDINATOR, {"key_type": USER}, versions=range(1, 4))
+    if found.error_code:
+        raise Unsupported("the nodes do not name the user of a token: bearer tokens need nodes of the gateway's version")
+    return str(found.host)
