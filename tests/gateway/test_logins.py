@@ -10,6 +10,7 @@ from joserfc import jwt
 from joserfc.jwk import ECKey, KeySet
 
 from quorumlog.admin import Admin, Security, Servers
+from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
 from quorumlog.web.gateway import callers, slots
 from tests.cli.test_identity_provider import provider  # noqa: F401  a fixture
 from tests.cluster.listeners import cluster_with
@@ -100,3 +101,28 @@ def test_the_waiting_requests_of_one_user_leave_room_for_others(rest, topic, mon
         assert (refused.status_code, refused.headers["connection"]) == (429, "close")
         with bob.http.stream("GET", f"/topics/{topic}/events") as served:
             assert served.is_success and rest.http.get("/healthz").is_success
+
+
+def allow(node, operation, name, kind=ResourceType.TOPIC):
+    node.admin.acls.create([Acl(kind, PatternType.LITERAL, name, "User:eve", "*", Operation[operation], Permission.ALLOW)])
+
+
+@pytest.mark.parametrize("lacking", [ResourceType.TOPIC, ResourceType.GROUP])
+def test_an_instance_reports_a_missing_permission_until_it_is_granted(rest, node, topic, lacking):
+    allow(node, "WRITE", topic)
+    allow(node, "READ", topic, ResourceType.GROUP if lacking is ResourceType.TOPIC else ResourceType.TOPIC)
+    (eve := bearer(rest, token("eve"))).produce(topic, [1])
+    eve.post(f"{(one := eve.instance(topic))}/subscription", {"topics": [topic]})
+    for _ in range(4):
+        eve.get(f"{one}/records", timeout=0, fails=40301)
+    allow(node, "READ", topic, lacking)
+    eventually(lambda: '"value":1' in eve.http.get(f"{one}/records").text)
+
+
+def test_a_missing_permission_is_no_empty_result(rest, node, topic):
+    allow(node, "READ", topic, ResourceType.GROUP)
+    eve = bearer(rest, token("eve"))
+    eve.get(f"{eve.instance(topic)}/offsets", {"partitions": [{"topic": topic, "partition": 0}]}, fails=40301)
+    allow(node, "DESCRIBE", topic)
+    for path in ("partitions/0/records", "events"):
+        assert "READ" in eve.get(f"/topics/{topic}/{path}", fails=40301)

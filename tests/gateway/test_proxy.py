@@ -16,6 +16,7 @@ from confluent_kafka import KafkaError, KafkaException
 
 from quorumlog.admin import Admin, ErrorCode, TopicPartition, Unavailable
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.schemas.registry import Refusal, Registry, Unreachable
 from quorumlog.web.gateway import instances, member, producing
 from quorumlog.web.gateway.api import produce
 from tests.cluster.raw import eventually
@@ -373,3 +374,11 @@ def test_a_reader_can_take_undecodable_records_as_binary(rest, topic):
     assert rest.values(topic, undecodable="binary") == [1, "/w==", 3]
     with rest.http.stream("GET", f"/topics/{topic}/events?format=json&offset=0&undecodable=binary") as response:
         assert any('"value":3' in line for line in response.iter_lines())
+
+
+@pytest.mark.parametrize(
+    ("error", "code"), [(Refusal(50004, "no leader", status=500), 50003), (Unreachable("a", status=403), 40301)]
+)
+def test_an_outage_of_the_registry_differs_from_its_refusal(rest, topic, monkeypatch, error, code):
+    monkeypatch.setattr(Registry, "send", Mock(side_effect=error))
+    rest.produce(topic, [1], "avro", value_schema='"int"', fails=code)

@@ -12,7 +12,7 @@ from starlette.responses import Response
 from quorumlog.admin import AdminError, ErrorCode, InvalidInput, NotFound, PartialFailure, Unsupported
 from quorumlog.admin.connection import NodeUnavailable
 from quorumlog.admin.errors import WrongLogin
-from quorumlog.admin.schemas.registry import Refusal
+from quorumlog.admin.schemas.registry import Refusal, Unreachable
 from quorumlog.web.errors import HttpError
 
 EVENTS = "text/event-stream"
@@ -96,8 +96,10 @@ def _code(error: AdminError) -> int:
         return _code(next(iter(error.errors.values())))
     if isinstance(error, WrongLogin) or (isinstance(error, NodeUnavailable) and error.is_wrong_login):
         return Code.LOGIN
+    if isinstance(error, Refusal | Unreachable) and error.status in (401, 403):
+        return Code.NOT_PERMITTED
     if isinstance(error, Refusal):
-        return Code.NOT_PERMITTED if error.status in (401, 403) else Code.REGISTRY
+        return Code.RETRIABLE if error.status >= 500 or error.status == 429 else Code.REGISTRY
     if error.is_not_permitted:
         return Code.NOT_PERMITTED
     if isinstance(error, NotFound) or error.code is ErrorCode.unknown_topic_or_partition:

@@ -8,13 +8,17 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from confluent_kafka import Message
+
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.records import clients
 from quorumlog.admin.settings.oauth import RETRY_S, TokenError
+from quorumlog.wire.acls import Operation
 
 from .failures import Code, Rejected
-from .formats import Format
+from .formats import Format, Record
 from .member import Member
+from .permissions import check_group, check_topics
 from .slots import Slots
 
 IDLE_S = 300.0
@@ -47,6 +51,7 @@ class Instance:
         self._member = Member(admin.transport.known_servers(), options.settings)
         self._matches: Callable[[str], object] | None = None  # the pattern of the subscription
         self._used_s = self._matched_s = self._renewed_s = time.monotonic()
+        self._was_refused = False
         self._turn = threading.Lock()
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._run, name="consumer instance", daemon=True)
@@ -109,6 +114,21 @@ class Instance:
                 member.fetch(FETCH_S)
                 return False
             return not member.fetch(0)
+
+    def deliver(self, bytes_max: int, show: Callable[[Message], Record]) -> list[Record]:
+        """librdkafka reports a missing permission only once. From then on, the cluster is asked before each empty response."""
+        with self.member() as member:
+            try:
+                records = member.deliver(bytes_max, show)
+            except AdminError as error:
+                self._was_refused |= error.is_not_permitted
+                raise
+            if self._was_refused and not records:
+                check_topics(self._admin, member.topics or [one.topic for one in member.assigned], Operation.READ)
+                if member.topics or len(member.positions()) < len(member.assigned):
+                    check_group(self._admin, self.options.settings["group.id"])
+                self._was_refused = False
+            return records
 
     def end(self) -> None:
         self._ended.set()

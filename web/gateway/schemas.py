@@ -17,7 +17,7 @@ from quorumlog.web.cache import Cache
 from quorumlog.web.cluster import find_registry
 
 from .avro_json import AvroJson
-from .failures import Code, Rejected
+from .failures import Code, Rejected, rejection
 
 TYPES = {"avro": AVRO, "jsonschema": JSON, "protobuf": PROTOBUF}  # by the name of the format
 AGE_S = 30.0
@@ -71,7 +71,7 @@ class Schemas:
         try:
             return self._with_id(self._cached((subject, kind, hashlib.sha256(text.encode()).digest()), register), subject)
         except Refusal as error:
-            if error.status in (401, 403):
+            if rejection(error).failure.error_code != Code.REGISTRY:
                 raise
             code = Code.INVALID_SCHEMA if error.status == 422 else Code.REGISTRY
             raise Rejected(code, f"Error when registering schema in {subject}: {error}") from error

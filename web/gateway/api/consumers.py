@@ -19,6 +19,8 @@ from quorumlog.web.gateway.callers import place_in
 from quorumlog.web.gateway.failures import Code, Rejected
 from quorumlog.web.gateway.formats import RESPONSE_BYTES_MAX, Format, Record, shown
 from quorumlog.web.gateway.instances import ONE_WAY, Instance, InstanceOptions
+from quorumlog.web.gateway.permissions import check_topics
+from quorumlog.wire.acls import Operation
 
 from .common import (
     GENERAL,
@@ -218,12 +220,8 @@ def read_records(
         if from_thread.run(request.is_disconnected):  # the records stay for the next request
             return respond(request, [], media_type)
         if is_over:
-            with found.member() as member:
-                return respond(
-                    request,
-                    member.deliver(bytes_max, lambda one: shown(one, options.form, caller.schemas, undecodable)),
-                    media_type,
-                )
+            records = found.deliver(bytes_max, lambda one: shown(one, options.form, caller.schemas, undecodable))
+            return respond(request, records, media_type)
 
 
 @router.post(f"{INSTANCE}/offsets", **described(list[Position], Positions))
@@ -253,6 +251,7 @@ def show_offsets(request: Request, found: Found, group: str) -> Response:
     wanted = body_of(request, Places).partitions
     with found.member() as member:
         places = member.assigned if wanted is None else [one.place for one in wanted]
+    check_topics(caller_of(request).admin, [place.topic for place in places], Operation.DESCRIBE)
     commits = caller_of(request).admin.groups.commits([group])[group]
     known = {place: commits[place] for place in places if place in commits}
     offsets = [Position(*place, offset, text.removesuffix("\0")) for place, (offset, text) in known.items()]

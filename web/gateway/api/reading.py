@@ -23,7 +23,9 @@ from quorumlog.web.gateway import CLIENT_ID
 from quorumlog.web.gateway.callers import TIMEOUT_S, Call, Caller, place_in
 from quorumlog.web.gateway.failures import EVENTS, Code, Rejected, rejection
 from quorumlog.web.gateway.formats import RESPONSE_BYTES_MAX, Format, Record, shown, size_of
+from quorumlog.web.gateway.permissions import check_topics
 from quorumlog.web.gateway.positions import confirmed, head_of, parsed, part_of
+from quorumlog.wire.acls import Operation
 
 from .common import JSON, IfUndecodable, call_of, caller_of, described, respond
 from .consumers import TIMEOUT_MAX_MS
@@ -93,6 +95,8 @@ def read_page(
     page = Page([], (span := _spans(caller, {place: str(start.offset) if start else offset})[place]).start)
     if span.count:
         last = _fill(page, _batches(stack, caller, {place: span}, TIMEOUT_S), show, count, span.end)
+    else:
+        check_topics(caller.admin, [topic], Operation.READ)
     if not page.records and timeout:
         coming = _batches(stack, caller, {place: Span(page.next_offset, ENDLESS)}, None)
         last = _fill(page, _first_batch(request, coming, deadline_s), show, count, 0)
@@ -149,6 +153,7 @@ def stream_events(
     """An event without a type is a Record. The first event has the type `position`, and the last after an error `failure`."""
     caller = caller_of(request)
     found = caller.topic(topic)
+    check_topics(caller.admin, [topic], Operation.READ)
     places = [place_in(found, one) for one in partition] if partition else found.places()
     if len(places) > PARTITIONS_MAX:
         raise Rejected(400, f"a stream has at most {PARTITIONS_MAX} partitions, not {len(places)}: choose some with partition")

@@ -1,0 +1,25 @@
+"""Checks a permission where its lack would look like an empty result."""
+
+from collections.abc import Iterable
+
+from quorumlog.admin import Admin, ErrorCode, Refused
+from quorumlog.wire.acls import Operation, lacks
+from quorumlog.wire.codes import ApiKey
+
+
+def check_topics(admin: Admin, names: Iterable[str], operation: Operation) -> None:
+    """Raises AdminError. A topic that does not exist passes."""
+    named = [{"name": name} for name in sorted(set(names))]
+    body = {"topics": named, "allow_auto_topic_creation": False, "include_topic_authorized_operations": True}
+    for one in admin.transport.request(ApiKey.METADATA, body).topics:
+        is_lacking = not one.error_code and lacks(one.topic_authorized_operations, operation)
+        if is_lacking or one.error_code == ErrorCode.topic_authorization_failed:
+            raise Refused(ErrorCode.topic_authorization_failed, f"the user lacks {operation.name} for topic {one.name!r}")
+
+
+def check_group(admin: Admin, group: str) -> None:
+    """Raises AdminError. A heartbeat without a member changes nothing, and each node checks its permission first."""
+    body = {"group_id": group, "generation_id": -1, "member_id": ""}
+    response = admin.transport.persist(lambda: admin.transport.send(ApiKey.HEARTBEAT, body))
+    if response.error_code == ErrorCode.group_authorization_failed:
+        raise Refused(response.error_code, f"the user lacks READ for group {group!r}")
