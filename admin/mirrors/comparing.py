@@ -8,18 +8,17 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import AdminError, InvalidInput, Refused, Unavailable, checked
+from quorumlog.admin.errors import AdminError, InvalidInput, Refused, Unavailable
+from quorumlog.admin.fetching import fetch, fetch_from
 from quorumlog.admin.metadata import leaders
 from quorumlog.admin.topics import Watermarks
 from quorumlog.admin.transport import Node, in_parallel
 from quorumlog.admin.wording import some_of
 from quorumlog.wire.batches import HEADER_SIZE, BatchError, BatchHeader, is_old_format, read_header
-from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
-FETCH_BYTES = 1 << 20
 FIRST_WINDOW = 64  # offsets
-VERSIONS = range(4, 13)  # later ones name a topic by its id
 
 
 def diverged_from(admin: Admin, source: Admin, place: TopicPartition, here: Watermarks, there: Watermarks) -> int | None:
@@ -53,7 +52,7 @@ def diverged_from(admin: Admin, source: Admin, place: TopicPartition, here: Wate
 
 def check_readable(admin: Admin, place: TopicPartition, offset: int) -> None:
     """Raises AdminError if the user may not read the topic."""
-    admin.transport.persist(partial(_fetch, admin, place, offset))
+    admin.transport.persist(partial(fetch, admin, place, offset))
 
 
 def check_formats(admin: Admin, marks: Mapping[TopicPartition, Watermarks]) -> None:
@@ -61,7 +60,7 @@ def check_formats(admin: Admin, marks: Mapping[TopicPartition, Watermarks]) -> N
 
     def is_old(node: Node, place: TopicPartition) -> bool | AdminError:
         try:
-            return is_old_format(_fetch_from(admin, node, place, marks[place].start, HEADER_SIZE))
+            return is_old_format(fetch_from(admin, node, place, marks[place].start, HEADER_SIZE))
         except Refused as error:
             return False if error.code is ErrorCode.offset_out_of_range else error  # retention has just deleted them
 
@@ -88,26 +87,9 @@ def _batches(admin: Admin, place: TopicPartition, start: int, end: int) -> Itera
             start = header.next_offset
 
 
-def _fetch(admin: Admin, place: TopicPartition, offset: int) -> bytes:
-    """One attempt."""
-    leader = leaders(admin.transport, [place])[place]
-    if isinstance(leader, AdminError):
-        raise leader
-    return _fetch_from(admin, leader, place, offset, FETCH_BYTES)
-
-
-def _fetch_from(admin: Admin, leader: Node, place: TopicPartition, offset: int, bytes_max: int) -> bytes:
-    wanted = {"partition": place.partition, "fetch_offset": offset, "partition_max_bytes": bytes_max}
-    body = {"replica_id": -1, "max_bytes": bytes_max, "topics": [{"topic": place.topic, "partitions": [wanted]}]}
-    body |= {"min_bytes": 0, "max_wait_ms": 0}  # so that a node returns no placeholder for batches without records
-    response = checked(admin.transport.send(ApiKey.FETCH, body, node=leader, versions=VERSIONS))
-    found = [checked(one, f"{place} at {admin.servers}") for topic in response.responses for one in topic.partitions]
-    return b"".join(one.records or b"" for one in found)
-
-
 def _headers(admin: Admin, place: TopicPartition, offset: int) -> list[BatchHeader]:
     """One attempt. The result has at least one batch."""
-    data, position, headers = _fetch(admin, place, offset), 0, []
+    data, position, headers = fetch(admin, place, offset), 0, []
     try:
         while position + HEADER_SIZE <= len(data):  # the last batch may be incomplete; its header is enough
             headers.append(read_header(data, position))

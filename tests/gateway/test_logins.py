@@ -126,3 +126,13 @@ def test_a_missing_permission_is_no_empty_result(rest, node, topic):
     allow(node, "DESCRIBE", topic)
     for path in ("partitions/0/records", "events"):
         assert "READ" in eve.get(f"/topics/{topic}/{path}", fails=40301)
+
+
+def test_an_idempotency_key_belongs_to_its_user_and_to_its_body(rest, node, topic):
+    for operation in ("WRITE", "DESCRIBE_CONFIGS"):
+        allow(node, operation, topic)
+    path, key = f"/topics/{topic}/records", {"Idempotency-Key": "17"}
+    for offset, user in enumerate(["ann", "eve"]):
+        assert [bearer(rest, token(user)).post(path, "1", headers=key)["offset"] for _ in range(2)] == [offset] * 2
+        bearer(rest, token(user)).post(path, "2", headers=key, fails=42210)
+    assert bearer(rest, token("ann")).values(topic) == [1, 1]

@@ -11,8 +11,9 @@ from cloudevents.core.bindings import http, kafka
 from cloudevents.core.v1.event import CloudEvent
 from confluent_kafka import Producer
 
-from quorumlog.admin import Admin, TopicPartition, Unavailable
+from quorumlog.admin import Admin, Servers, TopicPartition, Unavailable
 from quorumlog.web.gateway.callers import Caller
+from tests.gateway.client import serving
 
 EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "/shop", "ce-type": "paid"}
 
@@ -83,6 +84,27 @@ def test_requests_with_one_idempotency_key_store_one_record(rest, cluster):
     read = [one for place in topic.places() for one in rest.get(f"/topics/once/partitions/{place.partition}/records")["records"]]
     values = {(one["partition"], one["offset"]): base64.b64decode(one["value"]).decode() for one in read}
     assert len(read) == 7 and [values[one["partition"], one["offset"]] for one in places] == keys
+
+
+def test_another_gateway_refuses_an_idempotency_key_with_another_record(rest, cluster):
+    topic = cluster.create_topic(partitions=1, configs={"quorumlog.dedup.window.ms": "600000", "compression.type": "gzip"})
+    path, key = f"/topics/{topic}/records", {"Idempotency-Key": "17"}
+    first = rest.post(path, "1", key="a", headers=key)
+    assert stored(rest, topic).headers["event-id"] == b"17"  # without logins, as earlier versions have stored it
+    with serving(Servers(cluster.bootstrap_servers)) as other, Admin(cluster.bootstrap_servers) as admin:
+        other.post(path, "2", key="a", headers=key, fails=42210)
+        other.post(path, "1", key="b", headers=key, fails=42210)
+        assert other.post(path, "1", key="a", header="attempt=2", headers=key) == first
+        admin.topics.delete_records({TopicPartition(topic, 0): 1})
+        assert other.post(path, "1", key="a", headers=key) == first
+
+
+def test_a_delayed_record_can_have_an_idempotency_key(rest, cluster):
+    topic = cluster.create_topic(configs={"quorumlog.dedup.window.ms": "600000", "quorumlog.delay.enable": "true"})
+    path, options = f"/topics/{topic}/records", {"header": "deliver-after-ms=3600000", "headers": {"Idempotency-Key": "17"}}
+    for _ in range(2):  # the topic drops the duplicate when it is due
+        rest.post(path, "1", **options)
+    assert "another body" in rest.post(path, "2", **options, fails=42210)
 
 
 def test_pages_pass_aborted_records_and_refuse_deleted_ones(rest, cluster, topic):

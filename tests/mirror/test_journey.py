@@ -89,7 +89,7 @@ def test_a_preview_says_if_it_cannot_see_the_tenants_that_an_acl_would_open(star
 
 
 def test_a_preview_refuses_the_old_message_format(old, new):
-    with patch.object(comparing, "_fetch_from", return_value=bytes(16) + b"\x01" + bytes(17)):
+    with patch.object(comparing, "fetch_from", return_value=bytes(16) + b"\x01" + bytes(17)):
         assert "at the start of orders-0" in create(new, "move", old, "--topic", "orders", "--dry-run", status=1).output
 
 

@@ -22,6 +22,7 @@ from quorumlog.web.settings import Listening
 from . import CLIENT_ID
 from .credentials import Credentials, check_unexpired, read_authorization, user_of
 from .failures import Code, Rejected
+from .idempotency import Originals
 from .instances import Instances
 from .producing import Producers
 from .schemas import Schemas
@@ -43,6 +44,7 @@ class Caller(Login):
     def __init__(self, servers: Servers, instances: Slots, reads: Slots) -> None:
         super().__init__(servers, _admin)
         self.producers = Producers(self.admin)
+        self.originals = Originals(self.admin)
         self.schemas = Schemas(self.admin)
         self.instances = Instances(self.admin, instances, self.user)
         self.reads = reads

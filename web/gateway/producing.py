@@ -60,7 +60,11 @@ class Target:
 
     @property
     def deduplicates(self) -> bool:
-        return int((self.settings or {}).get(WINDOW, 0)) > 0
+        return self.window_s > 0
+
+    @property
+    def window_s(self) -> float:
+        return int((self.settings or {}).get(WINDOW, 0)) / 1000
 
     @property
     def batch_size(self) -> int:

@@ -11,7 +11,9 @@ from quorumlog.admin import AdminError
 from quorumlog.admin.records.partitioners import MURMUR2
 from quorumlog.web.gateway.events import STRUCTURED, read_event, unquoted
 from quorumlog.web.gateway.failures import Code, Rejected
+from quorumlog.web.gateway.idempotency import event_id_of
 from quorumlog.web.gateway.producing import EVENT_ID, WINDOW, Target
+from quorumlog.wire.records.record import Record
 
 from .common import JSON, caller_of, described, media_type_of, respond, target_of, worked
 
@@ -38,7 +40,7 @@ async def produce_body(
     key: str | None = None,
     partition: int | None = None,
     header: Annotated[list[str] | None, Query(description="NAME=VALUE, a header of the record")] = None,
-    idempotency_key: Annotated[str | None, Header(description="The topic drops a second record with it")] = None,
+    idempotency_key: Annotated[str | None, Header(description="A repeat by this user is dropped; another body gets 422")] = None,
 ) -> Response:
     """The body is the value, and Content-Type becomes the header `content-type`. The headers `ce-*` make it a CloudEvent."""
     caller, body = caller_of(request), bytes(request.state.body)
@@ -50,14 +52,19 @@ async def produce_body(
     record_key = event_key if key is None else _parameters(request, "key")[-1]
     target = await target_of(caller, topic, () if partition is None else [partition])
     if idempotency_key is not None:
-        headers.append((EVENT_ID, event_id := _event_id(idempotency_key, target)))
+        given = _checked_key(idempotency_key, target)
+        headers.append((EVENT_ID, event_id := event_id_of(given, caller.user)))
+        caller.originals.check_remembered(target, event_id, record := Record(key=record_key, value=value))
         if partition is None:  # each partition has its own event ids
-            partition = MURMUR2.partition(event_id if record_key is None else record_key, len(target.topic.partitions))
+            partition = MURMUR2.partition(given if record_key is None else record_key, len(target.topic.partitions))
     has_id = any(name == EVENT_ID for name, _ in headers)
     (outcome,) = await caller.producers.send(target, [(record_key, value, partition, [*headers])], has_event_ids=has_id)
     if isinstance(outcome, AdminError):
         raise outcome
-    return respond(request, Stored(topic, outcome.partition() or 0, outcome.offset() or 0), JSON)
+    stored = Stored(topic, outcome.partition() or 0, outcome.offset() or 0)
+    if idempotency_key is not None:
+        await caller.originals.check_stored(target, event_id, record, stored.partition, stored.offset)
+    return respond(request, stored, JSON)
 
 
 def _parameters(request: Request, name: str) -> list[bytes]:
@@ -75,10 +82,10 @@ def _header(given: bytes) -> tuple[str, bytes]:
     raise Rejected(400, f"header is {given.decode(errors='replace')!r}; expected NAME=VALUE, with a name in UTF-8")
 
 
-def _event_id(given: str, target: Target) -> bytes:
-    event_id, name = unquoted(given).encode("latin-1"), target.topic.name
-    if not 0 < len(event_id) <= KEY_LENGTH_MAX:
-        raise Rejected(400, f"Idempotency-Key has {len(event_id)} bytes; allowed are 1 to {KEY_LENGTH_MAX}")
+def _checked_key(given: str, target: Target) -> bytes:
+    key, name = unquoted(given).encode("latin-1"), target.topic.name
+    if not 0 < len(key) <= KEY_LENGTH_MAX:
+        raise Rejected(400, f"Idempotency-Key has {len(key)} bytes; allowed are 1 to {KEY_LENGTH_MAX}")
     if target.settings is None:
         reason = "the gateway must know whether it drops duplicates"
         raise Rejected(Code.NOT_PERMITTED, f"Idempotency-Key needs the permission DescribeConfigs for topic {name!r}: {reason}")
@@ -86,4 +93,4 @@ def _event_id(given: str, target: Target) -> bytes:
         raise Rejected(
             Code.NO_DEDUPLICATION, f"topic {name!r} does not drop duplicates: set {WINDOW}, or send no Idempotency-Key"
         )
-    return event_id
+    return key
