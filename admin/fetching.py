@@ -1,15 +1,29 @@
 """Single Fetch requests, for a look at stored batches without the start of a consumer."""
 
+from quorumlog.wire.batches import read_header
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.records.record import Record, records_at
 
 from .client import Admin
-from .errors import AdminError, checked
+from .errors import AdminError, Unavailable, checked
 from .metadata import leaders
 from .transport import Node
 
 FETCH_BYTES = 1 << 20
+BATCH_BYTES_MAX = 64 << 20
 VERSIONS = range(4, 13)  # later ones name a topic by its id
+
+
+def record_at(admin: Admin, place: TopicPartition, offset: int) -> Record | None:
+    """None if this committed offset has no record. Raises AdminError."""
+
+    def attempt() -> Record | None:
+        if not (batch := fetch(admin, place, offset, bytes_max=1)):  # the first batch is always complete
+            raise Unavailable(f"{place} does not return offset {offset} yet")
+        return next(records_at(batch, read_header(batch), [offset], decompressed_bytes_max=BATCH_BYTES_MAX), None)
+
+    return admin.transport.persist(attempt)
 
 
 def fetch(admin: Admin, place: TopicPartition, offset: int, bytes_max: int = FETCH_BYTES) -> bytes:

@@ -12,6 +12,7 @@ from anyio import to_thread
 
 from quorumlog.admin import Admin, AdminError, NotFound, Servers, TopicPartition
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.permissions import user_of
 from quorumlog.admin.settings.oauth import GivenTokens, Token
 from quorumlog.admin.settings.servers import OAUTHBEARER, new_token_source
 from quorumlog.web.cache import Cache
@@ -20,7 +21,7 @@ from quorumlog.web.login import Login, LoginLimit
 from quorumlog.web.settings import Listening
 
 from . import CLIENT_ID
-from .credentials import Credentials, check_unexpired, read_authorization, user_of
+from .credentials import Credentials, check_unexpired, read_authorization
 from .failures import Code, Rejected
 from .idempotency import Originals
 from .instances import Instances
@@ -115,12 +116,10 @@ class Callers:
     @contextlib.asynccontextmanager
     async def calling(self, authorization: str) -> AsyncIterator[Call]:
         """For the time of one request. Raises HttpError and AdminError."""
-        login, token = read_authorization(authorization) if self._settings.needs_login else None, None
-        if isinstance(login, Token):
-            login, token = Credentials(await self._user_of(login)), login
-        if (caller := self._take(login)) is None:
-            with self._requests.of_stranger():
-                caller = await to_thread.run_sync(self._admit, login, token)
+        given = read_authorization(authorization) if self._settings.needs_login else None
+        token = given if isinstance(given, Token) else None
+        login = Credentials(await self._user_of(given)) if isinstance(given, Token) else given
+        caller = self._take(login) or await self._admitted(login, token)
         try:
             if token is not None and isinstance(tokens := caller.admin.servers.security.tokens, GivenTokens):
                 tokens.add(token)
@@ -132,6 +131,10 @@ class Callers:
             with self._lock:
                 caller.requests -= 1
                 caller.used_s = time.monotonic()
+
+    async def _admitted(self, login: Credentials | None, token: Token | None) -> Caller:
+        with self._requests.of_stranger():
+            return await to_thread.run_sync(self._admit, login, token)
 
     async def _user_of(self, token: Token) -> str:
         """A token that was valid before is verified again without waiting for the logins of strangers."""

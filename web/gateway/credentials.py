@@ -6,16 +6,13 @@ import re
 import time
 from dataclasses import dataclass, field
 
-from quorumlog.admin import Admin, Unsupported
 from quorumlog.admin.settings.oauth import Token
 from quorumlog.security.basic import user_and_password
-from quorumlog.wire.codes import ApiKey
 
 from .failures import Code, Rejected
 
 JWT = re.compile(r"[\w-]+\.([\w-]+)\.[\w-]+", re.ASCII)
 LIFETIME_S_MAX = 365 * 86_400  # librdkafka counts microseconds in 64 bits
-USER = 101  # a kind of coordinator that only quorumlog has
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,11 +50,3 @@ def _token(text: str) -> Token:
 def check_unexpired(token: Token) -> None:
     if not time.time() < token.expires_at:
         raise Rejected(Code.LOGIN, "the bearer token has expired")
-
-
-def user_of(admin: Admin) -> str:
-    """Log in, and request the name that ACLs have for this client. Raises AdminError."""
-    found = admin.transport.send(ApiKey.FIND_COORDINATOR, {"key_type": USER}, versions=range(1, 4))
-    if found.error_code:
-        raise Unsupported("the nodes do not name the user of a token: bearer tokens need nodes of the gateway's version")
-    return str(found.host)

@@ -10,19 +10,16 @@ from urllib.parse import quote
 
 from anyio import to_thread
 
-from quorumlog.admin import Admin, AdminError, ErrorCode, TopicPartition, Unavailable
-from quorumlog.admin.fetching import fetch
+from quorumlog.admin import Admin, AdminError, ErrorCode, TopicPartition
+from quorumlog.admin.acls import Operation
+from quorumlog.admin.fetching import record_at
+from quorumlog.admin.permissions import check_topics
 from quorumlog.web.cache import Cache
-from quorumlog.wire.acls import Operation
-from quorumlog.wire.batches import read_header
-from quorumlog.wire.records.record import Record, records_at
 
 from .failures import Code, Rejected
-from .permissions import check_topics
 from .producing import EVENT_ID, TOPIC_AGE_S, TOPICS_MAX, Target
 
 REMEMBERED_MAX = 10_000
-BATCH_BYTES_MAX = 64 << 20
 REUSED = "this Idempotency-Key was used with another body or record key; send a new one for a new record"
 
 
@@ -31,54 +28,49 @@ def event_id_of(key: bytes, user: str | None) -> bytes:
 
 
 class Originals:
-    """Owned by a caller. Both checks raise Rejected if the original has another key or value."""
+    """Owned by a caller. Both checks raise Rejected if the original has another digest than `own`."""
 
     def __init__(self, admin: Admin) -> None:
         self._admin = admin
         self._readable = Cache(TOPICS_MAX)
         self._remembered: dict[tuple[object, bytes], tuple[bytes, float]] = {}  # digest and time, by topic id and event id
 
-    def check_remembered(self, target: Target, event_id: bytes, record: Record) -> None:
+    def check_remembered(self, target: Target, event_id: bytes, own: bytes) -> None:
         """Before the record is sent."""
         if (found := self._remembered.get(name := (target.topic.id, event_id))) is None:
             return
         digest, since_s = found
         if time.monotonic() - since_s > target.window_s:
             del self._remembered[name]
-        elif digest != _digest(record):
+        elif digest != own:
             raise Rejected(Code.KEY_REUSED, REUSED)
 
-    async def check_stored(self, target: Target, event_id: bytes, record: Record, partition: int, offset: int) -> None:
+    async def check_stored(self, target: Target, event_id: bytes, own: bytes, partition: int, offset: int) -> None:
         """After the acknowledgment. Raises AdminError, too."""
-        name, own = (target.topic.id, event_id), _digest(record)
+        name = target.topic.id, event_id
         first, since_s = self._remembered.setdefault(name, (own, time.monotonic()))
         try:
-            stored = await to_thread.run_sync(self._read, TopicPartition(target.topic.name, partition), offset)
+            stored = await to_thread.run_sync(self._read, TopicPartition(target.topic.name, partition), offset, event_id)
         except AdminError:
             self._remembered.pop(name, None)  # this record may not be the original
             raise
-        if stored is not None and dict(stored.headers).get(EVENT_ID) == event_id:
-            self._remembered[name] = (first := _digest(stored)), since_s
+        if stored is not None:
+            self._remembered[name] = (first := stored), since_s
         while len(self._remembered) > REMEMBERED_MAX:
             del self._remembered[next(iter(self._remembered))]
         if first != own:
             raise Rejected(Code.KEY_REUSED, REUSED)
 
-    def _read(self, place: TopicPartition, offset: int) -> Record | None:
-        """None if the record is deleted or delayed, or if the caller may not read it."""
-
-        def attempt() -> Record | None:
-            if not (batch := fetch(self._admin, place, offset, bytes_max=1)):  # the first batch is always complete
-                raise Unavailable(f"{place} does not return offset {offset} yet; repeat the request with its Idempotency-Key")
-            return next(records_at(batch, read_header(batch), [offset], decompressed_bytes_max=BATCH_BYTES_MAX), None)
-
+    def _read(self, place: TopicPartition, offset: int, event_id: bytes) -> bytes | None:
+        """The digest of the original. None if it is deleted or delayed, or if the caller may not read it."""
         try:
             may_read = self._readable(place.topic, TOPIC_AGE_S, lambda: self._may_read(place.topic))
-            return self._admin.transport.persist(attempt) if may_read else None
+            stored = record_at(self._admin, place, offset) if may_read else None
         except AdminError as error:
             if error.is_not_permitted or error.code is ErrorCode.offset_out_of_range:
                 return None
             raise
+        return digest_of(stored.key, stored.value) if stored and dict(stored.headers).get(EVENT_ID) == event_id else None
 
     def _may_read(self, topic: str) -> bool:
         """A refused fetch for each record would fill the audit log."""
@@ -91,7 +83,6 @@ class Originals:
         return True
 
 
-def _digest(record: Record) -> bytes:
+def digest_of(key: bytes | None, value: bytes | None) -> bytes:
     """Without headers, because a retry may have another trace id."""
-    parts = record.key, record.value
-    return hashlib.sha256(b"".join(b"-" if one is None else b"%d:%s" % (len(one), one) for one in parts)).digest()
+    return hashlib.sha256(b"".join(b"-" if one is None else b"%d:%s" % (len(one), one) for one in (key, value))).digest()

@@ -11,14 +11,14 @@ from typing import Any
 from confluent_kafka import Message
 
 from quorumlog.admin import Admin, AdminError
+from quorumlog.admin.acls import Operation
+from quorumlog.admin.permissions import check_group, check_topics
 from quorumlog.admin.records import clients
 from quorumlog.admin.settings.oauth import RETRY_S, TokenError
-from quorumlog.wire.acls import Operation
 
 from .failures import Code, Rejected
 from .formats import Format, Record
 from .member import Member
-from .permissions import check_group, check_topics
 from .slots import Slots
 
 IDLE_S = 300.0

@@ -14,13 +14,13 @@ from anyio import from_thread
 from fastapi import APIRouter, Depends, Path, Query, Request, Response
 
 from quorumlog.admin import AdminError, ErrorCode, TopicPartition
+from quorumlog.admin.acls import Operation
+from quorumlog.admin.permissions import check_topics
 from quorumlog.admin.topics import EARLIEST, LATEST
 from quorumlog.web.gateway.callers import place_in
 from quorumlog.web.gateway.failures import Code, Rejected
 from quorumlog.web.gateway.formats import RESPONSE_BYTES_MAX, Format, Record, shown
 from quorumlog.web.gateway.instances import ONE_WAY, Instance, InstanceOptions
-from quorumlog.web.gateway.permissions import check_topics
-from quorumlog.wire.acls import Operation
 
 from .common import (
     GENERAL,

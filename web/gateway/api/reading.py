@@ -13,7 +13,9 @@ from fastapi import APIRouter, Depends, Header, Query, Request, Response
 from starlette.responses import StreamingResponse
 
 from quorumlog.admin import AdminError, TopicPartition
+from quorumlog.admin.acls import Operation
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.permissions import check_topics
 from quorumlog.admin.records.continuity import same_topic
 from quorumlog.admin.records.history import StoredPosition
 from quorumlog.admin.records.positions import ENDLESS, Exactly, Span, goal, spans
@@ -23,9 +25,7 @@ from quorumlog.web.gateway import CLIENT_ID
 from quorumlog.web.gateway.callers import TIMEOUT_S, Call, Caller, place_in
 from quorumlog.web.gateway.failures import EVENTS, Code, Rejected, rejection
 from quorumlog.web.gateway.formats import RESPONSE_BYTES_MAX, Format, Record, shown, size_of
-from quorumlog.web.gateway.permissions import check_topics
 from quorumlog.web.gateway.positions import confirmed, head_of, parsed, part_of
-from quorumlog.wire.acls import Operation
 
 from .common import JSON, IfUndecodable, call_of, caller_of, described, respond
 from .consumers import TIMEOUT_MAX_MS

@@ -11,9 +11,8 @@ from quorumlog.admin import AdminError
 from quorumlog.admin.records.partitioners import MURMUR2
 from quorumlog.web.gateway.events import STRUCTURED, read_event, unquoted
 from quorumlog.web.gateway.failures import Code, Rejected
-from quorumlog.web.gateway.idempotency import event_id_of
+from quorumlog.web.gateway.idempotency import digest_of, event_id_of
 from quorumlog.web.gateway.producing import EVENT_ID, WINDOW, Target
-from quorumlog.wire.records.record import Record
 
 from .common import JSON, caller_of, described, media_type_of, respond, target_of, worked
 
@@ -54,7 +53,7 @@ async def produce_body(
     if idempotency_key is not None:
         given = _checked_key(idempotency_key, target)
         headers.append((EVENT_ID, event_id := event_id_of(given, caller.user)))
-        caller.originals.check_remembered(target, event_id, record := Record(key=record_key, value=value))
+        caller.originals.check_remembered(target, event_id, digest := digest_of(record_key, value))
         if partition is None:  # each partition has its own event ids
             partition = MURMUR2.partition(given if record_key is None else record_key, len(target.topic.partitions))
     has_id = any(name == EVENT_ID for name, _ in headers)
@@ -63,7 +62,7 @@ async def produce_body(
         raise outcome
     stored = Stored(topic, outcome.partition() or 0, outcome.offset() or 0)
     if idempotency_key is not None:
-        await caller.originals.check_stored(target, event_id, record, stored.partition, stored.offset)
+        await caller.originals.check_stored(target, event_id, digest, stored.partition, stored.offset)
     return respond(request, stored, JSON)
 
 

@@ -1,10 +1,14 @@
-"""Checks a permission where its lack would look like an empty result."""
+"""The client's own user and permissions, for a program in which a refusal would look like an empty result."""
 
 from collections.abc import Iterable
 
-from quorumlog.admin import Admin, ErrorCode, Refused
 from quorumlog.wire.acls import Operation, lacks
-from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.codes import ApiKey, ErrorCode
+
+from .client import Admin
+from .errors import Refused, Unsupported
+
+USER = 101  # a kind of coordinator that only quorumlog has
 
 
 def check_topics(admin: Admin, names: Iterable[str], operation: Operation) -> None:
@@ -23,3 +27,11 @@ def check_group(admin: Admin, group: str) -> None:
     response = admin.transport.persist(lambda: admin.transport.send(ApiKey.HEARTBEAT, body))
     if response.error_code == ErrorCode.group_authorization_failed:
         raise Refused(response.error_code, f"the user lacks READ for group {group!r}")
+
+
+def user_of(admin: Admin) -> str:
+    """Log in, and request the name that ACLs have for this client. Raises AdminError."""
+    found = admin.transport.send(ApiKey.FIND_COORDINATOR, {"key_type": USER}, versions=range(1, 4))
+    if found.error_code:
+        raise Unsupported("the nodes do not name the user of a token: that needs a newer version of quorumlog")
+    return str(found.host)
