@@ -18,7 +18,7 @@ ID_OF_996E0CD2 = re.compile(r"(?:([0-9a-f]{8})/)?([0-9]{1,9}:[0-9]{1,18}(?:,[0-9
 
 def event_after(rest, last):
     with rest.http.stream("GET", f"{STREAM}?format=json", headers={"Last-Event-ID": last}) as response:
-        event = next(one for one in events(response) if "data" in one and "event" not in one)
+        event = next(one for one in events(response) if "data" in one)
     return event["id"], json.loads(event["data"])["value"]
 
 

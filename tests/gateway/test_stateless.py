@@ -138,7 +138,7 @@ def test_a_stream_continues_behind_its_last_event(rest, cluster):
     for number in (1, 2):
         rest.post(f"/topics/{topic}/records", f"[\n{number}]", partition=number % 2)
         with rest.http.stream("GET", path, headers={"Last-Event-ID": last}) as response:
-            event = next(one for one in events(response) if "data" in one and "event" not in one)
+            event = next(one for one in events(response) if "data" in one)
         assert json.loads(event["data"])["value"] == [number]
         last = event["id"]
     rest.post(f"/topics/{topic}/records", "no JSON", partition=0)
@@ -164,9 +164,9 @@ def test_a_browser_that_reconnects_in_an_outage_keeps_trying(rest, topic, monkey
     assert event["id"] == "0:0"
 
 
-def test_the_first_id_comes_with_data_and_a_record_has_one_line(rest, topic):
+def test_the_first_id_comes_with_data_for_node_and_a_record_has_one_line(rest, topic):
     rest.produce(topic, [text := "a\x85b\u2028c\u2029"])
-    with rest.http.stream("GET", f"/topics/{topic}/events?format=json&offset=0") as response:
+    with rest.http.stream("GET", f"/topics/{topic}/events?format=json&offset=0", headers={"User-Agent": "node"}) as response:
         first, second = next(stream := events(response)), next(stream)
     assert (first["event"], first["data"], first["id"][-3:]) == ("position", "{}", "0:0")
     assert json.loads(second["data"])["value"] == text

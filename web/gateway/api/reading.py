@@ -150,7 +150,7 @@ def stream_events(
     undecodable: IfUndecodable = "fail",
     last_event_id: Annotated[str, Header(description="Continue behind this event, whatever `offset` is")] = "",
 ) -> Response:
-    """An event without a type is a Record. The first event has the type `position`, and the last after an error `failure`."""
+    """An event without a type is a Record. The first can have the type `position`, and the last after an error `failure`."""
     caller = caller_of(request)
     found = caller.topic(topic)
     check_topics(caller.admin, [topic], Operation.READ)
@@ -159,7 +159,7 @@ def stream_events(
         raise Rejected(400, f"a stream has at most {PARTITIONS_MAX} partitions, not {len(places)}: choose some with partition")
     starts = _starts(caller, places, offset, parsed(last_event_id, "Last-Event-ID") if last_event_id else {})
     show = partial(shown, form=form, schemas=caller.schemas, undecodable=undecodable)
-    chunks = _until_failure(_events(call_of(request), found, stack, starts, show))
+    chunks = _until_failure(_events(call_of(request), found, stack, starts, show, _position_event(request)))
     return StreamingResponse(chunks, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})
 
 
@@ -176,13 +176,14 @@ def _starts(
     return known | confirmed(caller.admin, topic, new)
 
 
-def _events(call: Call, topic: Topic, stack: ExitStack, starts: Mapping[int, StoredPosition], show: Show) -> Iterator[bytes]:
+def _events(
+    call: Call, topic: Topic, stack: ExitStack, starts: Mapping[int, StoredPosition], show: Show, position: bytes
+) -> Iterator[bytes]:
     """It ends if the topic gets partitions, so that the client reconnects. Empty chunks let the server notice a disconnect."""
     wanted = {TopicPartition(topic.name, number): one.rest() for number, one in starts.items()}
     offsets = {number: part_of(number, one.offset, one.epoch) for number, one in starts.items()}
     head = b"id: " + head_of(starts[min(starts)])
-    # For a client that reconnects before the first record. Some libraries take an id only from an event with data.
-    yield b"%s%s\nevent: position\ndata: {}\n\n" % (head, b",".join(offsets.values()))
+    yield b"%s%s\n%s\n" % (head, b",".join(offsets.values()), position)  # for a client that reconnects before the first record
     checked_s = time.monotonic()
     for batch in _batches(stack, call.caller, wanted, None):
         call.verify()
@@ -201,6 +202,13 @@ def _events(call: Call, topic: Topic, stack: ExitStack, starts: Mapping[int, Sto
             if len(now.partitions) != len(topic.partitions):
                 return
             yield b":\n\n"
+
+
+def _position_event(request: Request) -> bytes:
+    """JavaScript's libraries take an id only from an event with data. Other programs often take all data for records."""
+    agent = request.headers.get("user-agent", "").partition("/")[0].lower()
+    may_be_javascript = "sec-fetch-mode" in request.headers or agent in ("", "node", "undici", "bun", "deno")
+    return b"event: position\ndata: {}\n" if may_be_javascript and "last-event-id" not in request.headers else b""
 
 
 def _one_line(record: Record) -> bytes:
