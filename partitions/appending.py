@@ -305,6 +305,9 @@ class Appender:
             raise ClusterError(ErrorCode.not_enough_replicas, reason)
         return again if again.split is None else replace(again, accepted_ms=batch.accepted_ms)
 
+    def has_stored(self, header: BatchHeader, wall_ms: int) -> bool:
+        return self._log.producers.has_stored(header, wall_ms)
+
     def _is_in_transaction(self, header: BatchHeader) -> bool:
         return self._log.producers.is_in_transaction(header.producer_id, header.producer_epoch)
 

@@ -263,7 +263,7 @@ class AppendOutcome(_message.Message):
     def __init__(self, error_code: _Optional[int] = ..., message: _Optional[str] = ..., base_offset: _Optional[int] = ...) -> None: ...
 
 class DelayedSearch(_message.Message):
-    __slots__ = ("topic_id", "partitions", "cancellations", "own_partition")
+    __slots__ = ("topic_id", "partitions", "cancellations", "own_partition", "age_s")
     class Cancellation(_message.Message):
         __slots__ = ("id", "key")
         ID_FIELD_NUMBER: _ClassVar[int]
@@ -275,11 +275,13 @@ class DelayedSearch(_message.Message):
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     CANCELLATIONS_FIELD_NUMBER: _ClassVar[int]
     OWN_PARTITION_FIELD_NUMBER: _ClassVar[int]
+    AGE_S_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partitions: _containers.RepeatedScalarFieldContainer[int]
     cancellations: _containers.RepeatedCompositeFieldContainer[DelayedSearch.Cancellation]
     own_partition: int
-    def __init__(self, topic_id: _Optional[bytes] = ..., partitions: _Optional[_Iterable[int]] = ..., cancellations: _Optional[_Iterable[_Union[DelayedSearch.Cancellation, _Mapping]]] = ..., own_partition: _Optional[int] = ...) -> None: ...
+    age_s: float
+    def __init__(self, topic_id: _Optional[bytes] = ..., partitions: _Optional[_Iterable[int]] = ..., cancellations: _Optional[_Iterable[_Union[DelayedSearch.Cancellation, _Mapping]]] = ..., own_partition: _Optional[int] = ..., age_s: _Optional[float] = ...) -> None: ...
 
 class DelayedRecords(_message.Message):
     __slots__ = ("topic_id", "targets", "error")

@@ -49,8 +49,12 @@ class Step:
         """The same check, which may wait. The partition can change meanwhile."""
         return batch
 
+    async def prepare(self, partition: Partition, batch: Inspected) -> Inspected:
+        """Do what must precede the append, and cannot be undone. It follows `examine_slowly` of all steps."""
+        return batch
+
     def admit(self, partition: Partition, batch: Inspected) -> Inspected:
-        """Check any batch of records. Nothing else happens between this call and the append."""
+        """Check any batch of records. Nothing else happens between the last such call and the append."""
         return batch
 
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
@@ -88,7 +92,15 @@ class Writes(Listener):
         batch = await run_in_thread(partial(partition.appender.inspect, records, wall_ms=self._clock.wall_ms()))
         for step in self._steps.get(partition, ()):
             batch = await step.examine_slowly(partition, batch)
+        for step in self._steps.get(partition, ()):
+            batch = await step.prepare(partition, batch)
         return batch
+
+    def refusal_of(self, partition: Partition, batch: Inspected) -> ClusterError | None:
+        """Why a step would not admit the batch now."""
+        for step in self._steps.get(partition, ()):
+            batch = step.admit(partition, batch)
+        return batch.refusal
 
     def write(
         self, partition: Partition, batch: Inspected, *, acks: int = -1, guard: Guard | None = None, is_pipelined: bool = False

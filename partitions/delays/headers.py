@@ -86,9 +86,12 @@ class Split:
         return replace(self, requests=requests, targets=targets)
 
     def only_cancellations(self) -> "Split":
-        """For a batch without a producer, and without other records."""
+        """For a batch without a producer. One with the id or the key of a delayed record is left out: that may replace it."""
+        delayed = [one for one in self.requests if one.at_ms != CANCELLATION]
+        ids, keys = {one.id for one in delayed}, {key_of(one) or None for one in delayed}
+        kept = [one for one in self.requests if one.id not in ids and one.key not in keys]
         header = read_header(self.rest)._replace(producer_id=NO_PRODUCER, producer_epoch=-1, base_sequence=NO_SEQUENCE)
-        return replace(self, requests=[one for one in self.requests if one.at_ms == CANCELLATION], rest=emptied(header))
+        return replace(self, requests=kept, rest=emptied(header))
 
 
 def is_offset(name: bytes) -> bool:
@@ -138,7 +141,7 @@ def delivered_batch(items: Sequence[Item], config: TopicConfig, wall_ms: int) ->
     return rebuilt(header, data, record_count=count, newest_timestamp=wall_ms, compression=compression, level=level)
 
 
-def key_of(item: Item) -> bytes | None:
+def key_of(item: Item | Request) -> bytes | None:
     size, position = varint(item.body, 0)
     return None if size < 0 else item.body[position : position + size]
 

@@ -89,6 +89,13 @@ class ProducerStates:
 
     # --- before an append
 
+    def has_stored(self, header: BatchHeader, wall_ms: int) -> bool:
+        """Whether the batch repeats a recent one. Unlike `check`, this changes nothing."""
+        state = self._producers.get(header.producer_id)
+        if state is None or state.epoch != header.producer_epoch or self._is_expired(header.producer_id, state, wall_ms):
+            return False
+        return (header.base_sequence, header.last_sequence) in ((one.first_sequence, one.last_sequence) for one in state.batches)
+
     def check(
         self, header: BatchHeader, wall_ms: int, *, checks_sequence: bool = True, is_pipelined: bool = False
     ) -> ProducerBatch | None:

@@ -34,6 +34,7 @@ from .runner import Runner
 FIND, CANCEL = "FindDelayed", "CancelDelayed"
 TIMEOUT_S, CALL_TIMEOUT_S = 5.0, 6.0
 REPLAY_S = 0.01
+DRIFT = 0.001  # between the rates of two clocks
 READ_AT_ONCE_MAX = 200  # ids, or records of one id
 TARGETS_MAX = DELAYED_MAX  # a leader ends its search when it has found more
 
@@ -51,12 +52,13 @@ class Cancellations:
         for method, serve in self._servers.items():
             parts.peers.serve_call(method, serve)
 
-    async def find(self, partition: Partition, keyed: Sequence[tuple[bytes, bytes]]) -> list[Target]:
-        """The records with these ids and keys. If they are more than TARGETS_MAX, some may be missing."""
+    async def find(self, partition: Partition, keyed: Sequence[tuple[bytes, bytes]], first_at: float) -> list[Target]:
+        """The records with these ids and keys from before `first_at`. If they are more than TARGETS_MAX, some may be missing."""
         wanted = [pb.DelayedSearch.Cancellation(id=name, key=key) for name, key in keyed]
         topic_id, own = partition.topic_id.bytes, partition.tp.partition
+        age_s = (self._leading.clock.now() - first_at) * (1 - DRIFT)
         requests = {
-            leader: pb.DelayedSearch(topic_id=topic_id, partitions=numbers, cancellations=wanted, own_partition=own)
+            leader: pb.DelayedSearch(topic_id=topic_id, partitions=numbers, cancellations=wanted, own_partition=own, age_s=age_s)
             for leader, numbers in self._by_leader(partition).items()
         }
         return await self._call_all(partition, FIND, requests)
@@ -112,17 +114,18 @@ class Cancellations:
         for one in search.cancellations:
             keys[one.id].add(one.key)
         runners = self._runners_of(search.topic_id, search.partitions)
+        first_at = self._leading.clock.now() - search.age_s
         pairs = ((number, name) for number in runners for name in keys if number != search.own_partition or is_offset(name))
         async for part in InParts(pairs, READ_AT_ONCE_MAX):
             for number, name in part:
-                found += await self._search(runners[number], name, keys[name], TARGETS_MAX - len(found))
+                found += await self._search(runners[number], name, keys[name], first_at, TARGETS_MAX - len(found))
         await self._committed(runners.values())
         return found
 
-    async def _search(self, runner: Runner, name: bytes, keys: set[bytes], most: int) -> list[Target]:
-        found, after = list[Target](), -1
+    async def _search(self, runner: Runner, name: bytes, keys: set[bytes], first_at: float, most: int) -> list[Target]:
+        found, after, end = list[Target](), -1, runner.end_at(first_at)
         while len(found) <= most:
-            items = list(islice((await self._table(runner)).by_id(name, after), READ_AT_ONCE_MAX))
+            items = [one for one in islice((await self._table(runner)).by_id(name, after), READ_AT_ONCE_MAX) if one.origin < end]
             found += (Target(runner.partition.tp.partition, one.origin, one.due_ms) for one in items if key_of(one) in keys)
             if len(items) < READ_AT_ONCE_MAX:
                 break

@@ -11,6 +11,7 @@ from quorumlog.metadata.features.declaration import Declaration
 from quorumlog.metadata.features.delays import CANCEL_BY_KEY, DELAY_WAITING_MAX, DELAYS
 from quorumlog.partitions.checks.inspection import Inspected
 from quorumlog.partitions.delays.headers import Split
+from quorumlog.partitions.delays.retries import FirstAttempts, Retries
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -48,6 +49,7 @@ class Delays(Feature, Step, Listener):
         self.clocks = Clocks(parts.config.node_id, leading.clock, parts.peers, leading.cluster)
         self.runners: Duties[Runner] = leading.roster.duties(self._begin, _may_have_records, on_followers=True)
         self._cancellations = Cancellations(parts, self.runners)
+        self._retries, self._first_attempts = Retries(), FirstAttempts()
         self._lasting = WeakKeyDictionary[Partition, Lasting]()
         self._changes, self._agenda = parts.changes, Agenda(parts.changes)
         self._is_reading_clocks = False
@@ -103,22 +105,40 @@ class Delays(Feature, Step, Listener):
     async def examine_slowly(self, partition: Partition, batch: Inspected) -> Inspected:
         if batch.split is not None:
             await wait_at_most(self.clocks.is_known, TIMEOUT_S)
-            if _cancels_by_key(partition, batch):
-                try:
-                    batch = replace(batch, split=await self._searched(partition, batch.split, batch.header.is_transactional))
-                except ClusterError as error:
-                    batch = replace(batch, refusal=error.bare())
         return self._reported(batch)
 
-    async def _searched(self, partition: Partition, split: Split, is_transactional: bool) -> Split:
+    async def prepare(self, partition: Partition, batch: Inspected) -> Inspected:
+        if batch.split is None or not _cancels_by_key(partition, batch):
+            return batch
+        if partition.appender.has_stored(batch.header, self._leading.clock.wall_ms()):  # a search could find newer records
+            reason = f"{partition.tp}: the batch is a duplicate"  # it is acknowledged, unless the log loses the first one
+            return replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason))
+        first_at = self._first_attempts.take(partition.tp, batch.header, self._leading.clock.now())
+        try:
+            batch = await self._searched(partition, batch, batch.split, first_at)
+        except ClusterError as error:
+            batch = self._reported(replace(batch, refusal=error.bare()))
+        if batch.refusal is not None and batch.refusal.code is ErrorCode.not_enough_replicas:
+            self._first_attempts.keep(partition.tp, batch.header, first_at=first_at, now=self._leading.clock.now())
+        return batch
+
+    async def _searched(self, partition: Partition, batch: Inspected, split: Split, first_at: float) -> Inspected:
         """Cancel its targets now. A transaction stores them, and its runner cancels them after the commit."""
-        targets = await self._cancellations.find(partition, split.keyed)
+        targets, is_transactional = (
+            await self._cancellations.find(partition, split.keyed, first_at),
+            batch.header.is_transactional,
+        )
+        batch = replace(batch, split=split.with_targets(targets, are_cancelled=not is_transactional))
         if not is_transactional:
+            batch = replace(batch, refusal=self._leading.writes.refusal_of(partition, batch))
+            if batch.refusal is not None:
+                keyed = split.only_cancellations().keyed if batch.refusal.code is ErrorCode.policy_violation else ()
+                targets = await self._cancellations.find(partition, keyed, first_at) if keyed else []
             await self._cancellations.cancel(partition, targets)
         if len(targets) > TARGETS_MAX:
             code = ErrorCode.message_too_large if is_transactional else ErrorCode.not_enough_replicas  # a retry continues
             raise ClusterError(code, f"{partition.tp}: the batch cancels more than {TARGETS_MAX} records in other partitions")
-        return split.with_targets(targets, are_cancelled=not is_transactional)
+        return batch
 
     def admit(self, partition: Partition, batch: Inspected) -> Inspected:
         """The batch with the time from which its delays count, or with a refusal."""
@@ -130,16 +150,28 @@ class Delays(Feature, Step, Listener):
         if batch.config is not partition.config and _cancels_by_key(partition, batch):  # a new inspection has no targets
             reason = f"{partition.tp}: the settings of the topic have changed while the batch was inspected"
             return replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason))
+        now = self._leading.clock.now()
+        if _can_overtake(partition, batch) and self._retries.must_wait(partition.tp, batch.header, batch.split, now):
+            reason = f"{partition.tp}: an earlier cancellation of the same id was refused, and must be sent again first"
+            return self._reported(replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason)))
         if (refusal := _refusal_at_limit(runner, batch.split, batch.header.is_transactional)) is not None:
             return self._reported(replace(batch, refusal=refusal))
+        if partition.config.declared[CANCEL_BY_KEY]:
+            runner.note_arrival()
         return replace(batch, accepted_ms=self.clocks.latest_ms())
 
     def on_refused(self, partition: Partition, batch: Inspected) -> None:
         """A limit does not stop the cancellations that a client has batched with other records."""
         split, header = batch.split, batch.header
-        is_at_limit = batch.refusal is not None and batch.refusal.code is ErrorCode.policy_violation
-        if is_at_limit and split and not header.is_transactional and 0 < len(split.cancellations) < header.record_count:
-            alone = split.only_cancellations()
+        if split is None or batch.refusal is None or header.is_transactional:
+            return
+        if _can_overtake(partition, batch):
+            if batch.refusal.code is ErrorCode.not_enough_replicas:
+                self._retries.expect(partition.tp, header, split, self._leading.clock.now())
+            else:
+                self._retries.end(partition.tp, header, split)
+        alone = split.only_cancellations()
+        if batch.refusal.code is ErrorCode.policy_violation and 0 < len(alone.requests) < header.record_count:
             with suppress(ClusterError):  # the producer gets the first refusal
                 self._leading.writes.write(
                     partition, Inspected(alone.rest, read_header(alone.rest), partition.config, split=alone)
@@ -148,6 +180,8 @@ class Delays(Feature, Step, Listener):
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
         if batch.split is not None and (runner := self.runners.get(partition)) is not None:
             runner.on_parked(batch.split.delayed_count)
+            if _can_overtake(partition, batch):
+                self._retries.end(partition.tp, batch.header, batch.split)
 
     def _reported(self, batch: Inspected) -> Inspected:
         """Log a refusal now and then: most clients do not show the reason to their users. Later steps log their own."""
@@ -199,6 +233,11 @@ def _cancels_by_key(partition: Partition, batch: Inspected) -> bool:
     if batch.split is None or batch.refusal is not None or partition.mirror is not None:
         return False
     return bool(partition.config.declared[CANCEL_BY_KEY] and batch.split.keyed)
+
+
+def _can_overtake(partition: Partition, batch: Inspected) -> bool:
+    """Whether a failed search can change the order of this producer's batches."""
+    return batch.header.producer_id < 0 and bool(partition.config.declared[CANCEL_BY_KEY])
 
 
 def _refusal_at_limit(runner: Runner, split: Split, is_transactional: bool) -> ClusterError | None:

@@ -5,8 +5,10 @@ the leader:     Schedule.decide or tidy -> Writes.write_decided -> wait for the 
 """
 
 import asyncio
+from bisect import bisect
+from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from quorumlog.host.sleep import sleep
@@ -30,6 +32,7 @@ CHECK_S = 1.0  # for what has no notification, such as a follower's high waterma
 IDLE_S = 3600.0
 RETRY_S = 0.1
 REPLAYED_AT_ONCE_MAX = 32  # entries, for a request
+ARRIVALS_MAX = 4_096
 
 
 @dataclass(slots=True)
@@ -59,6 +62,7 @@ class Runner(Duty):
         self._task: asyncio.Task[None] | None = None
         self._cancel = cancel
         self._cancelling: asyncio.Task[None] | None = None
+        self._arrivals = deque[tuple[float, Offset]](maxlen=ARRIVALS_MAX)  # of recent batches: the time, and the log's end
         self._woken = asyncio.Event()
         self._admitted = 0  # delayed records that the table may not have yet
         self._awaited = 0  # the end of the leader's last entry. It decides again when this is committed
@@ -111,17 +115,32 @@ class Runner(Duty):
 
     def count_cancelled(self, split: Split, most: int) -> int | None:
         """How many records the batch would cancel in this partition. None if that is not known yet."""
-        table = self.current_table()
-        return None if table is None else table.count_cancelled(split.items(self.partition.log_end_offset + 1, 0), most)
+        if (table := self.current_table()) is None:
+            return None
+        found = sum(table.has(one) for one in split.targets or () if one.partition == self.partition.tp.partition)
+        return found + table.count_cancelled(split.items(self.partition.log_end_offset + 1, 0), most)
 
     def is_relieved_by(self, batch: Inspected) -> bool:
-        return batch.split is not None and (bool(batch.split.targets) or self.count_cancelled(batch.split, 1) != 0)
+        """Whether it cancels a record, and no fewer than it adds."""
+        if (split := batch.split) is None:
+            return False
+        needed = max(1, split.delayed_count)
+        here = self.count_cancelled(replace(split, targets=None), needed)
+        return here is None or here + len(split.targets or ()) >= needed
 
     def cancel(self, origins: Sequence[Offset]) -> None:
         """Raises ClusterError."""
         decision = Decision(Entry(Kind.CANCELLED, offsets=origins))
         self._leading.writes.write_decided(self.partition, partial(self._schedule.append, decision))
         self.wake()
+
+    def note_arrival(self) -> None:
+        self._arrivals.append((self._clock.now(), self.partition.log_end_offset))
+
+    def end_at(self, time: float) -> Offset:
+        """The records from this origin on have arrived after that time. It is too high if the time is long ago."""
+        index = bisect(self._arrivals, time, key=lambda one: one[0])
+        return self._arrivals[index][1] if index < len(self._arrivals) else self.partition.log_end_offset
 
     def on_parked(self, count: int) -> None:
         self._admitted += count

@@ -33,7 +33,9 @@ from ..feature import Feature, Parts
 METHOD = "ExchangeStoredBytes"
 ROUND_S, CALL_TIMEOUT_S = 1.0, 0.5
 IDLE_S = 3600.0
-CANCELLING_FACTOR = 2  # up to this multiple of the limit, a cancellation is stored even if it finds no record
+CANCELLING_FACTOR = (
+    2  # up to this multiple of the limit, a cancellation is taken even if it finds no record, or with a replacement
+)
 
 
 class TenantStorage(Feature, Step):
@@ -89,9 +91,10 @@ class TenantStorage(Feature, Step):
 
     def _may_cancel(self, partition: Partition, batch: Inspected, *, has_reserve: bool) -> bool:
         """Only a cancellation frees the room of a delayed record, so a full tenant may send it."""
-        if batch.split is None or len(batch.split.cancellations) < batch.header.record_count:
+        if batch.split is None or len(batch.split.requests) < batch.header.record_count:
             return False
-        return has_reserve or any(duty.is_relieved_by(batch) for duty in self._leading.roster.of(partition))
+        relieves = any(duty.is_relieved_by(batch) for duty in self._leading.roster.of(partition))
+        return (has_reserve and relieves) if batch.split.delayed_count else (has_reserve or relieves)
 
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
         if (tenant := self._limited_owner(partition)) is not None:

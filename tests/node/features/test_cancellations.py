@@ -5,6 +5,7 @@ from dataclasses import replace
 from unittest.mock import patch
 
 from quorumlog.node.features.delays import cancellations, feature
+from quorumlog.partitions.delays.retries import AWAITED_S
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ErrorCode
 from tests.node.cluster import CLIENT, on_nodes
@@ -31,8 +32,8 @@ async def waiting(leader, index=0, topic="t"):
     return "".join(item.id.decode() for item in table.by_time())
 
 
-async def grow(cluster, *replicas):
-    topics = [{"name": "t", "count": 1 + len(replicas), "assignments": [{"broker_ids": ids} for ids in replicas]}]
+async def grow(cluster, *replicas, topic="t"):
+    topics = [{"name": topic, "count": 1 + len(replicas), "assignments": [{"broker_ids": ids} for ids in replicas]}]
     answer = await cluster[1].ask_as(CLIENT, ApiKey.CREATE_PARTITIONS, 3, {"topics": topics, "timeout_ms": 1_000})
     assert answer["results"][0]["error_code"] == 0
     await asyncio.sleep(0.1)
@@ -119,6 +120,54 @@ async def test_a_downgrade_does_not_end_the_search_silently(cluster):
     assert "remove quorumlog.delay.cancel.by.key" in await downgrade(cluster)
 
 
+@on_nodes(1)
+async def test_a_replacement_does_not_overtake_the_retry_of_its_cancellation(cluster):
+    async def send(*batches):
+        return [await cluster[1].produce("t", batch, 1) for batch in batches]
+
+    await cluster.add(2)
+    await cluster.create("t", [2], settings=DELAYS)
+    await cluster[2].produce("t", [timer("a")])
+    await grow(cluster, [1])
+    await cluster[2].stop()
+    assert await send([cancel("a")], [timer("a")], [timer("b")], [cancel("c")]) == [AGAIN, AGAIN, TAKEN, AGAIN]
+    await cluster[2].start()
+    await asyncio.sleep(2)
+    newer = replace(cancel("a"), timestamp=cancel("a").timestamp + 1)
+    assert await send([timer("a")], [newer], [cancel("a")], [timer("a")], [timer("c")]) == [AGAIN, AGAIN, TAKEN, TAKEN, AGAIN]
+    await asyncio.sleep(AWAITED_S)
+    assert await send([timer("c")]) == [TAKEN]
+    assert (await waiting(cluster[2]), await waiting(cluster[1], 1)) == ("", "bac")
+
+
+@on_nodes(1)
+async def test_a_retry_spares_the_later_records_of_other_partitions(cluster):
+    async def attempt():
+        return await cluster[1].produce("t", [cancel("a"), cancel("b")], producer_id=7, producer_epoch=0, base_sequence=0)
+
+    await cluster.add(2)
+    await cluster.create("t", [1], settings=DELAYS)
+    await grow(cluster, [1], [2])
+    await cluster[1].produce("t", [timer("a"), timer("b")], 1)
+    await cluster[2].stop()
+    assert await attempt() == AGAIN
+    await asyncio.sleep(0.1)
+    assert (await cluster[1].produce("t", [timer("a")], 1), await attempt()) == (TAKEN, AGAIN)
+    await cluster[2].start()
+    await asyncio.sleep(2)
+    assert (await attempt(), await waiting(cluster[1], 1)) == (TAKEN, "a")
+
+
+@on_nodes(1)
+async def test_a_duplicate_batch_does_not_search_again(cluster):
+    await cluster.create("t", [1], settings=DELAYS)
+    await grow(cluster, [1])
+    for left in ("", "a"):
+        await cluster[1].produce("t", [timer("a")], 1)
+        assert await cluster[1].produce("t", [cancel("a")], producer_id=7, producer_epoch=0, base_sequence=0) == TAKEN
+        assert await waiting(cluster[1], 1) == left
+
+
 # --- limits
 
 
@@ -130,7 +179,8 @@ async def test_a_full_table_takes_as_many_records_as_a_batch_cancels(cluster):
         ([cancel("a"), timer("a"), record(b"now")], TAKEN, "bca"),
         ([timer("d"), cancel("d")], TAKEN, "bca"),
         ([cancel("d"), timer("d")], FULL, "bca"),
-        ([timer("d"), cancel("b"), cancel("b"), timer("e")], FULL, "ca"),
+        ([cancel("a", None), timer("a"), cancel("b"), timer("d"), timer("e")], FULL, "bca"),
+        ([timer("d", b"x"), cancel("b"), cancel("b"), timer("e", b"x")], FULL, "ca"),
     ):
         assert (await cluster[1].produce("t", batch), await waiting(cluster[1])) == (code, left)
     pipelined = (cluster[1].produce("t", [one]) for one in (timer("d"), cancel("c"), timer("e")))
@@ -147,8 +197,24 @@ async def test_a_full_tenant_can_cancel_but_store_nothing_else(cluster):
     await send(*map(timer, "abcd"), record(bytes(10_000)), sequence=0)
     await limit(cluster, 10_000)
     assert await send(cancel("a"), sequence=5) == await send(cancel("unknown"), sequence=6) == (TAKEN, "bcd")
-    assert await send(record(b"now"), cancel("b"), timer("e"), sequence=7) == (FULL, "cd")
+    assert await send(record(b"now"), cancel("b"), timer("e", b"x"), sequence=7) == (FULL, "cd")
     assert await send(record(b"now"), cancel("c"), sequence=20) == (ErrorCode.out_of_order_sequence_number, "cd")
     await limit(cluster, 1)
     assert [await send(cancel("c"), sequence=number) for number in (7, 8)] == [(TAKEN, "d"), (FULL, "d")]
     assert cluster[1].values("acme.t") == [bytes(10_000)]
+
+
+@on_nodes(1)
+async def test_a_full_tenant_replaces_a_record_or_keeps_it(cluster):
+    async def send(index, *records):
+        return await cluster[1].produce("acme.t", records, index), await waiting(cluster[1], topic="acme.t")
+
+    await cluster.create("acme.t", [1], settings=DELAYS)
+    await send(0, timer("a"), timer("b"), timer("c", b"x"), record(bytes(10_000)))
+    await limit(cluster, 10_000)
+    assert await send(0, cancel("a"), timer("a")) == (TAKEN, "bca")
+    assert await send(0, cancel("d"), timer("d")) == await send(0, cancel("a"), timer("a"), record(b"now")) == (FULL, "bca")
+    await grow(cluster, [1], topic="acme.t")
+    assert await send(1, cancel("a"), timer("a")) == (TAKEN, "bc")
+    await limit(cluster, 1)
+    assert await send(1, cancel("b"), timer("b"), cancel("c", b"x")) == (FULL, "b")

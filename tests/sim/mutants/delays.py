@@ -112,7 +112,7 @@ DELAYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.delays.feature:Delays._searched",
-                "b3303effe51e",
+                "c4e50bb18840",
                 ("await self._cancellations.cancel(partition, targets)", "pass"),
             ),
         ),

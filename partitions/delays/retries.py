@@ -1,0 +1,81 @@
+"""Keeps the retry of a refused cancellation from cancelling the record that was sent after it, as its replacement.
+
+Retries          in its own partition, the later records of that id wait for it. Sequences do this for idempotent producers
+FirstAttempts    in other partitions, it finds only the records that have arrived before its first attempt
+"""
+
+from collections import OrderedDict
+from itertools import count
+from typing import NamedTuple
+
+from quorumlog.wire.batches import BatchHeader
+from quorumlog.wire.ids import TopicPartition
+
+from .entries import CANCELLATION
+from .headers import Split, is_offset
+
+AWAITED_S = 30.0  # after the last attempt; then the producer has given up
+AWAITED_MAX = 100_000
+
+
+class Awaited(NamedTuple):
+    turn: int
+    timestamp: int  # the newest one in the refused batch
+    until: float
+
+
+class Retries:
+    """Of all partitions that a node leads. It gets only the batches without a producer id.
+
+    A retry is recognized by its ids and its timestamps, because a client may batch the records differently.
+    """
+
+    def __init__(self) -> None:
+        self._awaited = OrderedDict[tuple[TopicPartition, bytes], Awaited]()  # in the order of their ends
+        self._turns = count()
+
+    def must_wait(self, tp: TopicPartition, header: BatchHeader, split: Split, now: float) -> bool:
+        """A retry waits only for those that were refused before it, so two producers cannot block each other."""
+        self._forget(now)
+        if not self._awaited:
+            return False
+        names = (one.id for one in split.requests if one.key or one.at_ms != CANCELLATION)
+        turns = [self._awaited[tp, name].turn for name in names if (tp, name) in self._awaited]
+        return bool(turns) and all(min(turns) < one.turn for one in self._retried(tp, header, split).values())
+
+    def expect(self, tp: TopicPartition, header: BatchHeader, split: Split, now: float) -> None:
+        for name, one in self._retried(tp, header, split).items():
+            self._awaited[tp, name] = one._replace(until=now + AWAITED_S)
+            self._awaited.move_to_end((tp, name))
+        new = Awaited(next(self._turns), header.max_timestamp, now + AWAITED_S)
+        for name, _ in split.keyed:
+            if not is_offset(name):  # an offset names no later record
+                self._awaited.setdefault((tp, name), new)
+        self._forget(now)
+
+    def end(self, tp: TopicPartition, header: BatchHeader, split: Split) -> None:
+        for name in self._retried(tp, header, split):
+            del self._awaited[tp, name]
+
+    def _retried(self, tp: TopicPartition, header: BatchHeader, split: Split) -> dict[bytes, Awaited]:
+        found = ((name, self._awaited.get((tp, name))) for name, _ in split.keyed)
+        return {name: one for name, one in found if one is not None and header.base_timestamp <= one.timestamp}
+
+    def _forget(self, now: float) -> None:
+        while self._awaited and (len(self._awaited) > AWAITED_MAX or next(iter(self._awaited.values())).until <= now):
+            self._awaited.popitem(last=False)
+
+
+class FirstAttempts:
+    """When refused batches first arrived. Only an identical batch counts as a retry: a new cancellation must miss nothing."""
+
+    def __init__(self) -> None:
+        self._times = OrderedDict[tuple[TopicPartition, BatchHeader], tuple[float, float]]()  # of the first and the last attempt
+
+    def take(self, tp: TopicPartition, header: BatchHeader, now: float) -> float:
+        while self._times and (len(self._times) > AWAITED_MAX or next(iter(self._times.values()))[1] + AWAITED_S <= now):
+            self._times.popitem(last=False)
+        return self._times.pop((tp, header), (now, now))[0]
+
+    def keep(self, tp: TopicPartition, header: BatchHeader, *, first_at: float, now: float) -> None:
+        self._times[tp, header] = first_at, now
