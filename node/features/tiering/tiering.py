@@ -142,6 +142,8 @@ class Tiering:
 
     def _on_image(self, _old: Image, _image: Image, records: tuple[Record, ...] | None) -> None:
         """A remote log can change without the local one."""
+        if records is None:  # a snapshot
+            self._agenda.review_all()
         for one in records or ():
             if isinstance(one, RemoteRecord) and (partition := self._replicas.by_id.get((one.topic_id, one.partition))):
                 self._changes.note(partition)

@@ -3,9 +3,11 @@
 import asyncio
 import cProfile
 from collections import Counter
+from unittest.mock import patch
 
 import pytest
 
+from quorumlog.node.features.tiering.feature import TieredStorage
 from tests.fakes.virtual_time import run
 from tests.node.cluster import TENANT, TOPIC, cluster_of, on_nodes
 from tests.node.features.test_delays import DELAYS, later
@@ -47,6 +49,17 @@ async def test_an_idle_tiered_partition_expires_on_the_disks_and_then_in_the_buc
     for time_ms, kept in ((0, [True, True, True]), (60_000, [False, False, True]), (600_000, [False, False, False])):
         await skip(cluster, time_ms)
         assert [one.size > 0 for one in (leader, follower, leader.tier.manifest)] == kept
+
+
+@on_nodes(1, **BUCKET)
+async def test_a_snapshot_of_the_metadata_wakes_an_idle_tiered_partition(cluster):
+    await cluster.create("t", [1], settings=TIERED)
+    await asyncio.sleep(65)
+    tiering, image = cluster[1].node.feature(TieredStorage).tiering, cluster[1].node.services.image
+    with patch.object(tiering, "_check") as check:
+        tiering._on_image(image, image, None)
+        await asyncio.sleep(5)
+    assert "t" in {call.args[0].partition.tp.topic for call in check.call_args_list}
 
 
 @on_nodes(3)
