@@ -1,7 +1,7 @@
 """`quorumlog subscriptions`: topics that gateways deliver to URLs."""
 
 import time
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -213,8 +213,9 @@ def resume(name: str, admin: Admin, output: str) -> None:
 @output_option
 def rotate(name: str, overlap: int, secret_file: Path | None, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
     """Replace the secret, and print the new one. Example: quorumlog subscriptions rotate billing --overlap 2h"""
-    perform = partial(control.rotate, admin, name, overlap_ms=overlap, secret=_secret_in(secret_file))
-    action = f"replace the secret of subscription {name}, and revoke the old one after {age(overlap / 1000)}"
+    perform = partial(control.rotate, admin, name, overlap_ms=overlap, secret=_secret_in(secret_file), warn=cache(notify))
+    revoked = f"the old one after {age(overlap / 1000)}" if overlap else "all old ones now"
+    action = f"replace the secret of subscription {name}, and revoke {revoked}"
     if may(action, dry_run=dry_run, yes=yes, check=partial(perform, validate_only=True), output=output):
         _print_secret(name, "rotated the secret of", perform(), output)
 

@@ -8,9 +8,11 @@ from quorumlog.wire.wording import some_of
 
 from . import elections, records
 from .configs.maintenance import without_node
+from .configs.subscription import OWNER
 from .configs.topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS
 from .draft import Draft
 from .features.conflicts import why_level_is_needed
+from .features.shares import DROPPED_SUBSCRIPTION_SETTINGS, SUBSCRIPTION_ADDITIONS
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
 from .levels import FEATURE, HOSTS, JOURNEYS, SUPPORTED
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
@@ -160,6 +162,9 @@ def update_level(draft: Draft, sessions: Sessions, request: UpdateLevel) -> Done
     if (reason := _why_not(draft, sessions, request)) is not None:
         raise ClusterError(ErrorCode.invalid_update_version, f"{FEATURE} stays at level {held}: {reason}")
     if wanted != held and not request.validate_only:
+        for name, given in sorted(draft.image.subscription_configs.items()) if wanted < SUBSCRIPTION_ADDITIONS.level else ():
+            dropped = (key for key in DROPPED_SUBSCRIPTION_SETTINGS if key in given)
+            draft.add_all([ConfigRecord(ResourceKind.SUBSCRIPTION, name, key, None) for key in dropped])
         draft.add(LevelRecord(wanted))
     return Done()
 
@@ -181,6 +186,10 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
     if request.direction is Direction.SAFE_DOWNGRADE and wanted < JOURNEYS and (moved := sorted(draft.image.lineages)):
         loss = f"clients could not continue the positions that they stored before {some_of(moved)} moved here"
         return f"level {wanted} has no lineages, so {loss}. Choose an unsafe downgrade"
+    owned = sorted(name for name, given in draft.image.subscription_configs.items() if OWNER in given)
+    if request.direction is Direction.SAFE_DOWNGRADE and wanted < SUBSCRIPTION_ADDITIONS.level and owned:
+        loss = f"the subscriptions {some_of(owned)} would push even if their owners may not read"
+        return f"level {wanted} has no owners, so {loss}. Choose an unsafe downgrade"
     for node_id, broker in sorted(draft.image.brokers.items()):
         levels = sessions.levels.get(node_id)
         if levels is None or (wanted != held and broker.fenced):

@@ -1,10 +1,11 @@
 """What a user does with a subscription. Each function raises AdminError."""
 
 import contextlib
+import logging
 import secrets
 import time
 from base64 import b64encode
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from urllib.parse import urlencode
 
@@ -16,6 +17,9 @@ from quorumlog.admin.needed import KEEPING_ALL
 from quorumlog.admin.records.positions import LATEST, Goal
 from quorumlog.admin.resets import offsets_of, plan_reset
 from quorumlog.admin.shares import SHARE
+from quorumlog.admin.wording import counted
+from quorumlog.metadata.configs.subscription import OLD_SECRETS_MAX
+from quorumlog.metadata.features.shares import SUBSCRIPTION_ADDITIONS
 from quorumlog.wire.codes import ErrorCode
 
 from .stored import (
@@ -39,6 +43,7 @@ DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name"
 SECRET_BYTES = 32
 LEAVING_S = 70.0  # a gateway that was killed stays a member until its session ends
 POLL_S = 0.2
+log = logging.getLogger(__name__)
 Values = Mapping[str, str | float | None]
 
 
@@ -117,10 +122,6 @@ def create(admin: Admin, spec: SubscriptionSpec) -> str:
 def alter(admin: Admin, name: str, endpoint: Endpoint) -> None:
     """The position, the state and the secret stay. A user that gives the URL becomes the owner."""
     held = read_subscription(admin, name)
-    if held.needs_authorization and endpoint.authorization is None and _origin(endpoint.url or held.url) != _origin(held.url):
-        raise InvalidInput(
-            f"subscription {name!r} would send its Authorization header to another server: give it again, or remove it"
-        )
     ended = {OUTAGE: None} if endpoint.url else {}
     admin.configs.alter(resource_of(name), {"topic": held.topic, **ended, **endpoint.settings()})
 
@@ -137,20 +138,34 @@ def resume(admin: Admin, name: str) -> None:
     admin.configs.alter(resource_of(name), {**_bound_to(topic), "state": RUNNING, "last.failure": None, OUTAGE: None})
 
 
-def rotate(admin: Admin, name: str, *, overlap_ms: int, secret: str | None = None, validate_only: bool = False) -> str:
-    """Returns the new secret. The present one signs, too, for `overlap_ms`. Earlier ones keep their overlaps."""
+def rotate(
+    admin: Admin,
+    name: str,
+    *,
+    overlap_ms: int,
+    secret: str | None = None,
+    validate_only: bool = False,
+    warn: Callable[[str], None] = log.warning,
+) -> str:
+    """Returns the new secret. The present one signs, too, for `overlap_ms`. With 0, all old secrets stop signing.
+
+    Otherwise earlier ones keep their overlaps. `warn` is called if the cluster cannot store them all.
+    """
     topic, secret = read_subscription(admin, name).topic, secret or _new_secret()
     held, errors = read_secrets(admin, [name])
     if errors:
         raise errors[name]
-    now_s = time.time()
-    overlaps = [(end_ms, old) for end_ms, old in held[name].overlaps_at(now_s) if old != secret] if name in held else []
+    now_s, overlaps = time.time(), list[tuple[int, str]]()
     if name in held and overlap_ms:
         if held[name].current == secret:
             raise InvalidInput(f"subscription {name!r} has this secret already")
-        overlaps.insert(0, (round(now_s * 1000) + overlap_ms, held[name].current))
+        earlier = [(end_ms, old) for end_ms, old in held[name].overlaps_at(now_s) if old != secret]
+        overlaps = [(round(now_s * 1000) + overlap_ms, held[name].current), *earlier]
+    level = admin.features.level()
+    if len(overlaps) > (most := OLD_SECRETS_MAX if level >= SUBSCRIPTION_ADDITIONS.level else 1):
+        warn(f"subscription {name!r}: the oldest secret stops signing, because level {level} keeps {counted(most, 'old secret')}")
     until_ms, newest = overlaps[0] if overlaps else (None, None)
-    older = " ".join(f"{end_ms}:{old}" for end_ms, old in overlaps[1:])
+    older = " ".join(f"{end_ms}:{old}" for end_ms, old in overlaps[1:most])
     changes = {"topic": topic, SECRET: secret, OLD_SECRET: newest, OLD_UNTIL: until_ms, OLDER_SECRETS: older or None}
     admin.configs.alter(resource_of(name), changes, validate_only=validate_only)
     return secret
@@ -203,10 +218,6 @@ def _prepare_group(admin: Admin, spec: SubscriptionSpec, topic: Topic) -> None:
     admin.configs.alter(Resource.group(spec.name), settings)
     if offsets:
         admin.shares.reset(spec.name, offsets)
-
-
-def _origin(url: str) -> list[str]:
-    return url.lower().split("/")[:3]
 
 
 def _bound_to(topic: Topic) -> Values:

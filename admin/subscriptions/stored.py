@@ -10,6 +10,7 @@ from quorumlog.admin.configs import Kind, Resource, values_of
 from quorumlog.admin.errors import AdminError, NotFound, Unsupported, if_permitted, partly
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.suggest import unknown
+from quorumlog.metadata.configs.subscription import SUBSCRIPTION_SETTINGS
 from quorumlog.wire.codes import ErrorCode
 
 RUNNING, PAUSED, DISABLED = "running", "paused", "disabled"
@@ -124,10 +125,17 @@ def read_subscription(admin: Admin, name: str) -> Subscription:
 
 def read_secrets(admin: Admin, names: Iterable[str]) -> tuple[dict[str, Secrets], dict[str, AdminError]]:
     """As `read_subscriptions`. Needs ALTER_CONFIGS and READ for the groups."""
-    keys = SECRET, OLD_SECRET, OLD_UNTIL, OLDER_SECRETS, AUTHORIZATION
-    described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names), keys))
+    found, errors = read_with_secrets(admin, names)
+    return {name: secrets for name, (_, secrets) in found.items()}, errors
+
+
+def read_with_secrets(
+    admin: Admin, names: Iterable[str]
+) -> tuple[dict[str, tuple[Subscription, Secrets]], dict[str, AdminError]]:
+    """As `read_secrets`. Both come from one response, so the Authorization header belongs to the URL."""
+    described, errors = partly(lambda: admin.configs.describe_all(map(resource_of, names), SUBSCRIPTION_SETTINGS.keys()))
     values = {one.name: values_of(settings) for one, settings in described.items()}
-    found = {name: _secrets(one) for name, one in values.items() if one.get(SECRET)}
+    found = {name: (_subscription(name, one), _secrets(one)) for name, one in values.items() if one.get(SECRET)}
     return found, {one.name: error for one, error in errors.items()}
 
 

@@ -114,7 +114,7 @@ def _check_secrets(name: str, given: Mapping[str, str]) -> None:
     if not all(map(OLDER_SECRET_FORM.fullmatch, older := given.get(OLDER_SECRETS, "").split())):
         raise _invalid(name, f"its {OLDER_SECRETS} are not UNTIL_MS:SECRET, separated by blanks")
     if len(older) >= OLD_SECRETS_MAX:
-        raise _invalid(name, f"at most {OLD_SECRETS_MAX} old secrets can sign: wait until an overlap ends, or rotate without one")
+        raise _invalid(name, f"at most {OLD_SECRETS_MAX} old secrets can sign")
     if given.get(STATE) == RUNNING and SECRET not in given:
         raise _invalid(name, "it has no secret: run `quorumlog subscriptions rotate`")
 
@@ -157,6 +157,15 @@ def _check_change(name: str, old: Mapping[str, str], new: Mapping[str, str], key
     harmless = {*REPORTED} if new.get(STATE) == RUNNING else {*REPORTED, STATE}
     if TOPIC not in keys and any(old.get(key) != new.get(key) for key in SUBSCRIPTION_SETTINGS.keys() - harmless):
         raise _invalid(name, f"this change must give {TOPIC} again")
+    if AUTHORIZATION in new and AUTHORIZATION not in keys and _origin(old[URL]) != _origin(new[URL]):
+        raise _invalid(name, "it would send its Authorization header to another server: give the header again, or remove it")
+    is_rotation = SECRET in old and OLD_SECRET in keys and ID not in keys  # a mirror gives all settings, and can skip a secret
+    if is_rotation and old[SECRET] not in (new.get(SECRET), new.get(OLD_SECRET)):
+        raise _invalid(name, "another rotation has changed its secret meanwhile: rotate again")
+
+
+def _origin(url: str) -> tuple[str, str]:
+    return urlsplit(url.lower())[:2]
 
 
 def _invalid(name: str, reason: str) -> ClusterError:

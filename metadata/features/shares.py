@@ -135,7 +135,9 @@ SUBSCRIPTIONS = Declaration(
     cargoes=(SUBSCRIPTION_STATE, SUBSCRIPTION_SECRETS),
 )
 
-LATER_SUBSCRIPTION_SETTINGS = frozenset({AUTHORIZATION_REQUIRED, "outage", "owner", "signing.older.secrets"})
+DROPPED_SUBSCRIPTION_SETTINGS = ("outage", "owner")  # by a downgrade
+_LATER_SECRETS = frozenset({AUTHORIZATION_REQUIRED, "signing.older.secrets"})
+LATER_SUBSCRIPTION_SETTINGS = _LATER_SECRETS.union(DROPPED_SUBSCRIPTION_SETTINGS)
 
 SUBSCRIPTION_ADDITIONS = Declaration(
     name="subscriptions with an owner, an outage, an Authorization header or several old secrets",
@@ -145,10 +147,8 @@ SUBSCRIPTION_ADDITIONS = Declaration(
     state=None,
     conflicts={},
     downgrade=Downgrade(
-        lambda image: (
-            name for name, given in image.subscription_configs.items() if not LATER_SUBSCRIPTION_SETTINGS.isdisjoint(given)
-        ),
-        "pause (for an outage) or delete the subscriptions",
+        lambda image: (name for name, given in image.subscription_configs.items() if not _LATER_SECRETS.isdisjoint(given)),
+        "run `alter --no-authorization` or `rotate --overlap 0s` for the subscriptions",
     ),
     cargoes=(SUBSCRIPTION_HEADERS,),
 )

@@ -64,7 +64,8 @@ async def copy_subscriptions(now: Round) -> None:
     if await now.source_level() < SUBSCRIPTIONS.level:
         return
     visible = await _own_settings(now, SUBSCRIPTION, await _selected(now, SUBSCRIPTION, now.image.subscription_configs))
-    secrets = await _own_settings(now, SUBSCRIPTION, [name for name in visible if visible[name]], subscription.HIDDEN)
+    keys = (*subscription.HIDDEN, subscription.URL)  # the Authorization header must belong to the URL
+    secrets = await _own_settings(now, SUBSCRIPTION, [name for name in visible if visible[name]], keys)
     image, topics, theirs, ours = now.image, now.topics(), Settings(), Settings()
     for name, settings in visible.items():
         held = _without_reports(image.subscription_configs.get(name, {}))

@@ -130,9 +130,10 @@ def test_trouble_of_the_cluster_is_reported_only_if_it_lasts():
 def test_failures_that_last_are_an_outage_which_any_gateway_can_end():
     first, second, outage = Outages(), Outages(), Outage(100_000, "requests")
     second.on_accepted(99)
-    first.on_refused(100, is_retry=False)
+    for offset in (0, 1):
+        first.on_refused(100, Place(0, offset), is_retry=False)
     assert first.to_store(None, 114) is None
-    first.on_refused(115, is_retry=True)
+    first.on_refused(115, Place(0, 0), is_retry=True)
     assert [first.to_store(None, now) for now in (115, 116)] == [outage, None]
     second.on_connected(120)
     assert [second.to_store(one, 120) for one in (outage, Outage(100_000, "connections"))] == [outage, None]
@@ -140,12 +141,14 @@ def test_failures_that_last_are_an_outage_which_any_gateway_can_end():
     assert second.to_store(outage, 121) is None
 
 
-def test_one_record_that_fails_among_accepted_ones_is_no_outage():
+@pytest.mark.parametrize("is_quiet", [False, True])
+def test_one_record_that_fails_is_no_outage(is_quiet):
     outages = Outages()
-    outages.on_refused(100, is_retry=False)
-    outages.on_accepted(101)
+    outages.on_refused(100, Place(0, 0), is_retry=False)
+    if not is_quiet:
+        outages.on_accepted(101)
     for now in (105, 115, 135):
-        outages.on_refused(now, is_retry=True)
+        outages.on_refused(now, Place(0, 0), is_retry=True)
         assert outages.to_store(None, now) is None
 
 

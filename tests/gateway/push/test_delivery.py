@@ -165,7 +165,7 @@ def test_after_a_rotation_both_secrets_sign_for_the_overlap(trial):
     assert not is_signed_by(second)
     fourth = trial.run("rotate", "--output", "json")["secret"]
     until(lambda: is_signed_by(fourth))
-    assert [is_signed_by(one) for one in (trial.secret, second, third)] == [True, False, True]
+    assert [is_signed_by(one) for one in (trial.secret, second, third)] == [False, False, True]
 
 
 def test_the_authorization_header_reaches_only_its_receiver(trial, tmp_path):

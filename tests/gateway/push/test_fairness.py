@@ -39,16 +39,17 @@ def push(written_at, respond, *, seconds, concurrency=32):
 
 
 @pytest.mark.parametrize("duration_s", [0, TIMEOUT_S])
-@pytest.mark.parametrize(("bad", "concurrency", "first_at"), [(1, 32, 0), (8, 32, 3), (15, 32, 5), (8, 4, 60)])
-def test_a_few_records_that_always_fail_delay_no_other(bad, concurrency, first_at, duration_s):
-    good = range(first_at, 590, 7)
+@pytest.mark.parametrize(("bad", "concurrency", "tried_at"), [(1, 32, 0), (8, 32, 3), (15, 32, 5), (8, 4, 2 * TIMEOUT_S + 2)])
+def test_a_few_records_that_always_fail_delay_no_other(bad, concurrency, tried_at, duration_s):
+    """Until `tried_at`, the others wait for the first attempts: nothing else shows that a record hangs."""
+    good = range(0, 590, 7)
 
     def respond(offset, _):
         return (duration_s, False) if offset < bad else (0, True)
 
     delays, attempts = push([*[0] * bad, *good], respond, seconds=600, concurrency=concurrency)
     assert len(delays) == len(good)
-    assert max(delays.values()) <= 1
+    assert {at: delays[one] for one, at in enumerate(good, bad) if delays[one] > max(0, tried_at - at) + 1} == {}
     assert min(attempts[one] for one in range(bad)) >= 5
 
 

@@ -42,13 +42,15 @@ def test_a_dead_receiver_is_visible_until_it_is_back(monkeypatch):
             expect("running")
             producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
             producer.produce("t", "one")
+            producer.produce("t", "two")
             assert producer.flush(30) == 0
             expect("failing", "the receiver accepts no requests")
             hook.respond = lambda _: 204
             expect("running")
-            assert [value("attempts_total", outcome=one) for one in ("2xx", "4xx", "5xx")] == [1, 0, len(hook.requests) - 1]
+            until(lambda: value("lag_seconds_count") == 2)
+            assert [value("attempts_total", outcome=one) for one in ("2xx", "4xx", "5xx")] == [2, 0, len(hook.requests) - 2]
             assert value("attempts_total", outcome="unreachable") > 0
-            assert (value("lag_seconds_count"), value("response_seconds_count")) == (1, len(hook.requests))
+            assert (value("lag_seconds_count"), value("response_seconds_count")) == (2, len(hook.requests))
             control.pause(admin, "s")
             expect("paused")
             until(lambda: not any(one.labels for metric in gateway.metrics.registry.collect() for one in metric.samples))

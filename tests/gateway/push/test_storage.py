@@ -1,8 +1,10 @@
 """What the cluster stores of a subscription, and who may change and see it. Only one test has a gateway, and so a receiver."""
 
+import asyncio
 import time
 from dataclasses import replace
 from functools import reduce
+from unittest.mock import Mock, patch
 
 import pytest
 from confluent_kafka import Producer
@@ -19,7 +21,7 @@ from quorumlog.metadata.machine import dump_image, load_image
 from quorumlog.metadata.records import ConfigRecord, ResourceKind
 from quorumlog.metadata.replay import replay
 from quorumlog.testing import Cluster
-from quorumlog.web.gateway.push import AllowList, Pusher
+from quorumlog.web.gateway.push import AllowList, Pusher, pusher
 from quorumlog.wire.errors import ClusterError
 from tests.cluster.listeners import cluster_with
 from tests.gateway.push.receivers import LOOPBACK, Hook, resolve
@@ -65,8 +67,8 @@ def test_each_secret_keeps_its_own_overlap_and_none_is_described():
         for hours in range(11):
             assert {*held.valid_at(time.time() + (hours + 0.5) * 3600)} == {secrets[-1], *secrets[: 10 - hours]}
         assert "whsec" not in f"{admin.configs.describe(stored.resource_of('s'))} {held} {endpoint}"
-        with pytest.raises(AdminError, match="at most 10 old secrets"):
-            control.rotate(admin, "s", overlap_ms=1000)
+        control.rotate(admin, "s", overlap_ms=60_000, warn=(warnings := []).append)
+        assert "keeps 10 old secrets" in warnings[0]
         with pytest.raises(AdminError, match="upgrade this program"):
             admin.configs.describe(stored.resource_of("s"), [stored.SECRET])
         with pytest.raises(AdminError, match="level 3 has no subscriptions with"):
@@ -77,12 +79,53 @@ def test_level_3_refuses_what_it_cannot_store():
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         control.create(admin, spec("s", cluster.create_topic("orders")))
         admin.features.update(3, Direction.SAFE_DOWNGRADE)
-        for overlap_ms in (3_600_000, 0):
-            control.rotate(admin, "s", overlap_ms=overlap_ms)
-        with pytest.raises(AdminError, match="needs level 4"):
-            control.rotate(admin, "s", overlap_ms=1000)
+        warnings = []
+        secrets = [control.rotate(admin, "s", overlap_ms=3_600_000, warn=warnings.append) for _ in range(2)]
+        assert (stored.read_secrets(admin, ["s"])[0]["s"].valid_at(time.time()), len(warnings)) == (secrets[::-1], 1)
         with pytest.raises(AdminError, match="needs level 4"):
             control.alter(admin, "s", control.Endpoint(authorization="Bearer a"))
+
+
+@pytest.fixture
+def admin():
+    """Of a cluster with the subscription "s"."""
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        control.create(admin, spec("s", cluster.create_topic("orders")))
+        yield admin
+
+
+def test_a_rotation_does_not_overwrite_a_simultaneous_one(admin):
+    with patch.object(control, "read_secrets", return_value=stored.read_secrets(admin, ["s"])):
+        control.rotate(admin, "s", overlap_ms=60_000)
+        with pytest.raises(AdminError, match="another rotation"):
+            control.rotate(admin, "s", overlap_ms=60_000)
+
+
+def test_an_authorization_header_stays_with_its_url(admin):
+    before, gateway = stored.read_subscriptions(admin, ["s"]), Pusher(admin.servers, AllowList([]), resolve=resolve)
+    control.alter(admin, "s", control.Endpoint("http://new.test/", authorization="Bearer new"))
+    with gateway._admin, patch.object(pusher, "read_subscriptions", return_value=before):
+        subscription, secrets = gateway._read()["s"]
+    assert (subscription.url, secrets.authorization) == ("http://new.test/", "Bearer new")
+    with pytest.raises(AdminError, match="another server"):
+        admin.configs.alter(stored.resource_of("s"), {"topic": "orders", "url": URL})
+
+
+def test_a_failed_poll_of_many_subscriptions_is_repeated_soon(admin):
+    gateway, many = Pusher(admin.servers, AllowList([]), resolve=resolve), dict.fromkeys(range(1_000), Mock())
+    stopping, read = Mock(is_set=Mock(side_effect=[False, False, True])), Mock(side_effect=[many, None])
+    with gateway._admin, patch.multiple(gateway, _running=many, _read=read, _adjust=Mock(), _stopping=stopping):
+        asyncio.run(gateway._keep_polling())
+    assert [one.args for one in stopping.wait.call_args_list] == [(10,), (1,)]
+
+
+def test_an_unsafe_downgrade_drops_only_the_owner_and_the_outage(admin):
+    before = stored.read_subscription(admin, "s")
+    admin.configs.alter(stored.resource_of("s"), {"topic": "orders", "owner": "User:ann 127.0.0.1", "outage": "1 requests"})
+    with pytest.raises(AdminError, match="has no owners"):
+        admin.features.update(3, Direction.SAFE_DOWNGRADE)
+    admin.features.update(3, Direction.UNSAFE_DOWNGRADE)
+    assert stored.read_subscription(admin, "s") == before
 
 
 def test_the_controller_refuses_what_would_evade_the_checks():

@@ -152,7 +152,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="forgets-the-old-node",
         breaks="The level of the cluster rises only if every node supports it.",
         needs="An operator who raises the level while a node runs the old version.",
-        edits=(edit(f"{BROKERS}:_why_not", "e7d4191c5e12", ("if wanted not in levels:", "if wanted < levels.least:")),),
+        edits=(edit(f"{BROKERS}:_why_not", "150732a82df9", ("if wanted not in levels:", "if wanted < levels.least:")),),
         seeds=10,
         judge="levels",
     ),

@@ -263,7 +263,7 @@ class Delivery:
         except NoResponse as error:
             self._unreachable_since = None
             self._flow.on_failure(locked.place, began_at=began_at, now=self._loop.time())
-            self.outages.on_refused(time.time(), is_retry=locked.is_retry)
+            self.outages.on_refused(time.time(), locked.place, is_retry=locked.is_retry)
             self._metrics.count(self.subscription.name, NO_RESPONSE)
             self._fail(locked, str(error))
             feed.settle(locked, Acknowledgment.RELEASE)
@@ -285,7 +285,7 @@ class Delivery:
             self.stop()
         else:
             wait_s = retry_after_s(response.retry_after, wall_s)
-            self.outages.on_refused(wall_s, is_retry=locked.is_retry)
+            self.outages.on_refused(wall_s, locked.place, is_retry=locked.is_retry)
             if status in OVERLOADED:
                 self._flow.on_failure(locked.place, began_at=began_at, now=self._loop.time(), retry_after_s=wait_s)
             self._fail(locked, f"status {status}{'; redirects are not followed' if status < 400 else ''}")

@@ -15,8 +15,8 @@ from quorumlog.admin.subscriptions.stored import (
     RUNNING,
     Secrets,
     Subscription,
-    read_secrets,
     read_subscriptions,
+    read_with_secrets,
     report_failure,
     report_outage,
     subscription_names,
@@ -102,7 +102,7 @@ class Pusher:
             else:
                 with contextlib.suppress(AdminError):
                     await asyncio.to_thread(self._admin.transport.prefer_another_contact)
-            await asyncio.to_thread(self._stopping.wait, self._poll_s * max(1, len(self._running) / POLLED_MAX))
+            await asyncio.to_thread(self._stopping.wait, self._poll_s * max(1, len(wanted or ()) / POLLED_MAX))
         for one in self._running.values():
             one.delivery.stop()
 
@@ -115,7 +115,7 @@ class Pusher:
         """None if the cluster does not respond, or refuses. The deliveries go on until their last confirmation expires."""
         try:
             found, errors = read_subscriptions(self._admin, subscription_names(self._admin))
-            secrets, more = read_secrets(self._admin, [name for name, one in found.items() if one.state == RUNNING])
+            wanted, more = read_with_secrets(self._admin, [name for name, one in found.items() if one.state == RUNNING])
         except AdminError as error:
             self._complain({f"the subscriptions cannot be read: {error}"})
             return None
@@ -123,7 +123,7 @@ class Pusher:
         self._complain({f"subscription {name} cannot be read: {error}" for name, error in errors.items()})
         if any(error.is_retriable for error in errors.values()):
             return None
-        return {name: (found[name], one) for name, one in secrets.items()}
+        return {name: one for name, one in wanted.items() if one[0].state == RUNNING}
 
     def _complain(self, complaints: set[str]) -> None:
         for new in sorted(complaints - self._complaints):
