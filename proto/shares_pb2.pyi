@@ -53,7 +53,7 @@ class Position(_message.Message):
     def __init__(self, lease: _Optional[int] = ..., version: _Optional[int] = ..., partition_count: _Optional[int] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ..., is_added: _Optional[bool] = ...) -> None: ...
 
 class Progress(_message.Message):
-    __slots__ = ("start_offset", "end_offset", "unfinished", "leader_epoch", "stored_at_ms", "expired", "failed", "deliverable", "backing_off", "archiving", "accepted", "deleted", "deleted_at_ms", "locks", "backlogs", "replays", "reached_offset")
+    __slots__ = ("start_offset", "end_offset", "unfinished", "leader_epoch", "stored_at_ms", "expired", "failed", "deliverable", "backing_off", "archiving", "accepted", "deleted", "deleted_at_ms", "locks", "backlogs", "replays", "reached_offset", "position_id")
     START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     UNFINISHED_FIELD_NUMBER: _ClassVar[int]
@@ -71,6 +71,7 @@ class Progress(_message.Message):
     BACKLOGS_FIELD_NUMBER: _ClassVar[int]
     REPLAYS_FIELD_NUMBER: _ClassVar[int]
     REACHED_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    POSITION_ID_FIELD_NUMBER: _ClassVar[int]
     start_offset: int
     end_offset: int
     unfinished: int
@@ -88,7 +89,8 @@ class Progress(_message.Message):
     backlogs: _containers.RepeatedCompositeFieldContainer[Backlog]
     replays: Ranges
     reached_offset: int
-    def __init__(self, start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., unfinished: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., stored_at_ms: _Optional[int] = ..., expired: _Optional[int] = ..., failed: _Optional[int] = ..., deliverable: _Optional[_Union[Ranges, _Mapping]] = ..., backing_off: _Optional[_Union[Ranges, _Mapping]] = ..., archiving: _Optional[_Union[Ranges, _Mapping]] = ..., accepted: _Optional[int] = ..., deleted: _Optional[int] = ..., deleted_at_ms: _Optional[int] = ..., locks: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., backlogs: _Optional[_Iterable[_Union[Backlog, _Mapping]]] = ..., replays: _Optional[_Union[Ranges, _Mapping]] = ..., reached_offset: _Optional[int] = ...) -> None: ...
+    position_id: int
+    def __init__(self, start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., unfinished: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., stored_at_ms: _Optional[int] = ..., expired: _Optional[int] = ..., failed: _Optional[int] = ..., deliverable: _Optional[_Union[Ranges, _Mapping]] = ..., backing_off: _Optional[_Union[Ranges, _Mapping]] = ..., archiving: _Optional[_Union[Ranges, _Mapping]] = ..., accepted: _Optional[int] = ..., deleted: _Optional[int] = ..., deleted_at_ms: _Optional[int] = ..., locks: _Optional[_Iterable[_Union[Step, _Mapping]]] = ..., backlogs: _Optional[_Iterable[_Union[Backlog, _Mapping]]] = ..., replays: _Optional[_Union[Ranges, _Mapping]] = ..., reached_offset: _Optional[int] = ..., position_id: _Optional[int] = ...) -> None: ...
 
 class Backlog(_message.Message):
     __slots__ = ("key", "first", "end", "count", "is_cut")

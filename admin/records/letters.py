@@ -46,6 +46,7 @@ SPRINGS_NAMES = {
 SPRINGS_NUMBERS = {PARTITION, OFFSET, TIMESTAMP}
 SHARE = "__dlq.errors."
 SHARE_ID, COPIED, LEADER_EPOCH, REPLAYS = (f"{SHARE}{name}" for name in ("id", "copied", "leader.epoch", "replays"))
+POSITION_ID = f"{SHARE}position.id"
 SHARES_NAMES = {
     "topic": TOPIC,
     "partition": PARTITION,
@@ -186,14 +187,15 @@ def _once(letters: Iterable[Letter], ids: dict[str, Place], notes: Mapping[Place
     """Without the letters that a share group has written again after a failover.
 
     A record that got the offset of a lost one has the same id, and another leader epoch. A record that fails again after a
-    reset of its group has the same id, too: so a letter counts as new if it follows the note about the earlier one.
+    reset of its group has the same id, and another position id. A position from below level 4 has no id, so its letter counts
+    as new if it follows the note about the earlier one.
     """
     for letter in letters:
         if (name := letter.causes.get(SHARE_ID)) is None:
             yield letter
             continue
-        earlier = ids.get(name := f"{letter.number(LEADER_EPOCH)} {name}")
-        if earlier is None or (earlier in notes and notes[earlier] < letter.place[1]):
+        earlier = ids.get(name := f"{letter.number(LEADER_EPOCH)} {letter.causes.get(POSITION_ID)} {name}")
+        if earlier is None or (POSITION_ID not in letter.causes and earlier in notes and notes[earlier] < letter.place[1]):
             ids[name] = letter.place
             yield letter
 

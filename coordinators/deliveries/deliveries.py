@@ -60,6 +60,7 @@ class Deliveries:
         self.steps: list[Step] | None = None  # since the last state that was sent; None if the next must be whole
         self.accepted = self.expired = self.failed = self.deleted = 0  # since the last reset
         self.deleted_at_ms = 0
+        self.position_id = 0  # it changes with each reset
         self.outcomes: Counter[str] = Counter()  # records, for metrics
         self.next_deadline = NEVER  # `tick` has nothing to do before
         self._pauses: list[tuple[float, Offset, Offset]] = []  # a heap

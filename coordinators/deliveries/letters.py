@@ -22,6 +22,7 @@ class Origin(Value, frozen=True):
     tp: TopicPartition
     topic_id: UUID
     copies_records: bool
+    position_id: int
 
 
 def letter(
@@ -40,6 +41,8 @@ def letter(
         "leader.epoch": leader_epoch,  # after a loss, another record can get the offset, and so the id
         "copied": "false" if record is None else "true",
     }
+    if origin.position_id:
+        context["position.id"] = f"{origin.position_id:016x}"
     if replays:
         context |= {"replays": replays, "id": f"{context['id']}#{replays}"}
     if record is not None:

@@ -18,7 +18,7 @@ def deliveries_of(progress: pb.Progress, config: ShareConfig, *, now: float, wal
     deliveries = Deliveries(config, progress.end_offset)
     deliveries.accepted, deliveries.expired, deliveries.failed = progress.accepted, progress.expired, progress.failed
     deliveries.deleted, deliveries.deleted_at_ms = progress.deleted, progress.deleted_at_ms
-    deliveries.reached_offset = progress.reached_offset
+    deliveries.reached_offset, deliveries.position_id = progress.reached_offset, progress.position_id
     for first, end, state in states_in(progress, Moment(now, max(wall_ms, progress.stored_at_ms))):
         match state:
             case Lock() if config.keeps_locks and state.until > now:

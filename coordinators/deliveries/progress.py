@@ -64,6 +64,7 @@ def _totals(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, b
         failed=deliveries.failed,
         deleted=deliveries.deleted,
         deleted_at_ms=deliveries.deleted_at_ms,
+        position_id=deliveries.position_id,
         reached_offset=deliveries.reached_offset,
         backlogs=[
             pb.Backlog(key=key, first=of.first, end=of.end, count=of.count, is_cut=of.is_cut) for key, of in backlogs.items()
@@ -140,7 +141,7 @@ def _assembled(
         replays=replays,
         reached_offset=min(totals.reached_offset, end_offset),
     )
-    for name in ("leader_epoch", "stored_at_ms", "accepted", "expired", "failed", "deleted", "deleted_at_ms"):
+    for name in ("leader_epoch", "stored_at_ms", "accepted", "expired", "failed", "deleted", "deleted_at_ms", "position_id"):
         setattr(progress, name, getattr(totals, name))
     _put_states(progress, states, Moment(0.0, totals.stored_at_ms), with_locks=True)
     return progress

@@ -7,10 +7,10 @@ written again.
 """
 
 import logging
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
+from quorumlog.coordinators.deliveries.deliveries import Deliveries
 from quorumlog.coordinators.deliveries.letters import Origin, letter
 from quorumlog.coordinators.deliveries.ranges import Ranges, spans_of
 from quorumlog.coordinators.deliveries.states import Failure
@@ -57,7 +57,7 @@ class DeadLetters:
             if await share.stored() is not None:  # otherwise a record could have a letter, and be accepted after a failover
                 break
             try:
-                written = await self._write_some(share, chosen, deliveries.replays_of)
+                written = await self._write_some(share, chosen, deliveries)
             except (ClusterError, PeerGone) as error:
                 failures, share.letters_problem = failures + 1, str(error)
                 if failures == FAILURES_UNTIL_LOGGED:
@@ -70,9 +70,7 @@ class DeadLetters:
             share.on_changed()
         self._writing.remove(share)
 
-    async def _write_some(
-        self, share: SharePartition, chosen: dict[Offset, Failure], replays_of: Callable[[Offset], int]
-    ) -> list[Offset]:
+    async def _write_some(self, share: SharePartition, chosen: dict[Offset, Failure], deliveries: Deliveries) -> list[Offset]:
         """The offsets whose letters are committed. Raises ClusterError and PeerGone."""
         config, partition = share.config, share.partition
         if not config.errors_deadletterqueue_topic_name:  # the operator has removed the setting
@@ -80,9 +78,15 @@ class DeadLetters:
         if config.errors_deadletterqueue_topic_name == partition.tp.topic:  # they are there; each letter would cause another
             return list(chosen)
         target = self._target(config.errors_deadletterqueue_topic_name, partition.tp.partition)
-        origin = Origin(share.group_id, partition.tp, partition.topic_id, config.errors_deadletterqueue_copy_record_enable)
+        origin = Origin(
+            share.group_id,
+            partition.tp,
+            partition.topic_id,
+            config.errors_deadletterqueue_copy_record_enable,
+            deliveries.position_id,
+        )
         records = await _records(share, list(chosen)) if origin.copies_records else dict.fromkeys(chosen)
-        wall_ms, epoch_at = self._clock.wall_ms(), partition.reader.epoch_at
+        wall_ms, epoch_at, replays_of = self._clock.wall_ms(), partition.reader.epoch_at, deliveries.replays_of
         letters = [
             letter(
                 origin, offset, chosen[offset], record, leader_epoch=epoch_at(offset), replays=replays_of(offset), wall_ms=wall_ms

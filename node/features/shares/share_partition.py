@@ -276,6 +276,8 @@ class SharePartition:
             deliveries.outcomes = self._outcomes
             if not self._storing.has_level:
                 deliveries.backlogs.room = 0
+            elif not answer.HasField("progress") or answer.progress.leader_epoch < 0:  # it begins, or was reset
+                deliveries.position_id = self._lease
             self.deliveries, self.has_served = deliveries, True
             self._load_ended.set()
             self.on_changed()

@@ -185,7 +185,7 @@ SHARES: tuple[Mutant, ...] = (
         name="loads-without-the-backlogs",
         breaks="The records in the backlog of a key are unfinished.",
         needs="A failover while a key has a backlog.",
-        edits=(edit(f"{CORE}.loading:deliveries_of", "fae0d3b789ea", ("in progress.backlogs:", "in ():")),),
+        edits=(edit(f"{CORE}.loading:deliveries_of", "3b2d1e27a8a3", ("in progress.backlogs:", "in ():")),),
         seeds=60,
         judge="shares",
     ),
@@ -209,7 +209,7 @@ SHARES: tuple[Mutant, ...] = (
         name="loads-without-the-locks",
         breaks="A running job of a queue keeps its lock when the leader changes.",
         needs="A move of the leader during a job.",
-        edits=(edit(f"{CORE}.loading:deliveries_of", "fae0d3b789ea", ("config.keeps_locks and", "False and")),),
+        edits=(edit(f"{CORE}.loading:deliveries_of", "3b2d1e27a8a3", ("config.keeps_locks and", "False and")),),
         judge="unit",
     ),
     Mutant(

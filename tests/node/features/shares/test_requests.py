@@ -4,7 +4,7 @@ import asyncio
 import json
 import re
 from base64 import b64decode
-from unittest.mock import Mock
+from unittest.mock import ANY, Mock
 
 import pytest
 
@@ -250,6 +250,7 @@ async def test_a_letter_has_its_record_although_that_makes_it_too_large(queue):
         "message": "Offset rejected by client.",
         "id": f"{queue.topic_id.hex}-0-0-workers",
         "leader.epoch": "0",
+        "position.id": ANY,
         "copied": "true",
         "timestamp": "5",
     }
