@@ -10,8 +10,8 @@ from quorumlog.metadata.features.delays import DELAY_ENABLE
 from quorumlog.metadata.levels import QUEUES
 from quorumlog.wire.codes import ErrorCode
 
-from .configs import Configs, Resource, values_of
-from .errors import InvalidInput, NotFound, PartialFailure, Refused, Unsupported
+from .configs import Configs, Kind, Resource, values_of
+from .errors import InvalidInput, NotFound, PartialFailure, Refused, Unsupported, if_permitted
 from .features import Features
 from .groups import Groups
 from .needed import KEEPING_ALL
@@ -127,6 +127,8 @@ class Queues:
 
         self._topics.create(letters, partitions=1, configs=of_letters, exist_ok=True)
         self._configs.alter(Resource.group(name), of_group)  # before the topic exists, so that no worker begins at its end
+        if not has_delays:  # a topic that states the setting counts as one in which records may still wait
+            of_jobs = {key: value for key, value in of_jobs.items() if key != DELAY_ENABLE}
         self._topics.create(name, partitions=partitions, configs=of_jobs, exist_ok=True)
         self._transport.persist(lambda: self._store_positions(name))
         return letters
@@ -160,11 +162,16 @@ class Queues:
         )
 
     def check_delete(self, name: str) -> list[str]:
-        """Return the topics that `delete` would delete. A dead-letter topic stays if another group uses it."""
+        """Return the topics that `delete` would delete. A dead-letter topic stays if another group may use it."""
         letters = self._settings(name)[DEAD_LETTER_TOPIC]
         if (group := self._groups.find(name)) is not None and group.members:
             raise Refused(ErrorCode.non_empty_group, f"queue {name!r} is in use; stop its workers first")
-        used = {settings.get(DEAD_LETTER_TOPIC) for other, settings in self._share_groups().items() if other != name}
+        listed = if_permitted(lambda: self._configs.resources(Kind.GROUP))
+        others = {one.name for one in listed or ()} - {name}
+        readable = self._shares.settings(sorted(others))
+        used = {settings.get(DEAD_LETTER_TOPIC) for settings in readable.values()}
+        if listed is None or readable.keys() != others:
+            used.add(letters)
         return [topic for topic in (name, letters) if topic and topic not in used and self._topics.find(topic)]
 
     def delete(self, name: str) -> None:

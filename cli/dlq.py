@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, NotFound
 from quorumlog.admin.records.filters import Accepts, expression
 from quorumlog.admin.records.letters import (
     ATTEMPTS,
@@ -29,6 +29,7 @@ from quorumlog.admin.wording import counted
 from quorumlog.cli.aliases import Group, Option
 from quorumlog.cli.options import admin_of, client_options, may, parsed, place, removal_options, together
 from quorumlog.cli.output import output_option, print_item, print_result, print_rows, say
+from quorumlog.cli.progress import notify
 from quorumlog.cli.record_options import from_option, match_options
 
 CAUSE_COLUMNS = ("topic", "letters", "cause", "first", "last", "example")
@@ -140,30 +141,43 @@ def show(topic: str, full: bool, count_max: int, bootstrap_servers: Servers, out
 @client_options
 @output_option
 def replay(topic: str, is_to_source: bool, dry_run: bool, bootstrap_servers: Servers, output: str, **selection: Any) -> None:
-    """Send the dead-letter records of TOPIC to the group that could not handle them. No other group receives them.
+    """Send the dead-letter records of TOPIC to the group that could not handle them.
 
     \b
     quorumlog dlq replay billing.orders.dlq --cause TimeoutError --dry-run
     quorumlog dlq replay billing.orders.dlq --cause TimeoutError
 
     Each record is replayed once, also if the command is interrupted and run again. The group tries it as often as a new record.
-    A share group, queue or subscription gets the original record again, at its offset.
+    A share group, queue or subscription gets the original record again, at its offset. No other group receives it,
+    unless the original of a queue is gone or may be deleted soon: then all groups of its topic receive a copy.
     Records of Kafka Connect and Spring Kafka need --to-source.
     """
     admin, target = admin_of(bootstrap_servers), to_source if is_to_source else to_group
-    letters = _selected(admin, topic, **selection)
-    if not dry_run:
-        count = Replay(admin, topic).send(letters, target)
-        print_result(output, {"topic": topic, "result": "replayed", "count": count}, f"{counted(count, 'record')} replayed")
+    letters, router = _selected(admin, topic, **selection), Router(admin, target)
+    if selection["ids"]:  # a wrong one must not stop another replay
+        _all_named(admin, topic, selection)
+    if dry_run:
+        _preview(topic, router, letters, output)
         return
-    router = Router(admin, target)
+    count = Replay(admin, topic).send_routed(letters, router)
+    _conclude(router, count)
+    print_result(output, {"topic": topic, "result": "replayed", "count": count}, f"{counted(count, 'record')} replayed")
+
+
+def _conclude(router: Router, count: int = 0) -> None:
+    if router.warning:
+        notify(router.warning)
+    router.check(count)
+
+
+def _preview(topic: str, router: Router, letters: Iterable[Letter], output: str) -> None:
     counts = router.preview(letters)
     targets, lines = [], []
     for (name, group), count in sorted(counts.items()):
         targets.append({"topic": name, "group": group or None, "count": count})
         lines.append(f"would replay {counted(count, 'record')} " + (f"of {name} to group {group}" if group else f"to {name}"))
     print_result(output, {"topic": topic, "result": "would be replayed", "count": counts.total(), "targets": targets}, *lines)
-    router.check()
+    _conclude(router)
 
 
 @dlq.command()
@@ -178,13 +192,23 @@ def discard(topic: str, dry_run: bool, yes: bool, bootstrap_servers: Servers, ou
     Example: quorumlog dlq discard dlq.images --record 0:17
     """
     admin = admin_of(bootstrap_servers)
-    places = [letter.place for letter in _selected(admin, topic, **selection)]
+    places = _all_named(admin, topic, selection)
     result, records = {"topic": topic, "count": len(places)}, counted(len(places), "record")
     if may(f"discard {records} of {topic}", dry_run=dry_run, yes=yes or not places, output=output):
-        Replay(admin, topic).discard(places)
+        if places:  # this stops a running replay
+            Replay(admin, topic).discard(places)
         print_result(output, result | {"result": "discarded"}, f"{records} discarded")
     else:
         print_result(output, result | {"result": "would be discarded"})
+
+
+def _all_named(admin: Admin, topic: str, selection: dict[str, Any]) -> list[Place]:
+    """The places of the selected letters. Raises NotFound if a --record or an --id matches none."""
+    missing: list[str] = []
+    places = [letter.place for letter in _selected(admin, topic, **selection, on_missing=missing.append)]
+    if missing:
+        raise NotFound(f"{missing[0]}; nothing was changed")
+    return places
 
 
 def _selected(
@@ -196,10 +220,16 @@ def _selected(
     group: str | None,
     ids: Sequence[str],
     accepts: Accepts,
+    on_missing: Callable[[str], None] = notify,
 ) -> Generator[Letter, None, None]:
-    wanted = wants(places, cause, group, ids)
+    wanted, missing = wants(places, cause, group, ids), {*ids, *("{}:{}".format(*one) for one in places)}
     with closing(read_letters(admin, topic, start)) as letters:
-        yield from (letter for letter in letters if accepts(letter.message) and wanted(letter))
+        for letter in letters:
+            if accepts(letter.message) and wanted(letter):
+                missing -= {letter.causes.get(SHARE_ID, ""), "{}:{}".format(*letter.place)}
+                yield letter
+    if missing:
+        on_missing(f"{topic}: {', '.join(sorted(missing))}: not found, already replayed or discarded, or excluded by a filter")
 
 
 def _row(letter: Letter) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from quorumlog.admin.errors import Refused, partly
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.units import age, size_text
 from quorumlog.admin.wording import counted
+from quorumlog.metadata.features.delays import CANCEL_BY_KEY, CANCELLATIONS_BY_KEY, DELAY_ENABLE
 
 from .groups import read_logs
 
@@ -72,6 +73,16 @@ def of_deduplication(settings: Values) -> list[str]:
     """What more partitions do to it."""
     warning = "Each partition deduplicates by itself. A duplicate that goes to another partition is stored."
     return [warning] if _number(settings, "quorumlog.dedup.window.ms") else []
+
+
+def of_cancellations(admin: Admin, settings: Values) -> list[str]:
+    """What more partitions do to those of delayed records. Raises AdminError."""
+    if settings.get(DELAY_ENABLE) != "true" or admin.features.level() >= CANCELLATIONS_BY_KEY.level:
+        return []
+    return [
+        "A cancellation will miss a delayed record if its key has moved to another partition. "
+        f"Upgrade to level {CANCELLATIONS_BY_KEY.level} first, or set {CANCEL_BY_KEY}=true on the topic after that upgrade."
+    ]
 
 
 def _of_safety(replicas: int, settings: Values) -> Iterator[str]:

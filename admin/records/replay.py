@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from confluent_kafka import KafkaError, KafkaException, Message
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import Refused
+from quorumlog.admin.errors import Refused, if_offered
 
 from . import clients
 from .letters import DISCARDED, PARTITION, REPLAYED, Letter, Place
@@ -33,21 +33,23 @@ class Replay:
         self._error: KafkaError | None = None
         admin.topics.describe(topic)
         self._partitions: dict[str, int] = {}
-        self._id = f"quorumlog-dlq-replay.{topic}"
-        try:
-            self._start("lz4")
-        except Refused as error:
-            if not error.is_not_permitted or not any(topic.startswith(one.prefix) for one in admin.tenants.visible()):
-                raise
-            self._id = f"{topic}.quorumlog-dlq-replay"  # the transactional ids of a tenant begin with its prefix
-            self._start("lz4")
+        names = [f"quorumlog-dlq-replay.{topic}"]
+        if any(topic.startswith(one.prefix) for one in if_offered(admin.tenants.visible) or ()):
+            names.append(f"{topic}.quorumlog-dlq-replay")  # the transactional ids of a tenant begin with its prefix
+        self._id = ""
+        for name in names:  # it stops the replays of each id that the user may use, and keeps the last one
+            try:
+                self._start(name, "lz4")
+            except Refused as error:
+                if not error.is_not_permitted or (name == names[-1] and not self._id):
+                    raise
 
-    def _start(self, compression: str) -> None:
-        self._compression, self._error = compression, None
+    def _start(self, name: str, compression: str) -> None:
         settings = {"message.max.bytes": 10**9, "batch.size": clients.batch_size(None), "compression.type": compression}
-        self._producer = clients.producer(self._admin.servers, settings, {"transactional.id": self._id})
+        producer = clients.producer(self._admin.servers, settings, {"transactional.id": name})
         with clients.translated(self._admin.servers):
-            self._producer.init_transactions(TIMEOUT_S)
+            producer.init_transactions(TIMEOUT_S)
+        self._id, self._producer, self._compression, self._error = name, producer, compression, None
 
     def send(self, letters: Iterable[Letter], target: Callable[[Letter], Target]) -> int:
         """The number of letters. Raises AdminError. Transactions that succeeded before remain."""
@@ -86,7 +88,7 @@ class Replay:
         except Refused:
             if self._compression == "zstd" or not self._error or self._error.code() != KafkaError.MSG_SIZE_TOO_LARGE:
                 raise
-            self._start("zstd")  # the record may have fitted only because its producer has compressed it better
+            self._start(self._id, "zstd")  # the record may have fitted only because its producer has compressed it better
             self._append(copies)
 
     @contextmanager
@@ -114,7 +116,11 @@ class Replay:
             raise
 
     def _flush(self) -> None:
-        self._producer.flush(TIMEOUT_S)
+        try:
+            self._producer.flush(TIMEOUT_S)
+        except SystemError:  # confluent-kafka loses a fatal error, such as a fencing, if a callback follows it
+            self._producer.abort_transaction(TIMEOUT_S)  # this raises it again
+            raise
         if self._error is not None:
             raise KafkaException(self._error)
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import InvalidInput, if_offered
+from quorumlog.admin.errors import AdminError, InvalidInput, if_offered, if_permitted
 from quorumlog.admin.queues import WAITING_RECORDS, is_queue
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.subscriptions.identity import COPY_OF, copy_header, webhook_id
@@ -29,6 +29,7 @@ from .lines import Header
 from .originals import existing
 
 COUNT_MAX = 500  # letters in one transaction or request
+NEAR_EXPIRY_MS = 24 * 3600 * 1000  # or half of the retention, if that is less
 KEPT = {TOPIC, PARTITION, OFFSET, TIMESTAMP, GROUP}  # so that the handler receives the record as it was
 
 Target = tuple[str, Sequence[Header]]
@@ -92,7 +93,9 @@ class Router:
         self._level = cache(admin.features.level)
         self._settings = cache(lambda group: admin.shares.settings([group]).get(group, {}) if group else {})
         self._starts = cache(lambda group: admin.shares.starts([group])[group] if group else {})
-        self._share_groups = cache(lambda: [one.id for one in admin.groups.all().values() if one.type == SHARE])
+        self._endangered = 0
+        self._topic_settings = cache(lambda topic: if_permitted(lambda: admin.configs.of_topic(topic)) or {})
+        self._shows_aborted = cache(self._may_read_aborted)
         self._subscriptions = cache(lambda: if_offered(lambda: visible_subscriptions(admin)) or ())
         self._secrets = cache(self._read_secrets)
 
@@ -103,7 +106,11 @@ class Router:
         sources = existing(self._admin, shared) if shared and self._level() >= QUEUES else {}
         for letter in letters:
             source = sources.get(letter.place)
-            if source is not None and source[0] in self._starts(letter.group):
+            is_endangered = source is not None and self._may_be_deleted_soon(letter)
+            if is_endangered and letter.has_record and self._is_of_queue(letter):
+                routes.copies.append(letter)
+            elif source is not None and source[0] in self._starts(letter.group):
+                self._endangered += is_endangered
                 request = Redelivery((letter.number(REPLAYS) or 0) + 1, letter.group, source[0])
                 routes.redeliveries[request][letter.place] = source[1]
             elif not self._is_for_share_group(letter) or (letter.has_record and self._is_of_queue(letter)):
@@ -129,6 +136,16 @@ class Router:
             "--to-source appends copies, which all groups of the topic receive"
         )
 
+    @property
+    def warning(self) -> str:
+        """Empty unless a redelivery may come too late."""
+        if not self._endangered:
+            return ""
+        return (
+            f"retention or compaction may delete {counted(self._endangered, 'record')} before the redelivery, "
+            "and a replay cannot be repeated; keep the group's members running"
+        )
+
     def check(self, replayed: int = 0) -> None:
         """Raises InvalidInput if a letter was left out."""
         if self.refusal:
@@ -145,10 +162,22 @@ class Router:
 
     def shows_aborted(self, letter: Letter) -> bool:
         """Whether a share group may get the copy even if its transaction is aborted."""
-        topic = self._target_of(letter)[0]
-        groups = [group for group in self._share_groups() if TopicPartition(topic, 0) in self._starts(group)]
-        groups += [letter.group] if letter.is_of_share_group else []
-        return any(self._settings(group).get("share.isolation.level") != "read_committed" for group in groups)
+        return self._shows_aborted(self._target_of(letter)[0], letter.group if letter.is_of_share_group else "")
+
+    def _may_read_aborted(self, topic: str, own_group: str) -> bool:
+        try:
+            listed = [one.id for one in self._admin.groups.all().values() if one.type == SHARE]
+            groups = [own_group, *(group for group in listed if TopicPartition(topic, 0) in self._starts(group))]
+            return any(self._settings(group).get("share.isolation.level") != "read_committed" for group in groups if group)
+        except AdminError:  # a replay must not depend on the groups of others
+            return True
+
+    def _may_be_deleted_soon(self, letter: Letter) -> bool:
+        settings = self._topic_settings(letter.causes[TOPIC])
+        retention_ms = int(settings.get("retention.ms", -1))
+        left_ms = (letter.number(TIMESTAMP) or letter.message.timestamp()[1]) + retention_ms - time.time() * 1000
+        is_expiring = retention_ms >= 0 and left_ms < min(NEAR_EXPIRY_MS, retention_ms / 2)
+        return is_expiring or "compact" in settings.get("cleanup.policy", "")
 
     def _is_for_share_group(self, letter: Letter) -> bool:
         return self._target is to_group and letter.is_of_share_group

@@ -3,18 +3,22 @@
 import random
 import time
 from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 from confluent_kafka import AcknowledgeType
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import Refused
 from quorumlog.admin.records.letters import read_letters
+from quorumlog.admin.records.replay import Replay
 from quorumlog.admin.shares import Shares
 from quorumlog.admin.subscriptions import control
 from quorumlog.admin.subscriptions.identity import webhook_id
 from quorumlog.metadata.configs.share import QUEUE_SETTINGS
 from quorumlog.testing import Cluster
+from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.records.record import Record
 from tests.cli.queueing import finish, send, worker
 from tests.cli.test_share_groups import run
@@ -61,8 +65,8 @@ def test_the_original_is_redelivered_once_per_failure_also_after_an_interruption
         assert "1 record replayed" in replay(cluster, "--id", open_letters(admin, 2)[1].fields()["id"])
         assert [(job.offset(), job.delivery_count()) for job in finish(consumer, REJECT)] == [(1, 1)]
         open_letters(admin, 2)
-        with monkeypatch.context() as patch:
-            patch.setattr(Shares, "redeliver", interrupted)
+        with monkeypatch.context() as patched:
+            patched.setattr(Shares, "redeliver", interrupted)
             replay(cluster, status=1)
         assert finish(consumer, ACCEPT)[0].value() == b"a"
         assert [replay(cluster, "--output", "json")["count"] for _ in range(2)] == [2, 0]
@@ -167,3 +171,47 @@ def test_a_record_that_fails_again_after_a_reset_can_be_replayed_again(cluster, 
             open_letters(admin, 1)
             replay(cluster)
             assert finish(consumer, ACCEPT)[0].offset() == 0
+
+
+def failed_job(cluster, admin, **fields):
+    send(cluster, "jobs", "job", **fields)
+    with worker(cluster, "jobs") as consumer:
+        finish(consumer, REJECT)
+    return open_letters(admin, 1)[0]
+
+
+@pytest.mark.parametrize("code", [ErrorCode.group_authorization_failed, ErrorCode.coordinator_not_available])
+def test_a_copy_does_not_depend_on_groups_that_cannot_be_described(cluster, admin, code):
+    failed_job(cluster, admin)
+    with patch.object(Shares, "starts", side_effect=Refused(code, "another group")):
+        assert "1 record replayed" in replay(cluster, "--to-source")
+
+
+def test_near_its_expiry_a_job_is_copied_and_another_record_causes_a_warning(cluster, admin):
+    failed_job(cluster, admin, timestamp=round(time.time() - 13.5 * 86_400) * 1000)
+    with worker(cluster, "jobs", "plain") as consumer:
+        finish(consumer, REJECT)
+    open_letters(admin, 2)
+    assert "may delete 1 record" in replay(cluster)
+    eventually(lambda: len(cluster.records("jobs")) == 2, "the copy", 30)
+
+
+def test_a_duplicate_after_the_note_is_not_listed(cluster, admin):
+    letter = failed_job(cluster, admin)
+    replay(cluster)
+    send(cluster, "dlq.jobs", "job", headers=letter.message.headers())
+    send(cluster, "dlq.jobs", "last")
+    assert open_letters(admin, 1)[0].message.value() == b"last"
+
+
+def test_a_selection_without_a_match_is_reported_and_stops_no_replay(cluster, admin):
+    assert "0:9: not found" in replay(cluster, "--record", "0:9")
+    running = Replay(admin, "dlq.jobs")
+    assert "typo: not found" in replay(cluster, "--id", "typo", status=1)
+    assert "0:9: not found" in run(cluster, "dlq", "discard", "dlq.jobs", "--record", "0:9", status=1)
+    assert "0 records" in run(cluster, "dlq", "discard", "dlq.jobs")
+    assert running.discard([(0, 0)]) == 1
+
+
+def test_a_deletion_keeps_the_dead_letter_topic_of_a_group_with_only_settings(cluster, admin):
+    assert admin.queues.check_delete("jobs") == ["jobs"]

@@ -7,8 +7,9 @@ from confluent_kafka import AcknowledgeType
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Kind, Resource
-from quorumlog.admin.errors import Refused
+from quorumlog.admin.errors import AdminError, Refused
 from quorumlog.admin.features import Direction
+from quorumlog.admin.records.replay import Replay
 from quorumlog.testing import Cluster
 from quorumlog.testing.sharing import borrowed
 from tests.cli.queueing import finish, send, worker
@@ -120,7 +121,28 @@ def test_the_user_of_a_tenant_needs_no_acl():
                 eventually(lambda: run(secured, "dlq", "list", "--output", "json", *login), "the letter", 30)
                 assert "1 record" in run(secured, "dlq", *words, "shop.dlq.jobs", *login)
         assert "shop.jobs" in run(secured, "queues", "list", *login)
-        run(secured, "queues", "delete", "shop.jobs", *login)
+        with Admin(cluster.bootstrap_servers) as admin:
+            of_operator = Replay(admin, "shop.dlq.jobs")
+            run(secured, "dlq", "replay", "shop.dlq.jobs", *login)
+            with pytest.raises(AdminError, match=r"(?i)fenced|epoch"):
+                of_operator.discard([(0, 0)])
+        assert "shop.dlq.jobs stays" in run(secured, "queues", "delete", "shop.jobs", *login)
+
+
+def test_a_queue_without_delays_grows_without_the_search_for_cancellations():
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        cluster.create_queue("jobs")
+        admin.topics.add_partitions("jobs", 2)
+        assert admin.configs.of_topic("jobs")["quorumlog.delay.cancel.by.key"] == "false"
+
+
+def test_a_growth_below_level_4_warns_of_cancellations():
+    with Cluster(nodes=1) as cluster:
+        cluster.create_topic("timers", partitions=1, configs={"quorumlog.delay.enable": "true"})
+        assert "cancellation" not in run(cluster, "topics", "grow", "timers", 2, "--dry-run")
+        run(cluster, "features", "downgrade", 3, "--yes")
+        for how in ([], ["--keep-order"]):
+            assert "cancellation" in run(cluster, "topics", "grow", "timers", 2, "--dry-run", *how)
 
 
 def test_a_downgrade_waits_for_the_backlog_of_a_key():

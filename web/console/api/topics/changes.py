@@ -140,7 +140,8 @@ def preview_partitions(viewer: Viewing, name: Name, wanted: MorePartitions) -> T
     topic = viewer.admin.topics.describe(name)
     viewer.admin.topics.check_partitions(name, wanted.count)
     settings = if_permitted(lambda: viewer.admin.configs.of_topic(name)) or {}
-    return TopicShape(wanted.count, topic.replication_factor, consequences.of_more_partitions(settings))
+    warnings = consequences.of_more_partitions(settings) + consequences.of_cancellations(viewer.admin, settings)
+    return TopicShape(wanted.count, topic.replication_factor, warnings)
 
 
 @router.post("/topic/partitions")
