@@ -81,12 +81,14 @@ class Tenants:
         users: Collection[str] = (),
         limits: Values | None = None,
         defaults: Values | None = None,
+        validate_only: bool = False,
     ) -> None:
         """The default prefix is the name and a dot. Topics that have the prefix already become the tenant's."""
         if name in self.names():
             raise InvalidInput(f"the tenant {name!r} exists already")
         changes = _changes(users, (), limits or {}, defaults or {})
-        self._configs.alter(_resource(name), changes | {stored.PREFIX: f"{name}." if prefix is None else prefix})
+        changes[stored.PREFIX] = f"{name}." if prefix is None else prefix
+        self._configs.alter(_resource(name), changes, validate_only=validate_only)
 
     def alter(
         self,

@@ -11,6 +11,7 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 from quorumlog.admin import TopicPartition, Unavailable
+from quorumlog.admin.dependents import CAPTURE_PREFIX
 from quorumlog.admin.records.clients import sentence
 from quorumlog.admin.records.continuity import UNKNOWN
 from quorumlog.admin.records.last import last_records
@@ -277,4 +278,4 @@ def _last_record(settings: Mapping[str, Any], name: str, *, must_exist: bool) ->
 
 def position_topic(name: str) -> str:
     """The topic of a capture's positions. Its transactional id has the same name."""
-    return f"quorumlog-cdc-{name}"
+    return CAPTURE_PREFIX + name

@@ -1,0 +1,210 @@
+"""One check for each kind of dependent. A check yields sentences, and then raises AdminError if it could not see everything."""
+
+import threading
+from collections.abc import Callable, Collection, Iterator, Mapping
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Kind, Resource, values_of
+from quorumlog.admin.diagnosis.access import read_policy
+from quorumlog.admin.errors import AdminError, Unavailable, if_permitted, partly
+from quorumlog.admin.mirrors.status import mirror_names, resource_of, status_of
+from quorumlog.admin.queues import is_queue
+from quorumlog.admin.shares import SHARE
+from quorumlog.admin.subscriptions.control import DEAD_LETTER_TOPIC
+from quorumlog.admin.subscriptions.stored import Subscription, read_subscriptions
+from quorumlog.admin.wording import some_of
+from quorumlog.metadata.configs.mirror import ENDED, STATE
+from quorumlog.metadata.configs.share import MEMBER_LOCKS_MAX, TAKES_DEAD_LETTERS
+from quorumlog.metadata.configs.tenant import Tenant, Tenants
+from quorumlog.security.authorizer import AccessPolicy
+from quorumlog.security.tenancy import tenant_of
+from quorumlog.wire.acls import CLUSTER_NAME, Operation, ResourceType
+from quorumlog.wire.codes import ErrorCode
+from quorumlog.wire.regex import compiled
+
+from . import CAPTURE_PREFIX
+from .permissions import Need, Permissions
+from .removal import Removal
+
+Check = Callable[[], Iterator[str]]
+
+OF_GATEWAYS: Need = (Operation.DESCRIBE_CONFIGS, ResourceType.CLUSTER, CLUSTER_NAME)
+OF_QUEUES = ("share.assignor", MEMBER_LOCKS_MAX, DEAD_LETTER_TOPIC)
+HIDDEN = "this user may not see all of them"
+
+
+class Checks:
+    """They may run at the same time."""
+
+    def __init__(self, admin: Admin, removal: Removal) -> None:
+        self._admin, self._removal = admin, removal
+        self._lock = threading.Lock()  # of _known
+        self._known: Permissions | None = None
+
+    def needed(self) -> dict[str, Check]:
+        """By the name of what they look for. Captures also write to Apache Kafka, which has none of the others."""
+        removal = self._removal
+        is_data = removal.topics or removal.groups
+        table: dict[str, tuple[object, Check]] = {
+            "subscriptions": (is_data or removal.revokes, self._if_quorumlog(self._subscriptions)),
+            "queues": (is_data or removal.revokes, self._if_quorumlog(self._queues)),
+            "mirrors": (is_data, self._if_quorumlog(self._mirrors)),
+            "captures": (removal.topics or removal.subjects or removal.revokes, self._captures),
+            "topics": (removal.subjects, self._if_quorumlog(self._validating_topics)),
+            "tenants": (not removal.tenant, self._if_quorumlog(self._tenants)),
+            "ACLs": (removal.tenant, lambda: self._permissions().voided()),
+        }
+        return {name: check for name, (is_needed, check) in table.items() if is_needed}
+
+    def _if_quorumlog(self, check: Check) -> Check:
+        return lambda: check() if self._admin.features.is_quorumlog() else iter(())
+
+    def _subscriptions(self) -> Iterator[str]:
+        removal = self._removal
+        names, is_all = self._names(Kind.SUBSCRIPTION) if removal.topics or removal.revokes else (removal.groups, True)
+        found, errors = read_subscriptions(self._admin, names)
+        for one in found.values():
+            if one.topic in removal.topics:
+                yield f"subscription {one.name!r} pushes the topic {one.topic!r}"
+            if one.name in removal.groups:
+                yield f"subscription {one.name!r} keeps its position in the group {one.name!r}"
+            if removal.revokes:
+                yield from self._revoked_from(one)
+        _require_all(errors, is_all=is_all)
+
+    def _revoked_from(self, one: Subscription) -> Iterator[str]:
+        if one.principal in [f"User:{user}" for user in self._removal.users]:
+            yield f"subscription {one.name!r} belongs to {one.principal}"
+            return
+        permissions, needs = self._permissions(), _reading(one.topic, one.name)
+        if one.owner and one.principal:
+            if any(permissions.loses(one.principal, one.owner.split()[1], need) for need in needs):
+                yield f"subscription {one.name!r} stops: its owner {one.principal} loses READ for its topic or its group"
+                return
+        elif losers := permissions.losers(needs[0]):
+            yield f"subscription {one.name!r} has no owner: taking {one.topic!r} from {some_of(losers)} does not stop it"
+        if losers := permissions.losers(OF_GATEWAYS, *needs, having=OF_GATEWAYS):
+            yield f"subscription {one.name!r} stops if its gateway relies on the permissions of {some_of(losers)}"
+
+    def _queues(self) -> Iterator[str]:
+        """With the dead-letter topics of all share groups."""
+        removal = self._removal
+        named = {*removal.topics, *removal.groups}
+        others, is_all = (
+            self._names(Kind.GROUP) if removal.revokes or any(map(self._takes_letters, removal.topics)) else ((), True)
+        )
+        found, errors = partly(lambda: self._admin.configs.describe_all(map(Resource.group, {*named, *others}), OF_QUEUES))
+        for (_, name), settings in sorted(found.items()):
+            values = values_of(settings)
+            if (letters := values.get(DEAD_LETTER_TOPIC)) in removal.topics:
+                yield f"{'queue' if is_queue(values) else 'share group'} {name!r} writes its dead-letter records to {letters!r}"
+            if not is_queue(values):
+                continue
+            if name in named:
+                kept = "jobs in the topic" if name in removal.topics else "progress in the group"
+                yield f"queue {name!r} keeps its {kept} {name!r}"
+            needs = (*_reading(name, name), (Operation.WRITE, ResourceType.TOPIC, name))
+            if removal.revokes and (losers := self._permissions().losers(*needs)):
+                yield f"queue {name!r} may lose workers or producers: those of {some_of(losers)}"
+        _require_all(errors, is_all=is_all)
+
+    def _takes_letters(self, topic: str) -> bool:
+        """True in doubt."""
+        settings = if_permitted(lambda: self._admin.configs.of_topic(topic))
+        return settings is None or settings.get(TAKES_DEAD_LETTERS, "").lower() == "true"
+
+    def _mirrors(self) -> Iterator[str]:
+        for name in mirror_names(self._admin):
+            settings = values_of(self._admin.configs.describe(resource_of(name), [STATE, "groups.pattern"]))
+            if settings.get(STATE) == ENDED:
+                continue
+            for group in filter(compiled(settings.get("groups.pattern", ""), "groups.pattern").fullmatch, self._removal.groups):
+                yield f"mirror {name!r} copies the offsets of the group {group!r}, if its source has that group"
+            if self._removal.topics:
+                status = status_of(self._admin, name)
+                if not status.synced_ms_ago:
+                    raise Unavailable(f"no node reports the mirror {name!r}")
+                yield from (
+                    f"mirror {name!r} copies into the topic {one!r}" for one in self._removal.topics if one in status.topics
+                )
+
+    def _captures(self) -> Iterator[str]:
+        """The cluster knows a capture only by the topic of its positions."""
+        removal, topics = self._removal, sorted(self._admin.metadata().topics)
+        for positions in (one for one in topics if one.startswith(CAPTURE_PREFIX)):
+            name = positions.removeprefix(CAPTURE_PREFIX)
+            if positions in removal.topics:
+                yield f"capture {name!r} keeps its position in the topic {positions!r}"
+            for one in (*removal.topics, *removal.subjects):
+                if one.startswith(f"{name}."):
+                    yield f"capture {name!r} probably writes to {one!r}, which has its prefix"
+            if removal.revokes:
+                writing = [(Operation.WRITE, ResourceType.TOPIC, one) for one in topics if one.startswith(f"{name}.")]
+                own = (Operation.WRITE, ResourceType.TOPIC, positions)
+                more = (
+                    (Operation.READ, ResourceType.TOPIC, positions),
+                    (Operation.WRITE, ResourceType.TRANSACTIONAL_ID, positions),
+                )
+                if losers := self._permissions().losers(own, *more, *writing, having=own):
+                    yield f"capture {name!r} stops if it relies on the permissions of {some_of(losers)}"
+        # A listing omits hidden topics silently, but a request by name is refused.
+        for prefix in {one.partition(".")[0] for one in removal.topics if "." in one} | ({""} if removal.revokes else set()):
+            self._admin.topics.find(CAPTURE_PREFIX + prefix)
+
+    def _validating_topics(self) -> Iterator[str]:
+        for subject in self._removal.subjects:
+            topic, _, part = subject.rpartition("-")
+            if part not in ("key", "value") or ":" in topic:
+                raise AdminError(f"the subject {subject!r} is not named after a topic")
+            if self._admin.topics.find(topic):
+                values = self._admin.configs.of_topic(topic)
+                is_on = values.get("quorumlog.schema.validation", "none") != "none"
+                if is_on or values.get(f"confluent.{part}.schema.validation") == "true":
+                    yield f"topic {topic!r} validates its {part}s, and may refuse those with a deleted schema"
+
+    def _tenants(self) -> Iterator[str]:
+        removal, tenants = self._removal, self._read_tenants()
+        for name in (*removal.topics, *removal.groups, *removal.subjects):
+            if owner := tenants.owner(name):
+                yield f"tenant {owner.name!r} owns {name!r}"
+        for user in removal.users:
+            if own := tenants.by_user.get(user):
+                yield f"tenant {own.name!r} has {user!r} as {'its only user' if len(own.users) == 1 else 'a user'}"
+        for acl in removal.acls:
+            reading = (Operation.READ, acl.resource_type, acl.resource_name)
+            if (own := tenant_of(tenants, acl.principal)) and self._permissions().loses(acl.principal, acl.host, reading):
+                yield f"tenant {own.name!r} loses the shared topic {acl.resource_name!r} for {acl.principal}"
+
+    def _names(self, kind: Kind) -> tuple[Collection[str], bool]:
+        """Those that have settings, or else the visible share groups; and whether none is hidden."""
+        if (listed := if_permitted(lambda: self._admin.configs.resources(kind))) is not None:
+            return [one.name for one in listed], True
+        return [one.id for one in self._admin.groups.all().values() if one.type == SHARE], False
+
+    def _read_tenants(self) -> Tenants:
+        try:
+            found = self._admin.tenants.all() if self._admin.features.is_quorumlog() else []
+        except AdminError as error:
+            if error.code is not ErrorCode.invalid_request:  # of a version without tenants
+                raise
+            found = []
+        return Tenants(Tenant(one.name, one.prefix, tuple(one.users)) for one in found)
+
+    def _permissions(self) -> Permissions:
+        with self._lock:
+            if self._known is None:
+                policy = read_policy(self._admin) or AccessPolicy(is_enforced=True)
+                acls = self._admin.acls.describe() if policy.is_enforced else []
+                self._known = Permissions(self._removal, policy, acls, self._read_tenants())
+            return self._known
+
+
+def _reading(topic: str, group: str) -> tuple[Need, Need]:
+    return (Operation.READ, ResourceType.TOPIC, topic), (Operation.READ, ResourceType.GROUP, group)
+
+
+def _require_all(errors: Mapping[str, AdminError] | Mapping[Resource, AdminError], *, is_all: bool) -> None:
+    if not is_all:
+        raise AdminError(HIDDEN)
+    if errors:
+        raise next(iter(errors.values()))

@@ -1,0 +1,80 @@
+"""The permissions that a removal takes away: a node's decisions before it and after it. No I/O."""
+
+from collections.abc import Iterator, Sequence
+
+from quorumlog.admin.acls import OPERATIONS, Acl
+from quorumlog.admin.diagnosis.access import UNNAMED_HOST, sentence
+from quorumlog.admin.tenants import user_name
+from quorumlog.metadata.access.acls import applies_to
+from quorumlog.metadata.configs.tenant import Tenant, Tenants
+from quorumlog.security.authorizer import AccessPolicy, Question, Rules, decide_among_tenants
+from quorumlog.security.tenancy import PREFIXED, Relation, relation_of, rules_that_count
+from quorumlog.wire.acls import EVERYBODY, WILDCARD, Operation, Permission, ResourceType
+
+from .removal import Removal, TenantChange
+
+Need = tuple[Operation, ResourceType, str]
+
+
+class Permissions:
+    def __init__(self, removal: Removal, policy: AccessPolicy, acls: Sequence[Acl], tenants: Tenants) -> None:
+        self._policy, self._acls = policy, acls
+        self._deleted = {f"User:{user}" for user in removal.users}
+        self._old, self._new = tenants, _changed(tenants, removal.tenant) if removal.tenant else tenants
+        self._old_rules, self._new_rules = Rules(acls), Rules({*acls, *removal.new_acls} - {*removal.acls})
+        self._moved = {f"User:{user}" for user in self._old.by_user.keys() ^ self._new.by_user.keys()}
+        self._prefixes = [one.prefix for name, one in self._new.by_name.items() if name not in tenants.by_name]
+        changed = (*removal.acls, *removal.new_acls)
+        self._clients = {(acl.principal, UNNAMED_HOST if acl.host == WILDCARD else acl.host) for acl in changed}
+        self._clients |= {(one, UNNAMED_HOST) for one in (*self._deleted, *self._moved, EVERYBODY)}
+
+    def had(self, principal: str, host: str, need: Need) -> bool:
+        return self._allows(self._old_rules, self._old, (principal, host, *need))
+
+    def loses(self, principal: str, host: str, need: Need) -> bool:
+        if not self._policy.is_enforced or not self.had(principal, host, need):
+            return False
+        return principal in self._deleted or not self._allows(self._new_rules, self._new, (principal, host, *need))
+
+    def losers(self, *needs: Need, having: Need | None = None) -> list[str]:
+        """The principals of the removal that lose any of these. User:* stands for those without ACLs of their own."""
+        clients = [one for one in self._clients if having is None or self.had(*one, having)]
+        return sorted({principal for principal, host in clients if any(self.loses(principal, host, need) for need in needs)})
+
+    def voided(self) -> Iterator[str]:
+        """A sentence for each grant that a new tenant, or a new user of a tenant, cancels."""
+        if not self._policy.is_enforced:
+            return
+        for acl in sorted(self._acls):
+            if acl.permission is Permission.ALLOW and acl.principal not in self._policy.super_users:
+                before, after = self._granted(acl, self._old), self._granted(acl, self._new)
+                if before - after:
+                    yield f"this ACL becomes void{' in part' if after else ''}: {sentence(acl)}"
+        if self._policy.allow_without_acl and self._prefixes and not self._old.by_name:
+            yield "allow_everyone_if_no_acl_found ends for the cluster resource: operators, monitoring and gateways need ACLs"
+        if self._policy.allow_without_acl or any(acl.principal == EVERYBODY for acl in self._acls):
+            for user in sorted(self._new.by_user.keys() - self._old.by_user.keys()):
+                yield f"User:{user} loses what is open to all users outside the tenant's prefix"
+
+    def _granted(self, acl: Acl, tenants: Tenants) -> set[tuple[Operation, str]]:
+        """What an ACL allows for its own name, and for the tenants' prefixes that it covers."""
+        kind, granted = acl.resource_type, set[tuple[Operation, str]]()
+        operations = OPERATIONS.get(kind, ()) if acl.operation is Operation.ALL else (acl.operation,)
+        prefixes = [one.prefix for one in self._new.by_name.values() if kind in PREFIXED and applies_to(acl, one.prefix)]
+        for name in (acl.resource_name, *prefixes):
+            relation = relation_of(tenants, acl.principal, kind, name)
+            granted |= {(one, name) for one in operations if relation is Relation.NONE or rules_that_count([acl], relation, one)}
+        return granted
+
+    def _allows(self, rules: Rules, tenants: Tenants, question: Question) -> bool:
+        relation = relation_of(tenants, question[0], *question[3:])
+        return decide_among_tenants(rules.about(*question[3:]), self._policy, question, relation).is_allowed
+
+
+def _changed(tenants: Tenants, change: TenantChange) -> Tenants:
+    others = [one for name, one in tenants.by_name.items() if name != change.name]
+    if change.is_deleted:
+        return Tenants(others)
+    held = tenants.by_name.get(change.name) or Tenant(change.name, change.prefix or f"{change.name}.", ())
+    users = {*held.users, *map(user_name, change.added_users)} - {*map(user_name, change.removed_users)}
+    return Tenants([*others, Tenant(held.name, held.prefix, tuple(users))])

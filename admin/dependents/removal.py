@@ -1,0 +1,34 @@
+"""A change that takes something away."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from quorumlog.admin.acls import Acl
+
+
+@dataclass(frozen=True, slots=True)
+class TenantChange:
+    """A tenant that does not exist is created, with `prefix` or the default one."""
+
+    name: str
+    prefix: str | None = None
+    added_users: Sequence[str] = ()
+    removed_users: Sequence[str] = ()
+    is_deleted: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Removal:
+    """What is deleted. New ACLs and a change of a tenant can revoke permissions, too."""
+
+    topics: Sequence[str] = ()
+    groups: Sequence[str] = ()
+    subjects: Sequence[str] = ()
+    users: Sequence[str] = ()
+    acls: Sequence[Acl] = ()
+    new_acls: Sequence[Acl] = ()
+    tenant: TenantChange | None = None
+
+    @property
+    def revokes(self) -> bool:
+        return bool(self.users or self.acls or self.new_acls or self.tenant)

@@ -1,0 +1,59 @@
+"""Runs the checks of a removal side by side, within a time limit."""
+
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Mapping
+from contextvars import copy_context
+from dataclasses import dataclass
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import AdminError, Unsupported
+from quorumlog.wire.codes import ErrorCode
+
+from .checks import HIDDEN, Check, Checks
+from .removal import Removal
+
+TIMEOUT_S = 3.0
+ABSENT = (ErrorCode.unsupported_version, ErrorCode.security_disabled)  # the cluster has no such things
+
+
+@dataclass(frozen=True, slots=True)
+class Dependents:
+    """Sentences for people. Those of `not_checked` name kinds of dependents, and the reason."""
+
+    found: list[str]
+    not_checked: list[str]
+
+
+def dependents_of(admin: Admin, removal: Removal) -> Dependents:
+    """Needs no permission, and raises no AdminError."""
+    return run_checks(Checks(admin, removal).needed(), TIMEOUT_S)
+
+
+def run_checks(checks: Mapping[str, Check], timeout_s: float) -> Dependents:
+    """What a late or failed check has found so far counts. Its thread does not delay the end of the process."""
+    found: dict[str, list[str]] = {kind: [] for kind in checks}
+    reasons: dict[str, str | None] = dict.fromkeys(checks, f"no result within {timeout_s:g} s")
+
+    def run(kind: str) -> None:
+        try:
+            for sentence in checks[kind]():
+                found[kind].append(sentence)
+            reasons[kind] = None
+        except AdminError as error:
+            is_absent = isinstance(error, Unsupported) or error.code in ABSENT
+            reasons[kind] = None if is_absent else HIDDEN if error.is_not_permitted else str(error)
+
+    deadline = time.monotonic() + timeout_s
+    threads = [threading.Thread(target=copy_context().run, args=(run, kind), name="dependents", daemon=True) for kind in checks]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join(max(0.0, deadline - time.monotonic()))
+    kinds = defaultdict(list)
+    for kind, reason in reasons.items():
+        if reason is not None:
+            kinds[reason].append(kind)
+    sentences = dict.fromkeys(one for some in found.values() for one in some)
+    return Dependents(list(sentences), [f"{', '.join(some)} ({reason})" for reason, some in kinds.items()])
