@@ -15,6 +15,7 @@ from quorumlog.admin.shares import SHARE
 from quorumlog.admin.units import age
 from quorumlog.admin.wording import counted
 from quorumlog.cli.aliases import Group, Option
+from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.options import (
     Target,
     admin_option,
@@ -181,6 +182,7 @@ def delete(names: tuple[str, ...], dry_run: bool, yes: bool, admin: Admin) -> No
     """Delete groups and their committed offsets. The groups must not have members. Example: quorumlog groups delete billing"""
     for name in names:
         admin.groups.describe(name)
+    warn_of_dependents(admin, groups=names)
     what = f"the committed offsets of {', '.join(names)}"
     if may_remove(what, dry_run=dry_run, yes=yes, check=lambda: [admin.groups.require_idle(name) for name in names]):
         for name in dict.fromkeys(names):
@@ -213,6 +215,7 @@ def delete_offsets(group: str, targets: tuple[Target, ...], dry_run: bool, yes: 
 
     if found.type == SHARE and any(numbers for _, numbers in targets):
         raise click.UsageError("the offsets of a share group can be deleted only for whole topics")
+    warn_of_dependents(admin, groups=[group])
     named = ", ".join(f"{topic}:{','.join(map(str, numbers))}" if numbers else topic for topic, numbers in targets)
     if not may_remove(f"the offsets of group {group!r} in {named}", dry_run=dry_run, yes=yes, check=check):
         return

@@ -8,12 +8,14 @@ from typing import Any
 import click
 
 from quorumlog.admin.client import Admin
+from quorumlog.admin.dependents.removal import TenantChange
 from quorumlog.admin.diagnosis.access import check_tenant_users
 from quorumlog.admin.tenants import Tenant, limit_text
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import some_of
 from quorumlog.cli.access.spelling import as_written_option, refuse
 from quorumlog.cli.aliases import Group
+from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.options import admin_option, assignment, may, may_remove, removal_options
 from quorumlog.cli.output import output_option, print_data, print_rows, say
 
@@ -49,6 +51,7 @@ def tenants() -> None:
 @limit_option
 @default_option
 @as_written_option
+@removal_options
 @admin_option
 def create_tenant(
     name: str,
@@ -57,6 +60,8 @@ def create_tenant(
     limits: Pairs,
     defaults: Pairs,
     as_written: bool,
+    dry_run: bool,
+    yes: bool,
     admin: Admin,
 ) -> None:
     """Create a tenant. Topics that have its prefix become its own.
@@ -65,7 +70,13 @@ def create_tenant(
     quorumlog tenants create shop --user ann --limit partitions.max=100
     """
     check_tenant_users(admin, users, refuse, as_written=as_written)
-    admin.tenants.create(name, prefix=prefix, users=users, limits=dict(limits), defaults=dict(defaults))
+    perform = partial(admin.tenants.create, name, prefix=prefix, users=users, limits=dict(limits), defaults=dict(defaults))
+    has_warned = warn_of_dependents(admin, tenant=TenantChange(name, prefix, users))
+    if not may(
+        f"create the tenant {name}", dry_run=dry_run, yes=yes or not has_warned, check=partial(perform, validate_only=True)
+    ):
+        return
+    perform()
     tenant = admin.tenants.describe(name)
     say(f"created the tenant {name} with the prefix {tenant.prefix!r}")
     if topics := admin.tenants.topics(tenant):
@@ -132,7 +143,9 @@ def alter_tenant(name: str, as_written: bool, dry_run: bool, yes: bool, admin: A
         admin.tenants.alter, name, added_users=wanted["added"], removed_users=removed, limits=limits, defaults=defaults
     )
     action = f"change the tenant {name}" + (f", and remove {some_of(removed)} from it" if removed else "")
-    if may(action, dry_run=dry_run, yes=yes or not removed, check=partial(perform, validate_only=True)):
+    change = TenantChange(admin.tenants.describe(name).name, added_users=wanted["added"], removed_users=removed)
+    has_warned = bool(wanted["added"] or removed) and warn_of_dependents(admin, tenant=change)
+    if may(action, dry_run=dry_run, yes=yes or not (removed or has_warned), check=partial(perform, validate_only=True)):
         perform()
         say(f"changed the tenant {name}")
 
@@ -152,6 +165,7 @@ def delete_tenant(name: str, keep_topics: bool, dry_run: bool, yes: bool, admin:
     tenant = client.describe(name)
     if not keep_topics and (topics := client.topics(tenant)):
         raise click.ClickException(f"the tenant {name} still has {some_of(topics)}: delete its topics, or give --keep-topics")
+    warn_of_dependents(admin, tenant=TenantChange(name, is_deleted=True))
     if may_remove(f"the tenant {name}", dry_run=dry_run, yes=yes):
         client.delete(name)
         say(f"deleted the tenant {name}")

@@ -22,6 +22,7 @@ from quorumlog.admin.suggest import unknown
 from quorumlog.admin.wording import counted
 from quorumlog.cli.access.spelling import as_written_option, refuse
 from quorumlog.cli.aliases import Group
+from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.options import admin_option, may, removal_options
 from quorumlog.cli.output import output_option, print_result, print_rows, say
 from quorumlog.cli.progress import notify
@@ -120,6 +121,8 @@ def create_acls(
             refuse(spelling.of_acl(acl))
     policy = read_policy(admin)  # before: the new rules may take this permission away
     of_tenants = beyond_tenants(admin, wanted) if policy is not None and policy.is_enforced else []
+    if deny:
+        warn_of_dependents(admin, new_acls=wanted)
     if may(f"create {counted(len(wanted), 'ACL')}: {'; '.join(map(sentence, wanted))}", dry_run=dry_run, yes=yes or not deny):
         admin.acls.create(wanted)
         say(*map(sentence, wanted))
@@ -156,6 +159,7 @@ def delete_acls(
     if not found:
         raise click.ClickException("there is no such ACL")
     print_rows([_row(acl) for acl in found], output, columns=COLUMNS)
+    warn_of_dependents(admin, acls=found)
     if not may(
         f"delete {'this ACL' if len(found) == 1 else f'these {len(found)} ACLs'}",
         dry_run=dry_run,

@@ -11,6 +11,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.text import lines
 from quorumlog.admin.users import MECHANISMS
 from quorumlog.cli.aliases import Group
+from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.options import admin_option, may, may_remove, removal_options
 from quorumlog.cli.output import output_option, print_rows, say
 from quorumlog.cli.paths import UserFile
@@ -80,6 +81,7 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin) -> None:
     quorumlog users delete alice
     """
     client = admin.users
+    warn_of_dependents(admin, users=[name])
     if may_remove(f"user {name!r}", dry_run=dry_run, yes=yes, check=partial(client.delete, name, validate_only=True)):
         client.delete(name)
         say(f"user {name}: deleted")

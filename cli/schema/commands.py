@@ -6,15 +6,18 @@ from typing import Any
 
 import click
 
+from quorumlog.admin import Admin, Servers
 from quorumlog.admin.schemas.deletion import perform_deletion, plan_deletion
 from quorumlog.admin.schemas.directory import decoded, type_of
 from quorumlog.admin.schemas.registry import Registry, each
 from quorumlog.admin.schemas.subjects import register_version, request_body, schema_text, versions_of
 from quorumlog.cli.aliases import Group
-from quorumlog.cli.options import may_remove, removal_options
+from quorumlog.cli.dependents import warn_of_dependents
+from quorumlog.cli.options import bootstrap_option, may_remove, removal_options
 from quorumlog.cli.output import output_option, print_data, print_result, print_rows, printable
 from quorumlog.cli.paths import UserFile
-from quorumlog.cli.registry import registry_option
+from quorumlog.cli.progress import notify
+from quorumlog.cli.registry import registry_of, registry_option, url_option
 from quorumlog.cli.schema.check import check, lint
 from quorumlog.cli.schema.compatibility import compatibility
 from quorumlog.cli.schema.difference import diff
@@ -127,15 +130,24 @@ def register(
 @click.option("--version", type=click.IntRange(min=1), help="Only this version. [default: all]")
 @click.option("--permanent", is_flag=True, help="Delete for good. Records with the ids of these schemas become unreadable.")
 @removal_options
-@registry_option
-def delete(subject: str, version: int | None, permanent: bool, dry_run: bool, yes: bool, registry: Registry) -> None:
+@url_option
+@bootstrap_option
+def delete(
+    subject: str, version: int | None, permanent: bool, dry_run: bool, yes: bool, url: str | None, bootstrap_servers: Servers
+) -> None:
     """Delete SUBJECT, or one of its versions. Its schemas can still be read by their ids, unless they are deleted for good.
 
     \b
     quorumlog schema delete orders-value --dry-run
     quorumlog schema delete orders-value --version 3 --permanent
     """
+    registry = registry_of(url, bootstrap_servers)
     plan = plan_deletion(registry, subject, version, permanent=permanent)
+    if url is None:
+        with Admin(bootstrap_servers) as admin:
+            warn_of_dependents(admin, subjects=[subject])
+    else:
+        notify("not checked: captures, topics, tenants (a registry that is given by its URL may belong to another cluster)")
     if may_remove(str(plan), dry_run=dry_run, yes=yes):
         perform_deletion(registry, plan)
         click.echo(f"deleted {plan}")

@@ -8,6 +8,7 @@ from quorumlog.admin import Admin, AdminError, ErrorCode, PartialFailure
 from quorumlog.admin.topics import LATEST
 from quorumlog.admin.wording import counted, utc_text
 from quorumlog.cli.aliases import Option
+from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.options import (
     Target,
     admin_option,
@@ -102,6 +103,7 @@ def delete_records(target: Target, before: str, dry_run: bool, yes: bool, admin:
                 raise AdminError(f"{name}:{place.partition} has no offset {offset} yet; --before end deletes all that is there")
 
     what = f"{counted(admin.topics.record_count(topic, numbers, offset), 'record')} of {name}"
+    warn_of_dependents(admin, topics=[name])
     if not may_remove(what, dry_run=dry_run, yes=yes, check=check):
         return
     try:

@@ -10,6 +10,7 @@ from quorumlog.admin.metadata import Topic
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import counted, utc_text
 from quorumlog.cli.aliases import Group
+from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.options import admin_option, may_remove, removal_options, set_option
 from quorumlog.cli.output import output_option, print_data, print_result, print_rows, say, watch_option
 from quorumlog.cli.progress import notify
@@ -188,6 +189,7 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin) -> None:
     quorumlog topics delete orders --dry-run      # how many records are in it
     """
     count = admin.topics.record_count(admin.topics.describe(name))
+    warn_of_dependents(admin, topics=[name])
     if may_remove(f"topic {name!r} with {counted(count, 'record')}", dry_run=dry_run, yes=yes):
         admin.topics.delete(name)
         say(f"deleted {name}")

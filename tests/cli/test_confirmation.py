@@ -23,7 +23,7 @@ GUARDED = """
     quorum add, quorum remove, quorum replace, quotas delete, schema delete, subscriptions delete, subscriptions rotate,
     tenants alter, tenants delete, tokens delete, topics alter, topics compact, topics delete, topics delete-records,
     topics elect, topics grow, topics reassign, transactions abort, users create, users delete, dlq discard, queues delete,
-    queues unlock
+    queues unlock, tenants create
 """
 # The last words of the other commands. They read, add, run a program, or make a change that another command can undo.
 HARMLESS = """

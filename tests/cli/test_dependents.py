@@ -1,0 +1,116 @@
+"""Commands that remove or revoke name what depends on it."""
+
+import threading
+
+import pytest
+from click.testing import CliRunner
+
+from quorumlog.admin import Admin, Unavailable
+from quorumlog.admin.dependents.removal import Removal
+from quorumlog.admin.dependents.search import Dependents, dependents_of, run_checks
+from quorumlog.admin.subscriptions import control
+from quorumlog.cli import options
+from quorumlog.cli.main import quorumlog
+from tests.cluster.listeners import cluster_with
+from tests.web.conftest import PASSWORD
+from tests.web.test_tenants import login
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+
+def run(cluster, words, status=0, answer=None):
+    words = [*words.split(), "--bootstrap-server", cluster.bootstrap_servers]
+    result = CliRunner().invoke(quorumlog, words, input=answer, catch_exceptions=False)
+    assert result.exit_code == status, result.output
+    return result
+
+
+@pytest.fixture(scope="module")
+def used(tmp_path_factory):
+    """A queue, a capture's topics, and a subscription of ann. No gateway runs."""
+    with (
+        cluster_with({"SECURED": "SASL_PLAINTEXT"}, nodes=1, super_users="User:admin;User:ANONYMOUS") as cluster,
+        Admin(cluster.bootstrap_servers) as admin,
+    ):
+        for user in ("admin", "ann"):
+            admin.users.create(user, PASSWORD)
+        for topic in ("quorumlog-cdc-db", "db.public.t", "unused"):
+            admin.topics.create(topic, partitions=1)
+        admin.topics.create("orders", partitions=1, configs={"confluent.value.schema.validation": "true"})
+        admin.queues.create("jobs")
+        for resource in ("topic:orders", "group:hook", "topic:dlq.hook", "topic:jobs"):
+            run(cluster, f"acls create --user ann --operation all --resource {resource}")
+        run(cluster, "acls create --user ann --operation read --resource topic:orders")
+        run(cluster, "acls create --user * --operation describe --resource cluster")
+        schema = tmp_path_factory.mktemp("schemas") / "orders.avsc"
+        schema.write_text('"int"')
+        run(cluster, f"schema register orders-value {schema}")
+        with Admin(login(cluster, "ann")) as ann:
+            control.create(ann, control.SubscriptionSpec("hook", "orders", control.Endpoint(f"http://{cluster.nodes[0].http}/")))
+        yield cluster
+
+
+@pytest.mark.parametrize(
+    ("words", "named"),
+    [
+        ("topics delete orders", "subscription 'hook' pushes"),
+        ("topics delete jobs", "queue 'jobs' keeps its jobs"),
+        ("topics delete dlq.jobs", "queue 'jobs' writes its dead-letter records"),
+        ("topics delete db.public.t", "capture 'db' probably"),
+        ("topics delete-records quorumlog-cdc-db --before end", "capture 'db' keeps its position"),
+        ("groups delete jobs", "queue 'jobs' keeps its progress"),
+        ("groups delete hook", "subscription 'hook' keeps"),
+        ("users delete ann", "subscription 'hook' belongs to User:ann"),
+        ("acls delete --resource topic:orders", "subscription 'hook' stops"),
+        ("acls delete --resource topic:jobs", "queue 'jobs' may lose"),
+        ("acls create --deny --user ann --operation read --resource group:hook", "subscription 'hook' stops"),
+        ("schema delete orders-value", "topic 'orders' validates"),
+        ("tenants create shop", "void: User:* may describe cluster"),
+        ("tenants create shop --user ann", "void in part: User:ann may do everything with topic:orders"),
+    ],
+)
+def test_a_preview_names_the_dependent(used, words, named):
+    said = run(used, f"{words} --dry-run").stderr
+    assert named in said
+    assert "not checked" not in said
+
+
+@pytest.mark.parametrize("words", ["topics delete unused", "acls delete --resource topic:orders --operation read"])
+def test_a_harmless_removal_has_no_warning(used, words):
+    assert run(used, f"{words} --dry-run").stderr == ""
+
+
+def test_a_script_goes_on_and_a_terminal_is_asked(used, monkeypatch):
+    assert run(used, "tenants create shop --prefix db.").stdout.startswith("created the tenant")
+    assert "tenant 'shop' owns 'db.public.t'" in run(used, "topics delete db.public.t --dry-run").stderr
+    assert run(used, "tenants delete shop --keep-topics").stdout == "deleted the tenant shop\n"
+    monkeypatch.setattr(options, "_has_terminal", lambda: True)
+    run(used, "tenants create shop", status=1, answer="n\n")
+    assert "shop" not in run(used, "tenants list").stdout
+
+
+def test_what_a_user_may_not_see_is_not_checked(used):
+    with Admin(login(used, "ann")) as ann:
+        assert dependents_of(ann, Removal(topics=["orders", "db.public.t"])) == Dependents(
+            ["subscription 'hook' pushes the topic 'orders'"],
+            ["subscriptions, queues, mirrors, captures, tenants (this user may not see all of them)"],
+        )
+
+
+def test_a_failed_check_keeps_what_it_found():
+    def failing():
+        yield "first"
+        raise Unavailable("node 2 is down")
+
+    assert run_checks({"queues": failing}, 30) == Dependents(["first"], ["queues (node 2 is down)"])
+
+
+def test_a_late_check_is_not_waited_for():
+    ended = threading.Event()
+
+    def late():
+        ended.wait(30)
+        yield "late"
+
+    assert run_checks({"mirrors": late}, 0) == Dependents([], ["mirrors (no result within 0 s)"])
+    ended.set()
