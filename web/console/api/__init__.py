@@ -6,6 +6,7 @@ Change here: a route. A new module is added to AREAS.
 from . import (
     access,
     cluster,
+    dependents,
     groups,
     letters,
     mirrors,
@@ -33,5 +34,6 @@ AREAS = (
     transactions,
     schemas,
     access,
+    dependents,
 )
 ROUTERS = tuple(area.router for area in AREAS)

@@ -231,6 +231,12 @@ def _operation(word: str) -> Operation:
     return WORDS[word]
 
 
+def acl_of(rule: Rule) -> Acl:
+    """Raises InvalidInput."""
+    action = _operation(rule.operation), _resource(rule.resource_type, rule.resource_name)
+    return acls_for([rule.principal], [action], is_prefix=rule.is_prefix, deny=rule.permission == "deny", host=rule.host)[0]
+
+
 def _rule(acl: Acl) -> Rule:
     return Rule(
         principal=acl.principal,

@@ -1,6 +1,7 @@
 // Each change goes one way: button -> form -> preview -> confirmation -> notification.
 import { reloadAll, session } from "../lib/api.js";
 import { classes, html, shared, useEffect, useId, useRef, useState } from "../lib/ui.js";
+import { Dependents, readDependents } from "./dependents.js";
 import { Field } from "./field.js";
 import { Problem } from "./states.js";
 import { Text } from "./text.js";
@@ -45,6 +46,7 @@ export function Dialog({ title, wide, onClose, children }) {
  *   children                what the person should know
  *   initial, form           values, and (bind, values, set) => fields, as in <${Field} label="Name" ...${bind("name")} />
  *   preview, shown          async (values) => result, and (result, values) => its picture. A change of a value discards it.
+ *   removal                 (values, preview's result) => what goes, if anything. The preview names what depends on it.
  *   typed                   a name that the person must type
  *   run, done               async (values, preview's result) => result, and a text or (result, values) => text
  */
@@ -63,14 +65,15 @@ export function Action({ label, kind, small, disabled, harmless, ...dialog }) {
   `;
 }
 
-function Steps({ initial = {}, form, preview, shown, typed, confirm, kind, run, done, close, children }) {
+function Steps({ initial = {}, form, preview, shown, removal, typed, confirm, kind, run, done, close, children }) {
   const [values, setValues] = useState(initial);
   const [answer, setAnswer] = useState("");
-  const [previewed, setPreviewed] = useState({}); // the values, and their result
+  const [previewed, setPreviewed] = useState({}); // the values, their result and its dependents
   const [{ isBusy, error }, setState] = useState({});
   const set = (changes) => setValues((old) => ({ ...old, ...changes }));
   const bind = (name) => ({ value: values[name], onValue: (value) => set({ [name]: value }) });
-  const isReady = !preview || previewed.values === values;
+  const hasPreview = preview || removal;
+  const isReady = !hasPreview || previewed.values === values;
 
   async function proceed(event) {
     event?.preventDefault();
@@ -79,7 +82,9 @@ function Steps({ initial = {}, form, preview, shown, typed, confirm, kind, run, 
     setState({ isBusy: true });
     try {
       if (!isReady) {
-        setPreviewed({ values, result: await preview(values) });
+        const result = await preview?.(values);
+        const removed = removal?.(values, result);
+        setPreviewed({ values, result, dependents: removed && (await readDependents(removed)) });
         setState({});
         return;
       }
@@ -91,13 +96,16 @@ function Steps({ initial = {}, form, preview, shown, typed, confirm, kind, run, 
     }
   }
 
-  useEffect(() => void (preview && !form && proceed()), []);
+  useEffect(() => void (hasPreview && !form && proceed()), []);
   const isBlocked = isReady && typed !== undefined && answer !== typed;
   return html`
     <form class="stack" onSubmit=${proceed}>
       ${children && html`<div>${children}</div>`}
       ${form?.(bind, values, set)}
-      <div class="stack preview" aria-live="polite">${preview && isReady && shown(previewed.result, values)}</div>
+      <div class="stack preview" aria-live="polite">
+        ${preview && isReady && shown(previewed.result, values)}
+        ${isReady && previewed.dependents && html`<${Dependents} ...${previewed.dependents} />`}
+      </div>
       ${isReady && typed !== undefined &&
       html`<${Field} label=${html`Type <code><${Text}>${typed}<//></code> to confirm`} value=${answer} onValue=${setAnswer} />`}
       ${error && html`<${Problem} error=${error} />`}

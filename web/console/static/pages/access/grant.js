@@ -29,7 +29,7 @@ export function Grant({ user, users, operations }) {
   `;
   return html`
     <${Action} wide kind="primary" label="Add ACLs" form=${form} initial=${{ user, role: "producer", type: "topic", chosen: [] }}
-      preview=${(values) => send("POST", "acls/preview", bodyOf(values))} shown=${shown}
+      preview=${(values) => send("POST", "acls/preview", bodyOf(values))} shown=${shown} removal=${removal}
       run=${(values) => send("POST", "acls", bodyOf(values))} done=${(plan) => `${some(plan.new.length, "ACL")} added`} />
   `;
 }
@@ -61,6 +61,8 @@ function bodyOf({ user, role, topic, group, transactional, type, name, chosen, h
   const other = role === "consumer" ? { type: "group", name: group } : { type: "transactional-id", name: transactional };
   return { ...common, role, resources: [{ type: "topic", name: topic }, ...(other.name ? [other] : [])] };
 }
+
+const removal = ({ deny }, plan) => deny && { new_acls: plan.new.map((one) => one.rule) };
 
 const shown = (plan) => html`
   ${plan.new.length > 0 && html`<${Table} label="New ACLs" columns=${COLUMNS} rows=${plan.new} rowKey=${keyOf} />`}

@@ -42,11 +42,13 @@ export function Tenants() {
     <${Field} label="Name" required ...${bind("name")} />
     <${Field} label="Prefix" placeholder="The name and a dot" ...${bind("prefix")} />${fields(bind)}
   `;
+  const removal = ({ name, prefix, ...values }) => ({ tenant: { name, prefix, added_users: usersOf(values) } });
   const run = ({ name, prefix, as_written, ...values }) =>
     send("POST", "tenants", { name, prefix: prefix || null, as_written, users: usersOf(values), limits: limitsOf(values) });
   return html`
     <${Card} title="Tenants" hint="Their users manage the topics, groups and subjects with their prefix, and see no others."
-      actions=${tenants.data && html`<${Action} kind="primary" label="Create tenant" form=${form} run=${run} done="The tenant is created" />`}>
+      actions=${tenants.data && html`<${Action} kind="primary" label="Create tenant" form=${form} removal=${removal}
+        run=${run} done="The tenant is created" />`}>
       <${Loaded} from=${tenants}>
         ${(rows) => html`<${Table} label="Tenants" columns=${COLUMNS} rows=${rows} rowKey=${(one) => one.name} sort="Tenant"
           empty=${html`<${Empty} title="No tenants">Create one for each team that shares this cluster.<//>`} />`}
@@ -56,14 +58,16 @@ export function Tenants() {
 }
 
 function Changes({ name, users, limits }) {
-  const run = (values, wanted = usersOf(values)) => send("PUT", "tenant", {
-    name, limits: limitsOf(values), as_written: values.as_written,
+  const change = (values, wanted = usersOf(values)) => ({
+    name,
     added_users: wanted.filter((user) => !users.includes(user)), removed_users: users.filter((user) => !wanted.includes(user)),
   });
+  const run = (values) => send("PUT", "tenant", { ...change(values), limits: limitsOf(values), as_written: values.as_written });
   return html`
     <${Action} small label="Change" title=${`Change ${name}`} form=${fields} initial=${{ ...limits, users: users.join("; ") }}
-      run=${(values) => run(values)} done=${`${name} is changed`} />
+      removal=${(values) => ({ tenant: change(values) })} run=${run} done=${`${name} is changed`} />
     <${Action} small kind="danger" label="Delete" title=${`Delete the tenant ${name}`} typed=${name}
+      removal=${() => ({ tenant: { name, is_deleted: true } })}
       run=${() => send("DELETE", "tenant", undefined, { name })} done=${`${name} is deleted`}>
       <p>Its topics stay, without limits. Its users can still log in, and do what the ACLs allow.</p>
     <//>

@@ -57,6 +57,7 @@ function Changes({ name }) {
       <p>Clients cannot log in with the old password any more.</p>${own}
     <//>
     <${Action} small kind="danger" label="Delete" title=${`Delete the user ${name}`} typed=${name}
+      removal=${() => ({ users: [name] })}
       run=${() => send("DELETE", "user", undefined, { name })} done=${`${name} is deleted`}>
       <p>Its clients cannot log in any more. Its ACLs and quotas stay, and apply to a later user of this name.</p>${own}
     <//>

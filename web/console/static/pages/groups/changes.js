@@ -101,6 +101,6 @@ export function DeleteGroup({ name }) {
   const run = () => send("DELETE", "group", undefined, { name }).then(() => go("groups"));
   return html`
     <${Action} label="Delete" title=${`Delete group ${name}`} confirm="Delete group" kind="danger" preview=${preview}
-      shown=${shown} run=${run} done=${`Deleted ${name}`} />
+      removal=${() => ({ groups: [name] })} shown=${shown} run=${run} done=${`Deleted ${name}`} />
   `;
 }

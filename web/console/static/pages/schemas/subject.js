@@ -100,7 +100,8 @@ function Delete({ schema: { subject, versions, deleted }, version }) {
   return html`
     <${Action} kind="danger" label=${version ? "Delete version" : "Delete subject"}
       title=${`Delete ${version ? `version ${version} of ` : ""}${subject}`} initial=${{ permanent: isDeleted }} form=${form}
-      preview=${(values) => get("schema/deletion", params(values))} shown=${shown} typed=${version ? undefined : subject}
+      preview=${(values) => get("schema/deletion", params(values))} shown=${shown}
+      removal=${() => ({ subjects: [subject] })} typed=${version ? undefined : subject}
       run=${run} done=${(gone) => `${some(gone.length, "version")} deleted`} />
   `;
 }

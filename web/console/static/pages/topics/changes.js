@@ -123,6 +123,6 @@ export function DeleteTopic({ name }) {
   const run = (_, { id }) => send("DELETE", "topic", undefined, { name, topic_id: id }).then(() => go("topics"));
   return html`
     <${Action} label="Delete" title=${`Delete topic ${name}`} confirm="Delete topic" kind="danger" preview=${preview}
-      shown=${shown} typed=${name} run=${run} done=${`Deleted ${name}`} />
+      removal=${() => ({ topics: [name] })} shown=${shown} typed=${name} run=${run} done=${`Deleted ${name}`} />
   `;
 }
