@@ -117,7 +117,7 @@ class Member:
 
 
 class Session:
-    """A member's connection to one leader. Used by one thread at a time. Its locks end when it is closed."""
+    """A member's connection to one leader. Used by one thread at a time. Closing it ends the locks on that node."""
 
     def __init__(self, member: Member, address: str, topic_id: UUID) -> None:
         """Raises AdminError."""
@@ -125,6 +125,11 @@ class Session:
         self._connection = Connection(address, member.admin.servers.security, CLIENT_ID, CONNECT_TIMEOUT_S)
         self._partitions: frozenset[int] = frozenset()
         self._epoch = 0
+
+    @property
+    def is_open(self) -> bool:
+        """The first exchange opens the session, and cannot have acknowledgments."""
+        return self._epoch > 0
 
     def exchange(
         self, partitions: Collection[int], acknowledgments: Mapping[Place, Acknowledgment], *, records_max: int, wait_s: float

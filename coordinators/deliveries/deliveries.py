@@ -205,7 +205,7 @@ class Deliveries:
     # --- acknowledging
 
     def acknowledge(self, member_id: str, acknowledgments: Sequence[Acknowledgment], now: float) -> None:
-        """Raises INVALID_REQUEST or INVALID_RECORD_STATE. Nothing has changed then, except that a queue ends the held jobs."""
+        """Raises INVALID_REQUEST or INVALID_RECORD_STATE. Only a queue or a subscription then still ends the held records."""
         held = self.locked.of(member_id)
         if acknowledgments == list(zip(held.firsts, held.ends, repeat(Kind.ACCEPT))):
             acknowledgments = [(0, INFINITY, Kind.ACCEPT)]  # with order by key, there is a range for every few records
@@ -213,9 +213,10 @@ class Deliveries:
             start_offset = self.start_offset
             try:
                 for first, end, kind in acknowledgments:
-                    self._check(held, max(first, start_offset), end, kind)
+                    needs_lock = kind is Kind.RENEW and self.config.is_pushed  # a gateway takes a renewal as proof of it
+                    self._check(held, first if needs_lock else max(first, start_offset), end, kind)
             except ClusterError:
-                if self.config.limits_members:
+                if self.config.limits_members or self.config.is_pushed:
                     self._apply(member_id, [one for one in acknowledgments if one[2] is not Kind.RENEW], now)
                 raise
         self._apply(member_id, acknowledgments, now)

@@ -12,6 +12,7 @@ from typing import Any
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
 from ..image import Image
+from ..levels import QUEUES
 from ..persistent import Map
 from .setting import (
     INT_MAX,
@@ -186,17 +187,18 @@ def coordinator_value(name: str, broker_defaults: Mapping[str, str]) -> Value:
 
 def effective_group_config(image: Image, group_id: str, broker_defaults: Mapping[str, str]) -> GroupConfig:
     """The settings that count for a group whose coordinator is this broker. Cheap enough for each request."""
-    return _group_config(frozenset(broker_defaults.items()), image.group_configs.get(group_id))
+    is_pushed = image.level >= QUEUES and group_id in image.subscription_configs
+    return _group_config(frozenset(broker_defaults.items()), image.group_configs.get(group_id), is_pushed)
 
 
 @lru_cache(maxsize=1024)
-def _group_config(static: frozenset[tuple[str, str]], given: Map[str, str] | None) -> GroupConfig:
+def _group_config(static: frozenset[tuple[str, str]], given: Map[str, str] | None, is_pushed: bool) -> GroupConfig:
     broker_defaults = dict(static)
     own = {
         name: _within_bounds(name, _group_value(name, given or {}, broker_defaults), broker_defaults) for name in GROUP_SETTINGS
     }
-    share: dict[str, Any] = {one.name: own[one.name.replace("_", ".")] for one in fields(ShareConfig)}
-    values: dict[str, Any] = {"share": ShareConfig(**share)}
+    share: dict[str, Any] = {one.name: own[one.name.replace("_", ".")] for one in fields(ShareConfig) if one.name != "is_pushed"}
+    values: dict[str, Any] = {"share": ShareConfig(**share, is_pushed=is_pushed)}
     for one in fields(GroupConfig):
         if (setting := COORDINATOR_SETTINGS.get(one.name.replace("_", "."))) is not None:
             value = own.get(setting.name.removeprefix("group."), coordinator_value(setting.name, broker_defaults))

@@ -41,6 +41,7 @@ class ShareConfig:
     share_member_max_record_locks: int = -1
     share_assignor: str = "simple"
     share_backoff_crashes_enable: bool = False
+    is_pushed: bool = False  # no setting: the group belongs to a subscription, and the cluster can store its locks
 
     @property
     def limits_members(self) -> bool:
@@ -49,7 +50,7 @@ class ShareConfig:
     @property
     def keeps_locks(self) -> bool:
         """Whether locks are stored, so that they outlast their leader. Short locks of a stream are not worth it."""
-        return self.limits_members or self.share_record_lock_duration_ms > self.share_session_timeout_ms
+        return self.limits_members or self.is_pushed or self.share_record_lock_duration_ms > self.share_session_timeout_ms
 
     @property
     def has_expiry(self) -> bool:

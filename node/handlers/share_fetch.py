@@ -136,7 +136,7 @@ class ShareFetch:
 
     def _take(self, share: SharePartition, room: int) -> int:
         """Returns the bytes that it has taken."""
-        if not self._session.may_fetch_ahead:
+        if not self._session.may_fetch_ahead or self._config.is_pushed:  # a gateway first renews the locks that it knows
             share.take_back(self._session.member_id)
         if self._config.limits_members and not self._session.asks_in_turn:
             image = self._services.image

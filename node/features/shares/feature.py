@@ -232,7 +232,8 @@ class Shares(Feature):
             self.unload()
         for share in self if old.level < QUEUES <= image.level else ():
             share.on_level_raised()
-        if image.group_configs is not old.group_configs:
+        has_new_settings = image.group_configs is not old.group_configs or image.level != old.level
+        if has_new_settings or image.subscription_configs is not old.subscription_configs:
             for share in self:
                 if (config := self.config_of(share.group_id)) != share.config:
                     share.apply_config(config)

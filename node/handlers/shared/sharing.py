@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 from uuid import UUID
 
-from quorumlog.coordinators.deliveries.acknowledgments import AcknowledgmentBatch, acknowledgments_in
+from quorumlog.coordinators.deliveries.acknowledgments import AcknowledgmentBatch, Kind, acknowledgments_in
 from quorumlog.coordinators.groups.share.records import Place
 from quorumlog.host.shield import shielded
 from quorumlog.metadata.levels import QUEUES
@@ -82,6 +82,8 @@ def _acknowledge(
             raise not_loaded(partition)
         share.acknowledge(session.member_id, acknowledgments)
         stored = share.stored()
+    if place in services.replicas.by_id and any(kind is Kind.RENEW for _, _, kind in acknowledgments):
+        session.used[place] = None  # an inherited lock now ends with this session
     if place in session.owed:
         stored.add_done_callback(lambda _: shares.on_acknowledged(session, place))
     return stored

@@ -366,3 +366,27 @@ def test_a_gateway_turns_from_nodes_with_old_metadata_to_another(monkeypatch):
         with Pusher(cluster.bootstrap_servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1):
             hook.wait_for(1)
     assert len(set(asked)) > 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("restarts", [False, True])
+def test_open_requests_and_prefetched_records_move_to_the_next_leader(restarts):
+    release = threading.Event()
+    with (
+        Cluster(nodes=3) as cluster,
+        Admin(cluster.bootstrap_servers) as admin,
+        Pusher(cluster.bootstrap_servers, AllowList([LOOPBACK]), resolve=resolve, poll_s=0.1),
+        contextlib.ExitStack() as stack,
+    ):
+        trial = Trial(cluster, stack)
+        hook = trial.subscribe("--concurrency", "2", "--request-timeout", "2m", respond=lambda _: release.wait(60) and 204)
+        trial.write(*"abc", partition=0)
+        hook.wait_for(2)
+        former = cluster.leader(trial.name, 0)
+        (cluster.stop if restarts else admin.nodes.drain)(former)
+        until(lambda: cluster.leader(trial.name, 0) != former)
+        until(lambda: admin.shares.deliveries(trial.name)[0].in_flight)
+        release.set()
+        trial.wait_for(backlog=0, last_failure=None)
+        assert sorted(hook.bodies()) == list("abc")
+        assert {one.headers["quorumlog-attempt"] for one in hook.requests} == {"1"}

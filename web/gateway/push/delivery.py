@@ -9,6 +9,7 @@ the gateway stays out of the group. So an outage uses up no attempts, and a gate
 import asyncio
 import contextlib
 import time
+from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -21,6 +22,7 @@ from quorumlog.admin.subscriptions.stored import RUNNING, Secrets, Subscription,
 
 from .feed import Feed
 from .flow import OVERLOADED, PAUSE_MAX_S, PAUSE_MIN_S, Flow, retry_after_s
+from .holding import Holding
 from .message import HEADER_BYTES_MAX, is_wanted, message_of
 from .metrics import NO_RESPONSE, UNREACHABLE, Metrics
 from .outages import Outages
@@ -51,6 +53,7 @@ class Delivery:
         self._flow = Flow(subscription.concurrency_max)
         self._loop = asyncio.get_running_loop()
         self._feeds: dict[str, Feed] = {}  # by the address of the node
+        self._holdings = defaultdict[int, Holding](Holding)  # by partition
         self._waiting = Waiting[Feed]()
         self._posts: set[asyncio.Task[None]] = set()
         self._timer: asyncio.TimerHandle | None = None
@@ -168,10 +171,10 @@ class Delivery:
             if leader in metadata.brokers and place.partition in assigned:
                 led.setdefault(metadata.brokers[leader].address, []).append(place.partition)
         for address in led.keys() - self._feeds.keys():
-            self._feeds[address] = Feed(self, partial(Session, member, address, topic.id))
+            self._feeds[address] = Feed(self, partial(Session, member, address, topic.id), self._holdings)
             tasks.create_task(self._feeds[address].run())
         for address, feed in self._feeds.items():
-            feed.partitions = led.get(address, ())
+            feed.assign(led.get(address, ()))
 
     async def _drain(self) -> None:
         self._tasks = None
@@ -180,7 +183,7 @@ class Delivery:
                 late.cancel()
         while self._feeds:
             self._feeds.popitem()[1].close()
-        self._waiting = Waiting()
+        self._waiting, self._holdings = Waiting(), defaultdict(Holding)
 
     async def _wait(self, seconds: float) -> None:
         with contextlib.suppress(TimeoutError):
@@ -222,7 +225,7 @@ class Delivery:
         self._flow.limit_max = self.subscription.concurrency_max
         while taken := self._flow.begin(self._waiting, self._loop.time()):
             feed, locked = taken
-            if feed.holds(locked):
+            if feed.begin(locked):
                 self._posts.add(task := self._tasks.create_task(self._post(feed, locked)))
                 task.add_done_callback(self._on_posted)
             else:

@@ -2,12 +2,15 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from typing import Protocol, TypeVar
 
 from quorumlog.admin import AdminError
-from quorumlog.admin.subscriptions.member import Acknowledgment, Answer, Locked, Place, Session
+from quorumlog.admin.subscriptions.member import Acknowledgment, Answer, Locked, Session
+from quorumlog.wire.codes import ErrorCode
+
+from .holding import Acknowledgments, Holding
 
 T = TypeVar("T")
 
@@ -15,7 +18,7 @@ IDLE_WAIT_S = 1.0  # at the node, while no record is held
 BUSY_WAIT_S = 0.25  # here, while one is: a request that waited at the node would delay its acknowledgment
 RETRY_S = 0.5
 GATHER_S = 0.002
-RENEWALS_PER_LOCK = 3
+LAST_EXCHANGES = 3  # open the session, renew, acknowledge
 HELD_MAX, HELD_BYTES_MAX = 2_000, 16 << 20
 
 
@@ -29,26 +32,28 @@ class Consumer(Protocol):
 
 
 class Feed:
-    """Its owner sets `partitions`, awaits `run`, and calls `close`."""
+    """Its owner calls `assign`, awaits `run`, and calls `close`. All feeds of a member share `holdings`, by partition."""
 
-    def __init__(self, consumer: Consumer, connect: Callable[[], Session]) -> None:
-        self.partitions: Collection[int] = ()
-        self._consumer, self._connect = consumer, connect
-        self._held: dict[Place, Locked] = {}
-        self._settled: dict[Place, Acknowledgment] = {}
-        self._renew_at = 0.0
+    def __init__(self, consumer: Consumer, connect: Callable[[], Session], holdings: Mapping[int, Holding]) -> None:
+        self._consumer, self._connect, self._holdings = consumer, connect, holdings
+        self._led: dict[int, Holding] = {}
         self._changed = asyncio.Event()
         self._is_closed = False
 
-    def holds(self, locked: Locked) -> bool:
-        """False once its lock may have ended: another gateway may be beyond it then."""
-        return self._held.get(locked.place) is locked
+    def assign(self, partitions: Collection[int]) -> None:
+        for number in self._led.keys() ^ set(partitions):
+            self._holdings[number].doubt()
+            self._changed.set()
+        self._led = {number: self._holdings[number] for number in partitions}
+        for holding in self._led.values():
+            holding.wake = self._changed.set
+
+    def begin(self, locked: Locked) -> bool:
+        """Whether a request may begin. If the lock is in doubt, the record comes to `on_locked` again."""
+        return self._holdings[locked.place.partition].begin(locked)
 
     def settle(self, locked: Locked, acknowledgment: Acknowledgment) -> None:
-        if self.holds(locked):
-            del self._held[locked.place]
-            self._settled[locked.place] = acknowledgment
-            self._changed.set()
+        self._holdings[locked.place.partition].settle(locked, acknowledgment)
 
     def close(self) -> None:
         """`run` sends the last acknowledgments, and returns. The other locks end."""
@@ -58,58 +63,70 @@ class Feed:
     async def run(self) -> None:
         while not self._is_closed:
             try:
-                if self.partitions:
+                if self._led:
                     with contextlib.closing(await self._consumer.in_thread(self._connect)) as session:
                         await self._serve(session)
-                    continue
+                    return
             except AdminError as error:
+                for holding in self._led.values():
+                    holding.doubt()
                 self._consumer.on_cluster_error(error)
-            finally:
-                self._held, self._settled = {}, {}
             await self._wait(RETRY_S)
 
     async def _serve(self, session: Session) -> None:
-        while self._settled or (not self._is_closed and (self.partitions or self._held)):
+        """The session also stays open without partitions: its end would release the locks of one that has just returned."""
+        while not self._is_closed:
             self._changed.clear()
             answer = await self._exchange(session)
             if answer is not None and answer.errors and not answer.locked:
                 await self._wait(RETRY_S)
-            elif answer is None or self._held:
-                await self._wait(0 if answer and answer.locked else BUSY_WAIT_S)
+            elif answer is None or self._is_busy:
+                await self._wait(0 if answer and answer.locked else BUSY_WAIT_S if self._led else IDLE_WAIT_S)
+        for _ in range(LAST_EXCHANGES):
+            if any(one.settled for one in self._led.values()):
+                await self._exchange(session)
+
+    @property
+    def _is_busy(self) -> bool:
+        return any(one.held or one.is_in_doubt for one in self._led.values())
 
     async def _exchange(self, session: Session) -> Answer | None:
         """None if there is nothing to say or to request."""
         now = asyncio.get_running_loop().time()
-        acknowledgments, self._settled = self._settled, {}
-        if renews := bool(self._held) and now >= self._renew_at:
-            acknowledgments |= dict.fromkeys(self._held, Acknowledgment.RENEW)
-        wanted = self._room()
-        if not wanted and not acknowledgments:
+        sent = {number: due for number, one in self._led.items() if session.is_open and (due := one.due(now))}
+        certain = [number for number, one in self._led.items() if not one.is_in_doubt]
+        wanted = self._room() if certain else 0
+        if not wanted and not sent and session.is_open:
             return None
-        had_none = not self._held
-        wait_s = IDLE_WAIT_S if had_none and wanted else 0.0
-        work = partial(session.exchange, self.partitions, acknowledgments, records_max=wanted, wait_s=wait_s)
+        acknowledgments = {place: kind for due in sent.values() for place, kind in due.items()}
+        wait_s = IDLE_WAIT_S if wanted and not self._is_busy else 0.0
+        work = partial(session.exchange, certain, acknowledgments, records_max=wanted, wait_s=wait_s)
         answer = await self._consumer.in_thread(work)
-        if renews or had_none:
-            self._renew_at = now + answer.lock_s / RENEWALS_PER_LOCK
-        self._take(answer)
+        self._conclude(sent, answer, now)
+        self._take(answer, now)
         return answer
 
     def _room(self) -> int:
-        if self._is_closed or sum(one.size for one in self._held.values()) >= HELD_BYTES_MAX:
+        held = [locked for one in self._led.values() for locked in one.held.values()]
+        if self._is_closed or sum(one.size for one in held) >= HELD_BYTES_MAX:
             return 0
-        return max(0, min(self._consumer.demand(self), HELD_MAX - len(self._held)))
+        return max(0, min(self._consumer.demand(self), HELD_MAX - len(held)))
 
-    def _take(self, answer: Answer) -> None:
-        if answer.errors:
-            self._held = {place: one for place, one in self._held.items() if place.partition not in answer.errors}
-            self._settled = {place: one for place, one in self._settled.items() if place.partition not in answer.errors}
-            self._consumer.on_cluster_error(next(iter(answer.errors.values())))
-        # A node that has lost its locks hands out records again that are still here.
-        new = [one for one in answer.locked if one.place not in self._held and one.place not in self._settled]
-        self._held |= {one.place: one for one in new}
-        self._settled |= answer.settled
-        self._consumer.on_locked(self, new)
+    def _conclude(self, sent: Mapping[int, Acknowledgments], answer: Answer, now: float) -> None:
+        """If a partition has moved meanwhile, its new feed repeats what was sent."""
+        for number in (sent.keys() | answer.errors.keys()) & self._led.keys():
+            holding, error = self._led[number], answer.errors.get(number)
+            if error is not None and not (holding.is_in_doubt and error.code is ErrorCode.invalid_record_state):
+                self._consumer.on_cluster_error(error)
+            holding.on_answer(sent.get(number, {}), None if error is None else error.code, now, answer.lock_s)
+
+    def _take(self, answer: Answer, now: float) -> None:
+        new = [one for one in answer.locked if self._holdings[one.place.partition].add(one, now, answer.lock_s)]
+        for place, acknowledgment in answer.settled.items():
+            self._holdings[place.partition].settled[place] = acknowledgment
+        for number in {one.place.partition for one in new} - self._led.keys():
+            self._holdings[number].doubt()
+        self._consumer.on_locked(self, [locked for one in self._led.values() for locked in one.resume()] + new)
 
     async def _wait(self, seconds: float) -> None:
         """Until a record is settled, and a moment more: each exchange costs the cluster a write."""
