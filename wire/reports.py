@@ -315,5 +315,13 @@ class Loss:
         return max(0, self.now_ms - self.noticed_ms) / 1000
 
 
+class BusyWorkers(TypedDict):
+    """The workers of queues that have a job from one node."""
+
+    total: int
+    moved: int  # those whose job's partition has another leader by now
+
+
+BUSY_WORKERS = Report[BusyWorkers]("quorumlog.share.workers")  # of a broker
 LOSSES = Report[list[Loss]]("quorumlog.share.losses")  # of a broker, for the groups that it coordinates
 DELIVERIES = Report[list[Deliveries]]("quorumlog.share.deliveries")

@@ -1,14 +1,39 @@
 """Whether a node can be stopped now: the reasons against it."""
 
 from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.metadata import Topic
-from quorumlog.admin.wording import about_partitions
+from quorumlog.admin.node_states import node_states
+from quorumlog.admin.nodes import Service
+from quorumlog.admin.wording import about_partitions, counted
 from quorumlog.wire.codes import ErrorCode
+from quorumlog.wire.reports import BUSY_WORKERS
 
 from .health import min_in_sync
 from .state import read_state
+
+
+class Verdict(NamedTuple):
+    reasons: list[str]
+    warnings: list[str]  # they do not forbid the stop
+
+
+def find_verdict(admin: Admin, node_id: int) -> Verdict:
+    """As `find_reasons`, and with the jobs of queues. These hold back only a drained node, because others hand out new ones.
+
+    Jobs from other former leaders count, too: a stop makes clients read the metadata, and then drop these acknowledgments.
+    """
+    if reasons := find_reasons(admin, node_id):
+        return Verdict(reasons, [])
+    reports = node_states(admin, admin.topics.metadata([]).brokers, BUSY_WORKERS.name)
+    if not (busy := sum(one["total" if node == node_id else "moved"] for node, one in reports.items())):
+        return Verdict([], [])
+    jobs = f"the running jobs of {counted(busy, 'queue worker')} could run again"
+    if admin.nodes.services().get(node_id, Service()).word == Service().word:
+        return Verdict([], [f"{jobs}; to wait for them, run `quorumlog nodes drain {node_id}` and repeat this check"])
+    return Verdict([f"{jobs}; wait until they have ended"], [])
 
 
 def find_reasons(admin: Admin, node_id: int) -> list[str]:

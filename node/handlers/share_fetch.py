@@ -155,6 +155,7 @@ class ShareFetch:
             if self._config.limits_members:
                 self._session.owed.add(share.place)
                 self._session.served_at = share.used_at
+                self._session.owed_until = share.used_at + self._demand.turns * self._config.share_record_lock_duration_ms / 1000
         elif taken.miss is not None and taken.miss.arrival is None:  # an object is awaited like new records
             self._miss.append(taken.miss)
         self._is_interrupted |= taken.is_interrupted

@@ -53,6 +53,20 @@ def test_an_operator_sees_the_jobs_ends_their_locks_and_deletes_the_queue():
         assert run(cluster, "groups", "list", "--output", "json") == []
 
 
+def test_a_running_job_holds_back_only_a_drained_node():
+    with Cluster() as cluster:
+        send(cluster, cluster.create_queue("jobs"), "long")
+        with worker(cluster, "jobs") as consumer:
+            job, node = receive(consumer)[0], cluster.leader("jobs", 0)
+            assert f"nodes drain {node}" in run(cluster, "cluster", "safe-to-stop", str(node), "--wait", "30")
+            for drained in map(str, (node, node % 3 + 1)):
+                run(cluster, "nodes", "drain", drained, "--yes")
+                assert "1 queue worker" in run(cluster, "cluster", "safe-to-stop", drained, status=1)
+            consumer.acknowledge(job, AcknowledgeType.ACCEPT)
+            assert not any(consumer.commit_sync(30).values())
+            assert run(cluster, "cluster", "safe-to-stop", str(node), "--output", "json") == {"safe": True, "reasons": []}
+
+
 def test_a_refused_creation_makes_nothing():
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         topics = [cluster.create_topic("dlq.taken"), cluster.create_topic("orders")]

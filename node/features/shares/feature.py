@@ -18,10 +18,10 @@ from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.partition import Partition
 from quorumlog.security.client import Client
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.reports import DELIVERIES
+from quorumlog.wire.reports import BUSY_WORKERS, DELIVERIES, BusyWorkers
 
 from ...leading.duties import Duty
-from ...leading.reports import Reporter
+from ...leading.reports import Question, Reporter
 from ...measures.metrics import PARTITION, Observation, Observe, counter, gauge, labels_of, single
 from ..feature import Feature, Parts
 from .dead_letters import DeadLetters
@@ -177,9 +177,12 @@ class Shares(Feature):
         self._is_draining, deadline = True, self._clock.now() + DRAIN_MAX_S
         for share in self:
             self._note_readiness(share)
-        while self._clock.now() < deadline and any(session.owed for session in self.sessions):
+        while self._clock.now() < deadline and self._busy():
             await sleep(DRAIN_CHECK_S)
         self._is_stopping = True
+
+    def _busy(self) -> list[ShareSession]:
+        return [session for session in self.sessions if session.owed and self._clock.now() < session.owed_until]
 
     async def stop(self) -> None:
         self.unload()
@@ -191,7 +194,15 @@ class Shares(Feature):
     # --- for operators
 
     def reporters(self) -> list[Reporter]:
-        return [Reporter(DELIVERIES, ResourceKind.GROUP, partial(deliveries_of, self.inspections))]
+        return [
+            Reporter(DELIVERIES, ResourceKind.GROUP, partial(deliveries_of, self.inspections)),
+            Reporter(BUSY_WORKERS, ResourceKind.BROKER, self._report_workers),
+        ]
+
+    def _report_workers(self, _question: Question) -> BusyWorkers:
+        busy = self._busy()
+        moved = sum(any(self.find(one.group_id, place) is None for place in one.owed) for one in busy)
+        return {"total": len(busy), "moved": moved}
 
     def observers(self) -> dict[str, Observe]:
         def served() -> Iterator[tuple[dict[str, str | int], Deliveries]]:

@@ -33,6 +33,7 @@ class ShareSession:
     wanted: dict[Place, None] = field(default_factory=dict)  # in the order in which they are read next
     used: dict[Place, None] = field(default_factory=dict)  # where the member may hold locks
     owed: set[Place] = field(default_factory=set)  # in a queue: where it has not acknowledged since its last job
+    owed_until: float = 0.0  # when the lock of its last job ends
     served_at: float = 0.0  # when it got its last job
     passes: dict[NodeId, Passes] = field(default_factory=dict)
     wakes: list[Callable[[], None]] = field(default_factory=list)  # of its requests that wait

@@ -1,6 +1,7 @@
 """What a queue needs of one node: small responses, small changes, backlogs of keys, and a count of every end."""
 
 import asyncio
+import json
 import os
 
 import pytest
@@ -12,6 +13,7 @@ from quorumlog.wire.batches import read_header
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.interventions import replayer
 from quorumlog.wire.records.record import Compression, Record, sealed
+from quorumlog.wire.reports import BUSY_WORKERS
 
 from .stage import ACCEPT, RELEASE, partitions_in, records_in
 from .test_requests import deliveries, on_a_queue
@@ -240,3 +242,14 @@ async def test_a_leader_passes_deleted_offsets_without_a_member(queue):
     await delete_before(queue, 2)
     await asyncio.sleep(6)
     assert await queue.offsets() == [(2, 1)]
+
+
+@on_a_queue(ONE)
+async def test_a_hung_worker_counts_as_busy_until_its_lock_ends(queue):
+    await queue.produce(1)
+    await (await queue.member()).fetch()
+    resource = {"resource_type": 4, "resource_name": "", "configuration_keys": [BUSY_WORKERS.name]}
+    for total in (1, 0):
+        await asyncio.sleep(20)
+        (result,) = (await queue.ask(ApiKey.DESCRIBE_CONFIGS, 4, {"resources": [resource]}))["results"]
+        assert json.loads(result["configs"][0]["value"]) == {"total": total, "moved": 0}
