@@ -47,6 +47,15 @@ def inherited(forks: Sequence[Fork], partition: int, topic_id: UUID, leader_epoc
     return None
 
 
+def origin(forks: Sequence[Fork], own_id: UUID, partition: int, offset: Offset) -> UUID:
+    """The id of the topic to which the record at this offset was first written."""
+    for fork in reversed(forks):
+        if STILL_COPIED < fork.end(partition) <= offset:
+            break
+        own_id = fork.topic_id
+    return own_id
+
+
 def forked(forks: Sequence[Fork], fork: Fork, own_id: UUID) -> tuple[Fork, ...]:
     """The lineage of the topic `own_id`, whose newest ancestor has the lineage `forks`.
 

@@ -125,7 +125,7 @@ def forks_in(report: Lineage) -> tuple[Fork, ...]:
     return forks
 
 
-LINEAGE = Report[Lineage]("quorumlog.lineage")  # a cluster below level 4 has none
+LINEAGE = Report[Lineage]("quorumlog.lineage")  # also of a subscription, for its topic; none below level 4
 COMPACTIONS = Report[list[Compaction]]("quorumlog.compaction.state")
 VERIFICATIONS = Report[list[Verification]]("quorumlog.scrub.state")
 TIERS = Report[list[ReplicaTier]]("quorumlog.remote.state")

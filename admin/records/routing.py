@@ -14,7 +14,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, InvalidInput, if_offered, if_permitted
 from quorumlog.admin.queues import WAITING_RECORDS, is_queue
 from quorumlog.admin.shares import SHARE
-from quorumlog.admin.subscriptions.identity import COPY_OF, copy_header, webhook_id
+from quorumlog.admin.subscriptions.identity import COPY_OF, Origins, copy_header, read_origins, webhook_id
 from quorumlog.admin.subscriptions.stored import read_secrets, visible_subscriptions
 from quorumlog.admin.wording import counted
 from quorumlog.metadata.configs.share import WAITING_MAX
@@ -98,6 +98,7 @@ class Router:
         self._shows_aborted = cache(self._may_read_aborted)
         self._subscriptions = cache(lambda: if_offered(lambda: visible_subscriptions(admin)) or ())
         self._secrets = cache(self._read_secrets)
+        self._origins = cache(lambda name: admin.transport.persist(lambda: read_origins(admin, name)))
 
     def route(self, letters: Sequence[Letter]) -> Routes:
         """Letters that cannot reach their share group alone are left out, and `refusal` reports them."""
@@ -158,7 +159,7 @@ class Router:
             return topic, headers
         expiry = self._settings(letter.group).get("share.record.expiry.header") or None
         kept = [one for one in headers if one[0] not in (expiry, DELIVER_AT, DELIVER_AFTER, DELIVER_CANCEL, COPY_OF)]
-        return topic, [*kept, *_identities(letter, kept, self._secrets(topic))]
+        return topic, [*kept, *_identities(letter, kept, self._secrets(topic), self._origins)]
 
     def shows_aborted(self, letter: Letter) -> bool:
         """Whether a share group may get the copy even if its transaction is aborted."""
@@ -210,13 +211,16 @@ class Router:
         return {name: one.valid_at(time.time()) for name, one in held.items()}
 
 
-def _identities(letter: Letter, headers: Sequence[Header], secrets: Mapping[str, Sequence[str]]) -> Iterator[Header]:
+def _identities(
+    letter: Letter, headers: Sequence[Header], secrets: Mapping[str, Sequence[str]], origins: Callable[[str], Origins]
+) -> Iterator[Header]:
     source, message = letter.source, letter.record
     if source is None or not re.fullmatch("[0-9a-f]{32}", letter.topic_id):
         return
     timestamp = letter.number(TIMESTAMP) if letter.has_record else message.timestamp()[1]
     copy = Record(key=message.key(), value=message.value(), headers=tuple(headers))
     original = replace(copy, timestamp=-1 if timestamp is None else timestamp, headers=tuple(_own_headers(letter)))
+    topic_id, place = str(UUID(letter.topic_id)), (source[0].partition, source[1])
     for name, valid in secrets.items():
-        original_id = webhook_id(name, UUID(letter.topic_id), (source[0].partition, source[1]), original, valid)
+        original_id = webhook_id(name, origins(name).of(topic_id, place), place, original, valid)
         yield copy_header(name, original_id, copy, valid[0])

@@ -1,18 +1,44 @@
 """The `webhook-id` of a record. It follows from the record's place, unless the record is a copy that a replay has appended.
 
+The place includes the id of the topic to which the record was first written, so that a mirror does not change it.
+
 A copy has one header for each subscription, with the id of its original. Receivers drop a record whose id they know, so a forged
 id could suppress another record. The header is therefore signed with the subscription's secret, together with the contents.
 """
 
 import hashlib
 import hmac
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 from uuid import UUID
 
+from quorumlog.admin.client import Admin
+from quorumlog.wire.lineage import Fork, origin
 from quorumlog.wire.records.record import Record
+from quorumlog.wire.reports import LINEAGE, forks_in
+
+from .stored import resource_of
 
 COPY_OF = "quorumlog-copy-of"
 ID_SIZE = 36
+
+
+class Origins(NamedTuple):
+    """The forks that lead to a subscription's topic and to each of its ancestors, by topic id."""
+
+    forks: Mapping[str, Sequence[Fork]]
+
+    def of(self, topic_id: str, place: tuple[int, int]) -> str:
+        """The topic id for `webhook_id`."""
+        return str(origin(forks, UUID(topic_id), *place)) if (forks := self.forks.get(topic_id)) else topic_id
+
+
+def read_origins(admin: Admin, subscription: str) -> Origins:
+    """One attempt. Raises AdminError."""
+    if not (report := admin.configs.state(resource_of(subscription), LINEAGE.name)):
+        return Origins({})
+    forks = forks_in(report)
+    return Origins({str(one.topic_id): forks[:at] for at, one in enumerate(forks)} | {report["topic_id"]: forks})
 
 
 def webhook_id(subscription: str, topic_id: UUID | str, place: tuple[int, int], record: Record, secrets: Sequence[str]) -> str:

@@ -4,6 +4,7 @@ from dataclasses import asdict
 from functools import partial
 from importlib.metadata import version
 
+from quorumlog.metadata.configs.subscription import TOPIC, TOPIC_ID
 from quorumlog.metadata.levels import JOURNEYS
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.replicas.requests import DescribeBalance
@@ -31,6 +32,7 @@ class CoreReports:
             Reporter(reports.COMPACTIONS, ResourceKind.TOPIC, self._compactions),
             Reporter(reports.VERIFICATIONS, ResourceKind.TOPIC, self._verifications),
             Reporter(reports.LINEAGE, ResourceKind.TOPIC, self._lineage),
+            Reporter(reports.LINEAGE, ResourceKind.SUBSCRIPTION, self._pushed_lineage),
             Reporter(reports.PLACES, ResourceKind.BROKER, self._places, _first_half),
             Reporter(reports.PROBATIONS, ResourceKind.BROKER, self._probations, _first_half),
             Reporter(reports.DAMAGE, ResourceKind.BROKER, lambda _: {"led": self._replicas.repairs.led_count}),
@@ -44,6 +46,13 @@ class CoreReports:
         if image.level < JOURNEYS or name not in image.topics:
             return None
         return reports.lineage_report(image.topics[name].topic_id, image.lineages.get(name, ()))
+
+    def _pushed_lineage(self, question: Question) -> reports.Lineage | None:
+        """A gateway need not have DESCRIBE_CONFIGS on the topic. A later topic of the same name may have another owner."""
+        if (given := self._cluster.image.subscription_configs.get(question.resource)) is None:
+            return None
+        lineage = self._lineage(question._replace(resource=given[TOPIC]))
+        return lineage if lineage and lineage["topic_id"] == given[TOPIC_ID] else None
 
     def _compactions(self, question: Question) -> list[Compaction]:
         return [

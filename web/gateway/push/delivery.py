@@ -17,6 +17,7 @@ from typing import TypeVar
 
 from quorumlog.admin import Admin, AdminError, NotFound
 from quorumlog.admin.metadata import read_metadata
+from quorumlog.admin.subscriptions.identity import Origins, read_origins
 from quorumlog.admin.subscriptions.member import Acknowledgment, Locked, Member, Session
 from quorumlog.admin.subscriptions.stored import RUNNING, Secrets, Subscription, find_subscription
 
@@ -52,6 +53,7 @@ class Delivery:
         self._threads = ThreadPoolExecutor(THREADS_MAX, "push")
         self._flow = Flow(subscription.concurrency_max)
         self._loop = asyncio.get_running_loop()
+        self._origins = Origins({})
         self._feeds: dict[str, Feed] = {}  # by the address of the node
         self._holdings = defaultdict[int, Holding](Holding)  # by partition
         self._waiting = Waiting[Feed]()
@@ -165,6 +167,8 @@ class Delivery:
             raise metadata.errors[name]
         if str(topic.id) != self.subscription.topic_id:
             raise NotFound(f"topic {name!r} was deleted and created again; `quorumlog subscriptions resume` pushes the new one")
+        origins = await self.in_thread(partial(read_origins, self._admin, self.subscription.name))
+        self._origins = origins if origins.forks else self._origins
         assigned = await self.in_thread(member.partitions)
         led: dict[str, list[int]] = {}
         for place, leader in topic.leaders().items():
@@ -250,7 +254,7 @@ class Delivery:
 
     async def _send(self, feed: Feed, locked: Locked) -> None:
         began_at, wall_s = self._loop.time(), time.time()
-        message = message_of(self.subscription, locked, self.secrets.valid_at(wall_s), wall_s)
+        message = message_of(self.subscription, locked, self.secrets.valid_at(wall_s), wall_s, self._origins)
         if message.header_bytes > HEADER_BYTES_MAX:
             self._fail(locked, f"its key and headers need {message.header_bytes} bytes; allowed are {HEADER_BYTES_MAX}")
             feed.settle(locked, Acknowledgment.REJECT)

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 from urllib.parse import quote
 
-from quorumlog.admin.subscriptions.identity import COPY_OF, webhook_id
+from quorumlog.admin.subscriptions.identity import COPY_OF, Origins, webhook_id
 from quorumlog.admin.subscriptions.member import Locked, Record
 from quorumlog.admin.subscriptions.stored import Subscription
 
@@ -37,9 +37,12 @@ def is_wanted(record: Record, conditions: Sequence[tuple[str, str]]) -> bool:
     return all(name in met for name, _ in conditions)
 
 
-def message_of(subscription: Subscription, locked: Locked, secrets: Sequence[str], wall_s: float) -> Message:
+def message_of(
+    subscription: Subscription, locked: Locked, secrets: Sequence[str], wall_s: float, origins: Origins | None = None
+) -> Message:
     record, (partition, offset) = locked.record, locked.place
-    message_id, body = webhook_id(subscription.name, subscription.topic_id, locked.place, record, secrets), record.value or b""
+    topic_id = subscription.topic_id if origins is None else origins.of(subscription.topic_id, locked.place)
+    message_id, body = webhook_id(subscription.name, topic_id, locked.place, record, secrets), record.value or b""
     signed = f"{message_id}.{int(wall_s)}.".encode() + body
     headers = [
         ("webhook-id", message_id),
