@@ -123,6 +123,7 @@ class Queues:
         letters = self._dead_letter_topic(name, tenant.prefix if tenant else "")
         of_group = {**of_group, DEAD_LETTER_TOPIC: letters}
         self._check_topic(letters, 1, of_letters)
+        self._check_room(name, letters, partitions, of_jobs)
         self._check_group(name, letters, of_group)
 
         self._topics.create(letters, partitions=1, configs=of_letters, exist_ok=True)
@@ -206,6 +207,17 @@ class Queues:
                 raise
         held = {"partitions": str(len(self._topics.wait_for_leaders(name).partitions)), **self._configs.of_topic(name)}
         _check_same(Resource.topic(name), held, {"partitions": partitions, **wanted})
+
+    def _check_room(self, name: str, letters: str, partitions: int, configs: Values) -> None:
+        """The cluster validates each topic alone, but a limit of partitions must have room for both."""
+        if self._topics.metadata([name, letters]).topics:
+            return
+        try:
+            self._topics.check_create(name, partitions=partitions + 1, configs=configs)
+        except Refused as error:
+            if error.code is not ErrorCode.topic_already_exists and self._topics.find(letters) is None:  # no concurrent creation
+                reason = f"queue {name!r} needs {partitions + 1} partitions, with that of {letters}: {error.message}"
+                raise Refused(error.code, reason) from None
 
     def _check_group(self, name: str, letters: str, wanted: Values) -> None:
         group, held = self._groups.find(name), self._configs.describe(Resource.group(name))

@@ -111,6 +111,17 @@ def test_a_queue_follows_prefixes_and_limits_but_no_default_that_loses_jobs():
             assert wanted.items() <= admin.configs.of_topic(topic).items()
 
 
+def test_a_limit_of_partitions_must_have_room_for_both_topics():
+    settings = {"authorization": "acl", "super_users": "User:ANONYMOUS"}
+    with Cluster(nodes=1, settings=settings) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        admin.configs.alter(Resource(Kind.TENANT, "shop"), {"prefix": "shop.", "partitions.max": 3})
+        with pytest.raises(Refused, match=r"needs 4 partitions.*partitions\.max"):
+            admin.queues.create("shop.jobs", partitions=3)
+        assert cluster.topics() == []
+        for _ in range(2):
+            assert admin.queues.create("shop.jobs", partitions=2) == "shop.dlq.jobs"
+
+
 def test_tests_that_share_a_cluster_can_use_one_name_with_other_options():
     with Cluster() as cluster:
         for attempts in (2, 3):
