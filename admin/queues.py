@@ -42,6 +42,7 @@ class Queue:
     """The jobs by their state. `waiting` is None if a leader does not respond. `locks` has the oldest of each partition.
 
     `accepted`, `dead`, `expired` and `deleted` (by retention) count since the group's last reset. A replay lowers none of them.
+    `deleted` is an upper bound: it counts offsets, which include transaction markers and the entries of delayed jobs.
     """
 
     name: str
@@ -141,7 +142,7 @@ class Queues:
     def describe(self, name: str) -> Queue:
         """Raises NotFound, with a similar name if there is one."""
         settings, group = self._settings(name), self._groups.find(name)
-        lags = [one.lag for place, one in self._shares.starts([name])[name].items() if place.topic == name]
+        unfinished = self._shares.unfinished(name).get(name)
         parts = [one for one in self._shares.deliveries(name) if one.topic == name] if group else []
         begun = sum(one.in_flight + one.backing_off + one.archiving for one in parts)
         return Queue(
@@ -152,7 +153,7 @@ class Queues:
             jobs_per_worker=int(settings[MEMBER_LOCKS_MAX]),
             is_ordered=settings["share.ordering"] == "key",
             workers=len(group.members) if group else 0,
-            waiting=max(0, sum(lag or 0 for lag in lags) - begun) if lags and None not in lags else None,
+            waiting=None if unfinished is None else max(0, unfinished - begun),
             running=sum(one.in_flight for one in parts),
             backing_off=sum(one.backing_off for one in parts),
             accepted=sum(one.accepted for one in parts),

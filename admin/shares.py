@@ -119,11 +119,11 @@ class Shares:
 
     def deliveries(self, group: str) -> list[Deliveries]:
         """Empty with Apache Kafka, and without the permission DESCRIBE_CONFIGS for the group."""
+        return [_deliveries(one) for one in self._report(group, DELIVERIES) or ()]
 
-        def attempt(node: Node) -> Any:
-            return if_permitted(lambda: Configs(self._transport).state(Resource.group(group), DELIVERIES, node=node))
-
-        return [_deliveries(one) for one in self._transport.at_coordinator(group, attempt) or ()]
+    def unfinished(self, group: str) -> dict[str, int | None]:
+        """The records, not offsets, by topic; None if a leader does not respond. Empty in the same cases as `deliveries`."""
+        return self._report(group, reports.UNFINISHED.name) or {}
 
     def settings(self, groups: Iterable[str]) -> dict[str, dict[str, str]]:
         """The values of the settings of each group. Groups whose settings the cluster refuses to describe are left out."""
@@ -140,6 +140,12 @@ class Shares:
     def redeliver(self, group: str, place: TopicPartition, offsets: Iterable[int], number: int) -> None:
         """Deliver up to 1,000 finished records to this group again, unless they have had the replay with this number."""
         self._intervene(group, replayer(number), place, offsets, RELEASE)
+
+    def _report(self, group: str, name: str) -> Any:
+        def attempt(node: Node) -> Any:
+            return if_permitted(lambda: Configs(self._transport).state(Resource.group(group), name, node=node))
+
+        return self._transport.at_coordinator(group, attempt)
 
     def _intervene(self, group: str, member: str, place: TopicPartition, offsets: Iterable[int], kind: int) -> None:
         batches = [{"first_offset": one, "last_offset": one, "acknowledge_types": [kind]} for one in sorted(set(offsets))]

@@ -162,5 +162,5 @@ def _lines(queue: Queue) -> dict[str, str]:
         "accepted": f"{queue.accepted:,}",
         "dead": f"{queue.dead:,}, sent to {queue.dead_letters or 'no topic'}",
         "expired": f"{queue.expired:,}",
-        "deleted": f"{queue.deleted:,} by retention",
+        "deleted": f"{'up to ' if queue.deleted else ''}{queue.deleted:,} by retention",
     }

@@ -7,7 +7,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Cursors(_message.Message):
-    __slots__ = ("cursors", "counts")
+    __slots__ = ("cursors", "counts", "is_partial")
     class Cursor(_message.Message):
         __slots__ = ("topic_id", "partition", "offset", "is_committed")
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
@@ -21,9 +21,11 @@ class Cursors(_message.Message):
         def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., is_committed: _Optional[bool] = ...) -> None: ...
     CURSORS_FIELD_NUMBER: _ClassVar[int]
     COUNTS_FIELD_NUMBER: _ClassVar[int]
+    IS_PARTIAL_FIELD_NUMBER: _ClassVar[int]
     cursors: _containers.RepeatedCompositeFieldContainer[Cursors.Cursor]
     counts: bool
-    def __init__(self, cursors: _Optional[_Iterable[_Union[Cursors.Cursor, _Mapping]]] = ..., counts: _Optional[bool] = ...) -> None: ...
+    is_partial: bool
+    def __init__(self, cursors: _Optional[_Iterable[_Union[Cursors.Cursor, _Mapping]]] = ..., counts: _Optional[bool] = ..., is_partial: _Optional[bool] = ...) -> None: ...
 
 class Remainders(_message.Message):
     __slots__ = ("remainders",)

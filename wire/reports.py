@@ -325,3 +325,4 @@ class BusyWorkers(TypedDict):
 BUSY_WORKERS = Report[BusyWorkers]("quorumlog.share.workers")  # of a broker
 LOSSES = Report[list[Loss]]("quorumlog.share.losses")  # of a broker, for the groups that it coordinates
 DELIVERIES = Report[list[Deliveries]]("quorumlog.share.deliveries")
+UNFINISHED = Report[dict[str, int | None]]("quorumlog.share.unfinished")  # records by topic; None if a leader does not respond

@@ -38,7 +38,7 @@ def readers_in(context: Context, offsets: Offsets) -> Iterator[Reader]:
     topics = context.image.topics
     for group_id, group in context.groups.items():
         if isinstance(group, ShareGroup):
-            yield from _share_readers(context, group)
+            yield from share_readers(context, group_id)
             continue
         for topic in [topics[name] for name in offsets.topics_of(group_id) if name in topics]:
             if all(offsets.position(group_id, topic.name, index) is None for index in topic.partitions):
@@ -51,7 +51,9 @@ def _commits(offsets: Offsets, group_id: str, topic: Topic) -> list[Bookmark]:
     return [Bookmark(index, offsets.position(group_id, topic.name, index) or 0) for index in topic.partitions]
 
 
-def _share_readers(context: Context, group: ShareGroup) -> Iterator[Reader]:
+def share_readers(context: Context, group_id: str) -> Iterator[Reader]:
+    if not isinstance(group := context.groups.get(group_id), ShareGroup):
+        return
     image, config = context.image, context.config_of(group.group_id).share
     names = group.subscribed_topics() | {image.topic_names.get(topic_id, "") for topic_id, _ in group.positions}
     for topic in [image.topics[name] for name in sorted(names) if name in image.topics]:

@@ -29,7 +29,7 @@ from .consumer.groups import ConsumerGroups
 from .context import Context
 from .holds import Holds
 from .offsets import CopiedOffset, Offsets, WantedGroup
-from .readers import Reader, readers_in
+from .readers import Reader, readers_in, share_readers
 from .records import GroupMetadata, OffsetCommit
 from .share.group import SHARE, ShareGroup
 from .share.groups import ShareGroups
@@ -260,6 +260,9 @@ class GroupShard:
 
     def readers(self) -> list[Reader]:
         return list(readers_in(self._context, self._offsets))
+
+    def share_readers(self, group_id: str) -> list[Reader]:
+        return list(share_readers(self._context, group_id))
 
     # --- time and the cluster
 

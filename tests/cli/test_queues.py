@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import AcknowledgeType
+from confluent_kafka import AcknowledgeType, Producer
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Kind, Resource
@@ -85,6 +85,21 @@ def test_a_refused_creation_makes_nothing():
             assert reason in run(cluster, "queues", "create", *words.split(), status=1)
         assert "queue 'orders'" in run(cluster, "queues", "delete", "orders", "--yes", status=1)
         assert cluster.topics() == topics
+
+
+def test_delayed_and_aborted_jobs_do_not_count_as_waiting():
+    with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        send(cluster, cluster.create_queue("jobs", has_delays=True), *"abcde", headers={"deliver-after-ms": "4000000"})
+        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "t"})
+        producer.init_transactions()
+        for end in (producer.abort_transaction, producer.commit_transaction):
+            producer.begin_transaction()
+            producer.produce("jobs", "job")
+            assert producer.flush(30) == 0
+            end()
+        eventually(lambda: described(cluster, "waiting") == [1], "the committed job", 30)
+        admin.topics.delete_records({TopicPartition("jobs", 0): -1})
+        assert "deleted:     up to " in run(cluster, "queues", "describe", "jobs")
 
 
 def test_an_interrupted_creation_is_finished(monkeypatch):

@@ -5,14 +5,16 @@ Lag.measure -> GroupShard.readers -> Remainders.after -> (gRPC) Tally.add -> Top
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 
 from quorumlog.coordinators.groups.readers import Reader
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.errors import ClusterError
-from quorumlog.wire.reports import LOSSES, Loss
+from quorumlog.wire.reports import LOSSES, UNFINISHED, Loss
 
+from ...coordination.replies import replying
 from ...leading.reports import Question, Reporter
 from ...measures.metrics import PARTITION, SECONDS, Observation, Observe, gauge, single
 from ..feature import Feature, Parts
@@ -80,13 +82,26 @@ class Lag(Feature):
     # --- for operators
 
     def reporters(self) -> list[Reporter]:
-        return [Reporter(LOSSES, ResourceKind.BROKER, self._report_losses)]
+        return [
+            Reporter(LOSSES, ResourceKind.BROKER, self._report_losses),
+            Reporter(UNFINISHED, ResourceKind.GROUP, self._report_unfinished),
+        ]
+
+    async def _report_unfinished(self, question: Question) -> dict[str, int | None]:
+        group_id = question.resource
+        outcome = await self._groups.read_offsets(group_id, replying(lambda shard: {"readers": shard.share_readers(group_id)}))
+        if isinstance(outcome, ClusterError):
+            raise outcome
+        lags = [
+            TopicLag(one) for one in _within_limits(outcome["readers"]) if _may_see(question, ResourceType.TOPIC, one.topic.name)
+        ]
+        remainders = await self._remainders.after((one for lag in lags for one in lag.cursors), counts=True, is_partial=True)
+        for lag in lags:
+            lag.take(remainders, self._clock.wall_ms())
+        return {lag.topic: None if lag.unknown else lag.records for lag in lags}
 
     async def _report_losses(self, question: Question) -> list[Loss]:
-        def may_see(kind: ResourceType, name: str) -> bool:
-            authorizer = question.authorizer
-            return not authorizer.is_enforced or authorizer.allows(question.client, Operation.DESCRIBE, kind, name)
-
+        may_see = partial(_may_see, question)
         await self._lags_of(_within_limits(one for one in self._readers() if one.is_share), counts=False)
         losses = self._losses.values()
         return [one for one in losses if may_see(ResourceType.GROUP, one.group) and may_see(ResourceType.TOPIC, one.topic)]
@@ -117,6 +132,10 @@ class Lag(Feature):
             "share.deleted": of_losses(lambda loss: loss.offsets),
             "share.deleted.age": of_losses(lambda loss: loss.age_s),
         }
+
+
+def _may_see(question: Question, kind: ResourceType, name: str) -> bool:
+    return not question.authorizer.is_enforced or question.authorizer.allows(question.client, Operation.DESCRIBE, kind, name)
 
 
 def _within_limits(readers: Iterable[Reader]) -> list[Reader]:

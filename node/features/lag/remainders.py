@@ -57,13 +57,13 @@ class Remainders:
         self._tallies: dict[NodeId, dict[Hashable, Tally]] = {}  # of the last call of each coordinator
         parts.peers.serve_call(METHOD, self._on_call)
 
-    async def after(self, cursors: Iterable[Cursor], *, counts: bool) -> dict[Cursor, Remainder]:
+    async def after(self, cursors: Iterable[Cursor], *, counts: bool, is_partial: bool = False) -> dict[Cursor, Remainder]:
         """Without the cursors whose leader does not respond, or has a version that lacks the method."""
         by_leader = defaultdict[NodeId, list[Cursor]](list)
         for cursor in dict.fromkeys(cursors):
             by_leader[cursor.leader].append(cursor)
         by_leader.pop(NO_LEADER, None)
-        answers = await asyncio.gather(*(self._call(leader, led, counts) for leader, led in by_leader.items()))
+        answers = await asyncio.gather(*(self._call(leader, led, counts, is_partial) for leader, led in by_leader.items()))
         return {
             cursor: remainder
             for led, answer in zip(by_leader.values(), answers, strict=True)
@@ -71,8 +71,8 @@ class Remainders:
             if remainder.is_leader
         }
 
-    async def _call(self, leader: NodeId, cursors: Iterable[Cursor], counts: bool) -> pb.Remainders:
-        request = pb.Cursors(counts=counts)
+    async def _call(self, leader: NodeId, cursors: Iterable[Cursor], counts: bool, is_partial: bool) -> pb.Remainders:
+        request = pb.Cursors(counts=counts, is_partial=is_partial)
         for one in cursors:
             request.cursors.add(topic_id=one.topic_id, partition=one.partition, offset=one.offset, is_committed=one.is_committed)
         if leader == self._replicas.node_id:
@@ -90,7 +90,7 @@ class Remainders:
 
     async def _answer(self, source: NodeId, request: pb.Cursors) -> pb.Remainders:
         answer, counts = pb.Remainders(), list[Count]()
-        known, tallies = self._tallies.get(source, {}), dict[Hashable, Tally]()
+        known, tallies = {} if request.is_partial else self._tallies.get(source, {}), dict[Hashable, Tally]()
         for number, cursor in enumerate(request.cursors if self._is_fresh() else ()):
             if number % CURSORS_PER_TURN == 0:
                 await sleep(0)
@@ -107,7 +107,8 @@ class Remainders:
                 tally = tallies.setdefault(key, known.get(key) or Tally(start))
                 counts.append(Count(partition, view, end, tally, key not in known, remainder))
         if request.counts:
-            self._tallies[source] = tallies
+            if not request.is_partial:
+                self._tallies[source] = tallies
             await self._count(counts)
         return answer
 
