@@ -6,9 +6,8 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from typing import Protocol, TypeVar
 
-from quorumlog.admin import AdminError
+from quorumlog.admin import AdminError, ErrorCode
 from quorumlog.admin.subscriptions.member import Acknowledgment, Answer, Locked, Session
-from quorumlog.wire.codes import ErrorCode
 
 from .holding import Acknowledgments, Holding
 

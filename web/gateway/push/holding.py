@@ -8,8 +8,8 @@ because a fetch ends the locks that the leader has inherited, unless they were r
 
 from collections.abc import Callable, Mapping
 
+from quorumlog.admin import ErrorCode
 from quorumlog.admin.subscriptions.member import Acknowledgment, Locked, Place
-from quorumlog.wire.codes import ErrorCode
 
 RENEWALS_PER_LOCK = 3
 REST_S = 1.0  # after a failure in doubt, so that the other partitions of the node are fetched
