@@ -252,7 +252,7 @@ class Findings(_message.Message):
         member_id: str
         def __init__(self, offset: _Optional[int] = ..., age_ms: _Optional[int] = ..., member_id: _Optional[str] = ...) -> None: ...
     class Finding(_message.Message):
-        __slots__ = ("is_leader", "log_start_offset", "high_watermark", "acquired", "backing_off", "waiting_for_key", "oldest_lock_ms", "oldest_lock_offset", "oldest_lock_member_id", "limit_reached", "letters_problem", "blocking_keys", "locks")
+        __slots__ = ("is_leader", "log_start_offset", "high_watermark", "acquired", "backing_off", "waiting_for_key", "oldest_lock_ms", "oldest_lock_offset", "oldest_lock_member_id", "limit_reached", "letters_problem", "blocking_keys", "locks", "is_loaded", "inherited_holders")
         IS_LEADER_FIELD_NUMBER: _ClassVar[int]
         LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
         HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
@@ -266,6 +266,8 @@ class Findings(_message.Message):
         LETTERS_PROBLEM_FIELD_NUMBER: _ClassVar[int]
         BLOCKING_KEYS_FIELD_NUMBER: _ClassVar[int]
         LOCKS_FIELD_NUMBER: _ClassVar[int]
+        IS_LOADED_FIELD_NUMBER: _ClassVar[int]
+        INHERITED_HOLDERS_FIELD_NUMBER: _ClassVar[int]
         is_leader: bool
         log_start_offset: int
         high_watermark: int
@@ -279,7 +281,9 @@ class Findings(_message.Message):
         letters_problem: str
         blocking_keys: _containers.RepeatedCompositeFieldContainer[Findings.Key]
         locks: _containers.RepeatedCompositeFieldContainer[Findings.Lock]
-        def __init__(self, is_leader: _Optional[bool] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., acquired: _Optional[int] = ..., backing_off: _Optional[int] = ..., waiting_for_key: _Optional[int] = ..., oldest_lock_ms: _Optional[int] = ..., oldest_lock_offset: _Optional[int] = ..., oldest_lock_member_id: _Optional[str] = ..., limit_reached: _Optional[str] = ..., letters_problem: _Optional[str] = ..., blocking_keys: _Optional[_Iterable[_Union[Findings.Key, _Mapping]]] = ..., locks: _Optional[_Iterable[_Union[Findings.Lock, _Mapping]]] = ...) -> None: ...
+        is_loaded: bool
+        inherited_holders: _containers.RepeatedScalarFieldContainer[str]
+        def __init__(self, is_leader: _Optional[bool] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., acquired: _Optional[int] = ..., backing_off: _Optional[int] = ..., waiting_for_key: _Optional[int] = ..., oldest_lock_ms: _Optional[int] = ..., oldest_lock_offset: _Optional[int] = ..., oldest_lock_member_id: _Optional[str] = ..., limit_reached: _Optional[str] = ..., letters_problem: _Optional[str] = ..., blocking_keys: _Optional[_Iterable[_Union[Findings.Key, _Mapping]]] = ..., locks: _Optional[_Iterable[_Union[Findings.Lock, _Mapping]]] = ..., is_loaded: _Optional[bool] = ..., inherited_holders: _Optional[_Iterable[str]] = ...) -> None: ...
     FINDINGS_FIELD_NUMBER: _ClassVar[int]
     findings: _containers.RepeatedCompositeFieldContainer[Findings.Finding]
     def __init__(self, findings: _Optional[_Iterable[_Union[Findings.Finding, _Mapping]]] = ...) -> None: ...
@@ -324,3 +328,37 @@ class Outcome(_message.Message):
     error_code: int
     error_message: str
     def __init__(self, error_code: _Optional[int] = ..., error_message: _Optional[str] = ...) -> None: ...
+
+class Heartbeat(_message.Message):
+    __slots__ = ("group_id", "member_id", "epoch", "rack_id", "has_topics", "topics", "client_id", "host")
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    RACK_ID_FIELD_NUMBER: _ClassVar[int]
+    HAS_TOPICS_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    member_id: str
+    epoch: int
+    rack_id: str
+    has_topics: bool
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    client_id: str
+    host: str
+    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., epoch: _Optional[int] = ..., rack_id: _Optional[str] = ..., has_topics: _Optional[bool] = ..., topics: _Optional[_Iterable[str]] = ..., client_id: _Optional[str] = ..., host: _Optional[str] = ...) -> None: ...
+
+class HeartbeatAnswer(_message.Message):
+    __slots__ = ("error_code", "error_message", "epoch", "interval_ms", "assigned")
+    ERROR_CODE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
+    ASSIGNED_FIELD_NUMBER: _ClassVar[int]
+    error_code: int
+    error_message: str
+    epoch: int
+    interval_ms: int
+    assigned: Member
+    def __init__(self, error_code: _Optional[int] = ..., error_message: _Optional[str] = ..., epoch: _Optional[int] = ..., interval_ms: _Optional[int] = ..., assigned: _Optional[_Union[Member, _Mapping]] = ...) -> None: ...

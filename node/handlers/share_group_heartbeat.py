@@ -14,12 +14,12 @@ from quorumlog.wire.errors import ErrorCode
 
 from ..kafka.api import Api, Call
 from ..kafka.permissions import DESCRIBE, READ_GROUP, TOPIC, Permission
-from ..kafka.services import CoordinatorServices
-from .shared.groups import answered, refusal, request_of
+from ..kafka.services import Services
+from .shared.groups import answered, host_of, refusal, request_of
 
 
 def handle_share_group_heartbeat(
-    services: CoordinatorServices, call: Call[requests.ShareGroupHeartbeat]
+    services: Services, call: Call[requests.ShareGroupHeartbeat]
 ) -> responses.ShareGroupHeartbeat | Awaitable[responses.ShareGroupHeartbeat]:
     def heartbeat(shard: GroupShard, waiter: Waiter) -> Result:
         SHARE_GROUPS.check_level(services.image, ErrorCode.unsupported_version)
@@ -29,7 +29,10 @@ def handle_share_group_heartbeat(
     if any(services.authorizer.refuses(call.client, Operation.DESCRIBE, ResourceType.TOPIC, name) for name in names):
         error = not_permitted(call.client, Operation.DESCRIBE, ResourceType.TOPIC)
         return {"error_code": error.code, "error_message": error.message}
-    return answered(services.groups.submit(call.message.group_id, heartbeat), refusal)
+    shares, group_id = services.shares, call.message.group_id
+    if (node := shares.heartbeats.other_coordinator(group_id)) is not None and shares.config_of(group_id).limits_members:
+        return shares.heartbeats.forward(node, call.message, client_id=call.client_id or "", host=host_of(call))
+    return answered(services.groups.submit(group_id, heartbeat), refusal)
 
 
 API = Api(

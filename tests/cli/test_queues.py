@@ -12,6 +12,7 @@ from quorumlog.admin.features import Direction
 from quorumlog.admin.records.replay import Replay
 from quorumlog.testing import Cluster
 from quorumlog.testing.sharing import borrowed
+from quorumlog.wire.codes import ApiKey, ErrorCode
 from tests.cli.queueing import finish, send, worker
 from tests.cli.test_share_groups import receive, run
 from tests.clients.stage import eventually
@@ -65,6 +66,31 @@ def test_a_running_job_holds_back_only_a_drained_node():
             consumer.acknowledge(job, AcknowledgeType.ACCEPT)
             assert not any(consumer.commit_sync(30).values())
             assert run(cluster, "cluster", "safe-to-stop", str(node), "--output", "json") == {"safe": True, "reasons": []}
+
+
+def test_a_job_that_has_ended_at_the_new_leader_holds_back_no_node():
+    with Cluster() as cluster:
+        send(cluster, cluster.create_queue("jobs"), "hangs")
+        with worker(cluster, "jobs") as consumer:
+            receive(consumer)
+            run(cluster, "nodes", "drain", node := str(cluster.leader("jobs", 0)), "--yes")
+            run(cluster, "queues", "unlock", "jobs", "--record", "0:0", "--reject")
+            assert "can be stopped" in run(cluster, "cluster", "safe-to-stop", node, "--wait", "30")
+
+
+def test_a_worker_need_not_follow_its_coordinator():
+    def heartbeat(epoch, topics=None):
+        body = {"group_id": "jobs", "member_id": "a", "member_epoch": epoch, "subscribed_topic_names": topics}
+        return admin.transport.send(ApiKey.SHARE_GROUP_HEARTBEAT, body, node=other)
+
+    with Cluster() as cluster, Admin(cluster.bootstrap_servers) as admin:
+        cluster.create_queue("jobs", partitions=2)
+        other = admin.transport.coordinators(["jobs"])["jobs"] % 3 + 1
+        joined = heartbeat(0, ["jobs"])
+        assert list(joined.assignment.topic_partitions[0].partitions) == [0, 1]
+        answers = [heartbeat(epoch) for epoch in (joined.member_epoch, 99, -1)]
+        assert [one.error_code for one in answers] == [0, ErrorCode.fenced_member_epoch, 0]
+        assert (answers[0].assignment, admin.queues.describe("jobs").workers) == (None, 0)
 
 
 def test_a_refused_creation_makes_nothing():

@@ -25,6 +25,7 @@ from ...leading.reports import Question, Reporter
 from ...measures.metrics import PARTITION, Observation, Observe, counter, gauge, labels_of, single
 from ..feature import Feature, Parts
 from .dead_letters import DeadLetters
+from .heartbeats import Heartbeats
 from .indirect import Indirect
 from .inspections import Inspections
 from .positions import PositionKeeper
@@ -90,6 +91,7 @@ class Shares(Feature):
         self._keeper = PositionKeeper(parts)
         self.inspections = Inspections(parts, find=self.find, load=self.load)
         self.indirect = Indirect(parts, self.load)
+        self.heartbeats = Heartbeats(parts)
         self.summons = Summons(parts, self.sessions)
         self._around = Surroundings(
             self._clock,
@@ -199,10 +201,22 @@ class Shares(Feature):
             Reporter(BUSY_WORKERS, ResourceKind.BROKER, self._report_workers),
         ]
 
-    def _report_workers(self, _question: Question) -> BusyWorkers:
+    async def _report_workers(self, _question: Question) -> BusyWorkers:
+        await asyncio.gather(*map(self._forget_ended, dict.fromkeys(one.group_id for one in self._busy())))
         busy = self._busy()
-        moved = sum(any(self.find(one.group_id, place) is None for place in one.owed) for one in busy)
-        return {"total": len(busy), "moved": moved}
+        return {"total": len(busy), "moved": sum(bool(self._moved(one)) for one in busy)}
+
+    def _moved(self, session: ShareSession) -> list[Place]:
+        return [place for place in sorted(session.owed) if self.find(session.group_id, place) is None]
+
+    async def _forget_ended(self, group_id: str) -> None:
+        """If a client drops an acknowledgment, only the new leader notices the end of the job."""
+        places = dict.fromkeys(place for one in self.sessions.in_group(group_id) for place in self._moved(one))
+        found = await self.inspections.findings(group_id, places, loads=True)
+        for session in self.sessions.in_group(group_id):
+            for place in self._moved(session):
+                if place in found and found[place].is_loaded and session.member_id not in found[place].inherited_holders:
+                    session.owed.discard(place)
 
     def observers(self) -> dict[str, Observe]:
         def served() -> Iterator[tuple[dict[str, str | int], Deliveries]]:

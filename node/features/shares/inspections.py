@@ -64,7 +64,7 @@ class Inspections:
         if isinstance(outcome, ClusterError):
             raise outcome
         positions: dict[Place, pb.Progress | None] = outcome["positions"]
-        findings, names = await self._findings(group_id, positions, loads=False), self._cluster.image.topic_names
+        findings, names = await self.findings(group_id, positions, loads=False), self._cluster.image.topic_names
         found = {
             TopicPartition(names[place[0]], place[1]): self._inspected(progress, findings.get(place))
             for place, progress in positions.items()
@@ -80,11 +80,11 @@ class Inspections:
 
     def _load_positions(self, effect: LoadPositions) -> None:
         async def remind() -> None:
-            await self._findings(effect.group_id, effect.places, loads=True)
+            await self.findings(effect.group_id, effect.places, loads=True)
 
         self._tasks.spawn(remind(), "let leaders load positions")
 
-    async def _findings(self, group_id: str, places: Iterable[Place], *, loads: bool) -> dict[Place, pb.Findings.Finding]:
+    async def findings(self, group_id: str, places: Iterable[Place], *, loads: bool) -> dict[Place, pb.Findings.Finding]:
         image, by_leader = self._cluster.image, defaultdict[NodeId, list[Place]](list)
         for place in places:
             leader = image.leader_of(image.topic_names.get(place[0], ""), place[1])

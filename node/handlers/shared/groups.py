@@ -24,8 +24,11 @@ Refused = Callable[[ClusterError], Body]
 
 
 def request_of(call: Call[Message], waiter: Waiter) -> Request[Message]:
-    host = f"/{call.client.host}"  # as Java writes an address, and Kafka a member's host
-    return Request(waiter, call.version, call.message, call.client_id or "", host)
+    return Request(waiter, call.version, call.message, call.client_id or "", host_of(call))
+
+
+def host_of(call: Call[Any]) -> str:
+    return f"/{call.client.host}"  # as Java writes an address, and Kafka a member's host
 
 
 def refusal(error: ClusterError) -> Any:

@@ -1,0 +1,109 @@
+"""Forwards the heartbeats of a queue's workers from a former coordinator to the present one.
+
+librdkafka reads the metadata when it changes its coordinator. A drain moves leaders and coordinators together, so the worker
+would learn of its partition's new leader, and drop the acknowledgment of its running job.
+"""
+
+from typing import NamedTuple, cast
+from uuid import UUID
+
+from quorumlog.coordinators.groups.shard import GroupShard
+from quorumlog.coordinators.results import Request, Result, Waiter
+from quorumlog.host.ports import PeerGone, StorageError
+from quorumlog.metadata.image import NO_LEADER
+from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
+from quorumlog.proto import shares_pb2 as pb
+from quorumlog.wire import requests, responses
+from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.ids import NodeId
+
+from ...peers.parsing import parsed
+from ..feature import Parts
+
+METHOD = "ForwardShareHeartbeat"
+CALL_TIMEOUT_S = 3.0
+VERSION = 1
+
+
+class Fields(NamedTuple):
+    """Those of a ShareGroupHeartbeat request."""
+
+    group_id: str
+    member_id: str
+    member_epoch: int
+    rack_id: str | None
+    subscribed_topic_names: list[str] | None
+
+
+class Heartbeats:
+    """Owned by `Shares`."""
+
+    def __init__(self, parts: Parts) -> None:
+        self._node_id, self._groups, self._peers = parts.config.node_id, parts.groups, parts.peers
+        self._cluster, self._clock, self._tasks = parts.leading.cluster, parts.leading.clock, parts.leading.tasks
+        parts.peers.serve_call(METHOD, self._on_call)
+
+    def other_coordinator(self, group_id: str) -> NodeId | None:
+        index = self._groups.partition_of(group_id)
+        leader = NO_LEADER if index is None else self._cluster.image.leader_of(OFFSETS_TOPIC, index)
+        return None if leader in (NO_LEADER, self._node_id) else leader
+
+    async def forward(
+        self, node: NodeId, message: requests.ShareGroupHeartbeat, *, client_id: str, host: str
+    ) -> responses.ShareGroupHeartbeat:
+        """The caller has checked the permissions."""
+        sent = pb.Heartbeat(
+            group_id=message.group_id,
+            member_id=message.member_id,
+            epoch=message.member_epoch,
+            rack_id=message.rack_id,
+            has_topics=message.subscribed_topic_names is not None,
+            topics=message.subscribed_topic_names,
+            client_id=client_id,
+            host=host,
+        )
+        try:
+            answer = parsed(pb.HeartbeatAnswer, await self._peers.call(node, METHOD, sent.SerializeToString(), CALL_TIMEOUT_S))
+        except PeerGone:
+            return {"error_code": ErrorCode.not_coordinator, "error_message": f"node {node} is now the coordinator"}
+        if answer.error_code:
+            return {"error_code": ErrorCode(answer.error_code), "error_message": answer.error_message}
+        body: responses.ShareGroupHeartbeat = {
+            "member_id": message.member_id,
+            "member_epoch": answer.epoch,
+            "heartbeat_interval_ms": answer.interval_ms,
+            "assignment": None,
+        }
+        if answer.HasField("assigned"):
+            body["assignment"] = {
+                "topic_partitions": [
+                    {"topic_id": UUID(bytes=one.topic_id), "partitions": list(one.partitions)}
+                    for one in answer.assigned.assignment
+                ]
+            }
+        return body
+
+    # --- on the coordinator
+
+    async def _on_call(self, _source: NodeId, request: bytes) -> bytes:
+        try:
+            return (await self._answer(parsed(pb.Heartbeat, request))).SerializeToString()
+        except StorageError as error:  # this node must stop
+            self._tasks.on_fatal(error)
+            raise
+
+    async def _answer(self, sent: pb.Heartbeat) -> pb.HeartbeatAnswer:
+        def heartbeat(shard: GroupShard, waiter: Waiter) -> Result:
+            rack_id, topics = sent.rack_id if sent.HasField("rack_id") else None, list(sent.topics) if sent.has_topics else None
+            message = cast(requests.ShareGroupHeartbeat, Fields(sent.group_id, sent.member_id, sent.epoch, rack_id, topics))
+            return shard.share_heartbeat(Request(waiter, VERSION, message, sent.client_id, sent.host), self._clock.now())
+
+        outcome = await self._groups.submit(sent.group_id, heartbeat)
+        if isinstance(outcome, ClusterError):
+            return pb.HeartbeatAnswer(error_code=outcome.code, error_message=outcome.message)
+        answer = pb.HeartbeatAnswer(epoch=outcome["member_epoch"], interval_ms=outcome["heartbeat_interval_ms"])
+        if outcome["assignment"] is not None:
+            answer.assigned.SetInParent()
+            for one in outcome["assignment"]["topic_partitions"]:
+                answer.assigned.assignment.add(topic_id=one["topic_id"].bytes, partitions=one["partitions"])
+        return answer
