@@ -96,6 +96,9 @@ class Writes(Listener):
             batch = await step.prepare(partition, batch)
         return batch
 
+    def has_stored(self, partition: Partition, batch: Inspected) -> bool:
+        return partition.appender.has_stored(batch.header, self._clock.wall_ms())
+
     def refusal_of(self, partition: Partition, batch: Inspected) -> ClusterError | None:
         """Why a step would not admit the batch now."""
         for step in self._steps.get(partition, ()):

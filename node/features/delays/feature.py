@@ -110,7 +110,7 @@ class Delays(Feature, Step, Listener):
     async def prepare(self, partition: Partition, batch: Inspected) -> Inspected:
         if batch.split is None or not _cancels_by_key(partition, batch):
             return batch
-        if partition.appender.has_stored(batch.header, self._leading.clock.wall_ms()):  # a search could find newer records
+        if self._leading.writes.has_stored(partition, batch):  # a search could find newer records
             reason = f"{partition.tp}: the batch is a duplicate"  # it is acknowledged, unless the log loses the first one
             return replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason))
         first_at = self._first_attempts.take(partition.tp, batch.header, self._leading.clock.now())
