@@ -1,11 +1,12 @@
 """Whether a node can be stopped now: the reasons against it."""
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from quorumlog.admin.client import Admin
+from quorumlog.admin.configs import Resource
+from quorumlog.admin.errors import if_permitted
 from quorumlog.admin.metadata import Topic
-from quorumlog.admin.node_states import node_states
 from quorumlog.admin.nodes import Service
 from quorumlog.admin.wording import about_partitions, counted
 from quorumlog.wire.codes import ErrorCode
@@ -13,6 +14,8 @@ from quorumlog.wire.reports import BUSY_WORKERS
 
 from .health import min_in_sync
 from .state import read_state
+
+REPORT_TIMEOUT_S = 5.0  # a node waits up to 3 s for the new leaders
 
 
 class Verdict(NamedTuple):
@@ -27,10 +30,20 @@ def find_verdict(admin: Admin, node_id: int) -> Verdict:
     """
     if reasons := find_reasons(admin, node_id):
         return Verdict(reasons, [])
-    reports = node_states(admin, admin.topics.metadata([]).brokers, BUSY_WORKERS.name)
-    if not (busy := sum(one["total" if node == node_id else "moved"] for node, one in reports.items())):
+
+    def report_of(node: int) -> Any:
+        resource = Resource.broker(node)
+        return if_permitted(lambda: admin.configs.state(resource, BUSY_WORKERS.name, node=node, timeout_s=REPORT_TIMEOUT_S))
+
+    nodes = admin.topics.metadata([]).brokers
+    reports = admin.transport.try_each(nodes, report_of)
+    busy = sum(one["total" if node == node_id else "moved"] for node, one in reports.items() if one)
+    is_silent = node_id in nodes and node_id not in reports
+    if not busy and not is_silent:
         return Verdict([], [])
     jobs = f"the running jobs of {counted(busy, 'queue worker')} could run again"
+    if is_silent:
+        jobs = f"node {node_id} does not report its running jobs, which could run again"
     if admin.nodes.services().get(node_id, Service()).word == Service().word:
         return Verdict([], [f"{jobs}; to wait for them, run `quorumlog nodes drain {node_id}` and repeat this check"])
     return Verdict([f"{jobs}; wait until they have ended"], [])

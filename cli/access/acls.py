@@ -121,7 +121,7 @@ def create_acls(
             refuse(spelling.of_acl(acl))
     policy = read_policy(admin)  # before: the new rules may take this permission away
     of_tenants = beyond_tenants(admin, wanted) if policy is not None and policy.is_enforced else []
-    if deny:
+    if deny or (policy is not None and policy.allow_without_acl):  # then the first ACL of a resource excludes all others
         warn_of_dependents(admin, new_acls=wanted)
     if may(f"create {counted(len(wanted), 'ACL')}: {'; '.join(map(sentence, wanted))}", dry_run=dry_run, yes=yes or not deny):
         admin.acls.create(wanted)

@@ -20,6 +20,7 @@ class Bookmark(NamedTuple):
     partition: int
     offset: Offset
     position: Position | None = None
+    is_guess: bool = False  # the group has no commit here, and may have begun at the end
 
 
 class Reader(NamedTuple):
@@ -48,7 +49,8 @@ def readers_in(context: Context, offsets: Offsets) -> Iterator[Reader]:
 
 
 def _commits(offsets: Offsets, group_id: str, topic: Topic) -> list[Bookmark]:
-    return [Bookmark(index, offsets.position(group_id, topic.name, index) or 0) for index in topic.partitions]
+    commits = {index: offsets.position(group_id, topic.name, index) for index in topic.partitions}
+    return [Bookmark(index, offset or 0, is_guess=offset is None) for index, offset in commits.items()]
 
 
 def share_readers(context: Context, group_id: str) -> Iterator[Reader]:

@@ -128,11 +128,11 @@ def test_a_missing_permission_is_no_empty_result(rest, node, topic):
         assert "READ" in eve.get(f"/topics/{topic}/{path}", fails=40301)
 
 
-def test_an_idempotency_key_belongs_to_its_user_and_to_its_body(rest, node, topic):
+def test_an_idempotency_key_with_another_body_is_refused_also_for_another_user_or_without_read(rest, node, topic):
     for operation in ("WRITE", "DESCRIBE_CONFIGS"):
         allow(node, operation, topic)
     path, key = f"/topics/{topic}/records", {"Idempotency-Key": "17"}
-    for offset, user in enumerate(["ann", "eve"]):
-        assert [bearer(rest, token(user)).post(path, "1", headers=key)["offset"] for _ in range(2)] == [offset] * 2
+    assert [bearer(rest, token("eve")).post(path, "1", headers=key)["offset"] for _ in range(2)] == [0, 0]
+    for user in ("ann", "eve"):
         bearer(rest, token(user)).post(path, "2", headers=key, fails=42210)
-    assert bearer(rest, token("ann")).values(topic) == [1, 1]
+    assert bearer(rest, token("ann")).values(topic) == [1]

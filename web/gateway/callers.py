@@ -5,7 +5,7 @@ import math
 import re
 import threading
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, replace
 
 from anyio import to_thread
@@ -84,11 +84,13 @@ class Call:
 
     caller: Caller
     token: Token | None
+    verify_token: Callable[[Token], object]
 
     def verify(self) -> None:
         """As `Caller.verify`."""
         if self.token is not None:
             check_unexpired(self.token)
+            self.verify_token(self.token)
         self.caller.verify()
 
 
@@ -126,7 +128,7 @@ class Callers:
             with self._requests.of_user(caller.user):
                 if not caller.is_trusted:
                     await to_thread.run_sync(caller.verify)
-                yield Call(caller, token)
+                yield Call(caller, token, self._verified_user)
         finally:
             with self._lock:
                 caller.requests -= 1
@@ -141,13 +143,15 @@ class Callers:
         if (user := self._users.peek(token.text, VERIFIED_S)) is not None:
             return str(user)
         user = self._users.peek(token.text, math.inf)
+        with self._requests.of_user(user) if user else self._requests.of_stranger():
+            return await to_thread.run_sync(lambda: self._verified_user(token, is_new=not user))
 
+    def _verified_user(self, token: Token, *, is_new: bool = False) -> str:
         def request() -> str:
-            with contextlib.nullcontext() if user else self._logins.admitted(), _admin(self._servers_with(token)) as admin:
+            with self._logins.admitted() if is_new else contextlib.nullcontext(), _admin(self._servers_with(token)) as admin:
                 return user_of(admin)
 
-        with self._requests.of_user(user) if user else self._requests.of_stranger():
-            return await to_thread.run_sync(lambda: self._users(token.text, VERIFIED_S, request))
+        return self._users(token.text, VERIFIED_S, request)
 
     def _servers_with(self, token: Token, user: str = "") -> Servers:
         """With the nodes that callers have learned of: a new token comes also if the configured ones are down."""

@@ -6,7 +6,6 @@ remembers recent keys: the caller may be unable to read the original, which may 
 
 import hashlib
 import time
-from urllib.parse import quote
 
 from anyio import to_thread
 
@@ -21,10 +20,6 @@ from .producing import EVENT_ID, TOPIC_AGE_S, TOPICS_MAX, Target
 
 REMEMBERED_MAX = 10_000
 REUSED = "this Idempotency-Key was used with another body or record key; send a new one for a new record"
-
-
-def event_id_of(key: bytes, user: str | None) -> bytes:
-    return key if user is None else b"%s:%s" % (quote(user, safe="").encode(), key)
 
 
 class Originals:

@@ -46,7 +46,7 @@ class TopicLag:
             self.by_partition[bookmark.partition] = begun + unread.records
             first = oldest if begun else unread
             if first.HasField("age_ms"):
-                self._ages_ms.append(first.age_ms)
+                self._ages_ms.append(0 if bookmark.is_guess else first.age_ms)
             if first.retention_ms:
                 self.retention_used = max(self.retention_used, first.age_ms / first.retention_ms)
 
@@ -71,6 +71,6 @@ class Question(NamedTuple):
 
 
 def _question(reader: Reader, topic_id: bytes, bookmark: Bookmark) -> Question:
-    index, offset, position = bookmark
+    index, offset, position, _ = bookmark
     unread = Cursor(reader.topic.partitions[index].leader, topic_id, index, offset, reader.is_committed)
     return Question(bookmark, unread if position is None else unread._replace(offset=position.totals.start_offset), unread)

@@ -71,6 +71,8 @@ async def test_a_partition_that_is_added_without_members_counts(queue):
     await asyncio.sleep(1)
     await queue.produce(4, partition=1)
     assert await scrape(queue, RECORDS) == await scrape(queue, RECORDS, group="billing") == [4]
+    await asyncio.sleep(9)
+    assert await scrape(queue, SECONDS, group="billing") == [0], "a consumer that began at the end never commits there"
 
 
 @on_a_queue(COMMITTED)

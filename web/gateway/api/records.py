@@ -11,7 +11,7 @@ from quorumlog.admin import AdminError
 from quorumlog.admin.records.partitioners import MURMUR2
 from quorumlog.web.gateway.events import STRUCTURED, read_event, unquoted
 from quorumlog.web.gateway.failures import Code, Rejected
-from quorumlog.web.gateway.idempotency import digest_of, event_id_of
+from quorumlog.web.gateway.idempotency import digest_of
 from quorumlog.web.gateway.producing import EVENT_ID, WINDOW, Target
 
 from .common import JSON, caller_of, described, media_type_of, respond, target_of, worked
@@ -39,7 +39,7 @@ async def produce_body(
     key: str | None = None,
     partition: int | None = None,
     header: Annotated[list[str] | None, Query(description="NAME=VALUE, a header of the record")] = None,
-    idempotency_key: Annotated[str | None, Header(description="A repeat by this user is dropped; another body gets 422")] = None,
+    idempotency_key: Annotated[str | None, Header(description="A repeat is dropped; another body gets 422")] = None,
 ) -> Response:
     """The body is the value, and Content-Type becomes the header `content-type`. The headers `ce-*` make it a CloudEvent."""
     caller, body = caller_of(request), bytes(request.state.body)
@@ -51,11 +51,10 @@ async def produce_body(
     record_key = event_key if key is None else _parameters(request, "key")[-1]
     target = await target_of(caller, topic, () if partition is None else [partition])
     if idempotency_key is not None:
-        given = _checked_key(idempotency_key, target)
-        headers.append((EVENT_ID, event_id := event_id_of(given, caller.user)))
+        headers.append((EVENT_ID, event_id := _checked_key(idempotency_key, target)))
         caller.originals.check_remembered(target, event_id, digest := digest_of(record_key, value))
         if partition is None:  # each partition has its own event ids
-            partition = MURMUR2.partition(given if record_key is None else record_key, len(target.topic.partitions))
+            partition = MURMUR2.partition(event_id if record_key is None else record_key, len(target.topic.partitions))
     has_id = any(name == EVENT_ID for name, _ in headers)
     (outcome,) = await caller.producers.send(target, [(record_key, value, partition, [*headers])], has_event_ids=has_id)
     if isinstance(outcome, AdminError):
