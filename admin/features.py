@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum
 
-from quorumlog.metadata.levels import QUEUES
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
 from .errors import Refused, Unsupported, checked
@@ -90,6 +89,8 @@ class Features:
 
     def update(self, level: int, direction: Direction, *, feature: str = FEATURE, validate_only: bool = False) -> None:
         """Change the level of a feature."""
+        from quorumlog.metadata.levels import QUEUES  # the commands that scripts repeat start faster without it
+
         if feature == FEATURE and direction is Direction.SAFE_DOWNGRADE and level < QUEUES <= self.level():
             self._check_no_backlogs()
         update = {"feature": feature, "max_version_level": level, "upgrade_type": int(direction)}
