@@ -16,7 +16,6 @@ from quorumlog.wire import reports
 from quorumlog.wire.ids import TopicPartition
 
 from .state import Condition, PartitionState, State, read_state
-from .subscriptions import subscription_warnings
 
 TOPICS_MAX = 500  # whose settings are requested
 MIRROR_LAG_S = 60  # from which a lag is a warning
@@ -75,7 +74,7 @@ def health_of(admin: Admin, state: State, nodes_min: int = 0) -> Health:
     mirrors = [] if state.complaint else [one for one in visible_mirrors(admin) if one.state != ENDED or one.topics]
     reasons += [f"mirror {one.name}: {stop}" for one in mirrors for stop in one.stops()]
     warnings += [f"mirror {one.name}: {text}" for one in mirrors for text in _mirror_warnings(one)]
-    warnings += subscription_warnings(admin, state)
+    warnings += _failing_subscriptions(admin, state)
     warnings += [] if state.complaint else _lost_jobs(admin, sorted(state.up))
     lags = {one.name: MirrorLag(one.lag_records, one.lag_ms / 1000) for one in mirrors}
     return replace(found, healthy=not reasons, reasons=reasons, warnings=warnings, mirrors=lags)
@@ -88,6 +87,12 @@ def _damaged_leaders(admin: Admin, nodes: Iterable[int]) -> list[str]:
         for node, found in node_states(admin, nodes, reports.DAMAGE.name).items()
         if found["led"]
     ]
+
+
+def _failing_subscriptions(admin: Admin, state: State) -> list[str]:
+    from .subscriptions import subscription_warnings  # `cluster status` starts faster without it
+
+    return subscription_warnings(admin, state)
 
 
 def _lost_jobs(admin: Admin, nodes: Iterable[int]) -> list[str]:
