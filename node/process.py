@@ -17,7 +17,7 @@ from quorumlog.host.disk import RealDisk
 from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.host.limits import allow_enough_open_files
 from quorumlog.host.loop import run as run_loop
-from quorumlog.host.malloc import tune_malloc
+from quorumlog.host.malloc import release_freed_memory, tune_malloc
 from quorumlog.host.object_urls import open_object_store
 from quorumlog.host.objects import ObjectStore, ObjectStoreError
 from quorumlog.host.peer_identity import Refused
@@ -127,6 +127,7 @@ async def _serve(
         )
         peer_listen = parse_address("peer_listen", config.peer_listen)
         await node.start()
+        release_freed_memory()  # a replay has read the whole journal
         with explained("peer_listen", peer_listen):
             await peers.start(peer_listen.host, peer_listen.port)
         await http.start(parse_address("http_listen", config.http_listen))
