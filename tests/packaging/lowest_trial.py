@@ -54,6 +54,8 @@ disk usage ->
 partitions hot orders ->
 transactions list ->
 dlq list ->
+queues create jobs -> jobs
+queues list -> jobs
 topics create later --config quorumlog.delay.enable=true -> created later
 delays describe later ->
 mirror status ->
