@@ -19,7 +19,7 @@ from quorumlog.metadata.records import Record, RemoveTopic
 from quorumlog.metadata.requests import ConfigEntry, CreateTopics, CreateTopicsReply, NewTopic
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.errors import ClusterError, ErrorCode
-from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.ids import NodeId, TopicPartition
 
 from ..config import NodeConfig
 from ..controller.client import ControllerClient
@@ -60,6 +60,11 @@ class Coordinator(ABC, Generic[LedT]):
     def partition_of(self, key: str) -> int | None:
         """The partition of this coordinator's topic that a key belongs to; None while there is no such topic."""
         return partition_of(key, self._cluster.image, self._topic.name)
+
+    def node_of(self, key: str) -> NodeId:
+        """The coordinator of a key, as this node knows it; NO_LEADER if there is none."""
+        index = self.partition_of(key)
+        return NO_LEADER if index is None else self._cluster.image.leader_of(self._topic.name, index)
 
     def led_by_us(self, key: str) -> LedT:
         """The shard of a key. Raises NOT_COORDINATOR."""

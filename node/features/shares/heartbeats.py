@@ -11,7 +11,6 @@ from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.results import Request, Result, Waiter
 from quorumlog.host.ports import PeerGone, StorageError
 from quorumlog.metadata.image import NO_LEADER
-from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire import requests, responses
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -40,12 +39,11 @@ class Heartbeats:
 
     def __init__(self, parts: Parts) -> None:
         self._node_id, self._groups, self._peers = parts.config.node_id, parts.groups, parts.peers
-        self._cluster, self._clock, self._tasks = parts.leading.cluster, parts.leading.clock, parts.leading.tasks
+        self._clock, self._tasks = parts.leading.clock, parts.leading.tasks
         parts.peers.serve_call(METHOD, self._on_call)
 
     def other_coordinator(self, group_id: str) -> NodeId | None:
-        index = self._groups.partition_of(group_id)
-        leader = NO_LEADER if index is None else self._cluster.image.leader_of(OFFSETS_TOPIC, index)
+        leader = self._groups.node_of(group_id)
         return None if leader in (NO_LEADER, self._node_id) else leader
 
     async def forward(

@@ -8,7 +8,6 @@ A node has one call for each group under way. It takes all partitions that have 
 from quorumlog.host.ports import PeerGone, StorageError
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.image import NO_LEADER
-from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
 from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import NodeId
@@ -29,7 +28,7 @@ class PositionKeeper:
 
     def __init__(self, parts: Parts) -> None:
         self._node_id, self._groups, self._peers = parts.config.node_id, parts.groups, parts.peers
-        self._cluster, self._clock, self._tasks = parts.leading.cluster, parts.leading.clock, parts.leading.tasks
+        self._clock, self._tasks = parts.leading.clock, parts.leading.tasks
         self._waiting: dict[str, dict[SharePartition, None]] = {}  # by group; each has a task that sends
         parts.peers.serve_call(METHOD, self._on_call)
 
@@ -57,8 +56,7 @@ class PositionKeeper:
 
     async def _call(self, message: pb.PositionRequests) -> pb.PositionAnswers:
         """Without answers if the coordinator cannot be reached, or cannot serve."""
-        index = self._groups.partition_of(message.group_id)
-        leader = NO_LEADER if index is None else self._cluster.image.leader_of(OFFSETS_TOPIC, index)
+        leader = self._groups.node_of(message.group_id)
         if leader == NO_LEADER:
             return pb.PositionAnswers()
         if leader == self._node_id:
