@@ -112,7 +112,9 @@ class Logs:
         def left(one: Compaction) -> int:
             return int(one.request_met < request)
 
-        return self._wait(topic, lambda: self.compactions(topic), left, lambda one: one.last_run_ms, observer, stalled_s)
+        states = self._wait(topic, lambda: self.compactions(topic), left, lambda one: one.last_run_ms, observer, stalled_s)
+        self._notify_missing(topic, states, observer)
+        return states
 
     def verify(self, topic: str) -> int:
         """Let each replica read its log and check every batch, and each leader its objects. Returns the request's number."""
@@ -132,7 +134,9 @@ class Logs:
         def read() -> list[Verification]:
             return self._states(topic, VERIFICATIONS, Verification)
 
-        return self._wait(topic, read, left, lambda one: one.left_bytes, observer, stalled_s)
+        states = self._wait(topic, read, left, lambda one: one.left_bytes, observer, stalled_s)
+        self._notify_missing(topic, states, observer)
+        return states
 
     def wait_for_bucket_check(
         self, topic: str, request: int, observer: Observer = SILENT, stalled_s: float | None = STALLED_S
@@ -188,9 +192,11 @@ class Logs:
                 self._topics.describe(topic)  # it may have been deleted
                 advance(step := max(0, rest - sum(map(left, states := read()))))
                 rest -= step
-        if not isinstance(states[0], BucketCheck) and (missing := self.without_state(topic, states)):
-            observer.notify(f"the replicas on node {', '.join(map(str, missing))} do not respond; they do the work later")
         return states
+
+    def _notify_missing(self, topic: str, states: Sequence[State], observer: Observer) -> None:
+        if missing := self.without_state(topic, states):
+            observer.notify(f"the replicas on node {', '.join(map(str, missing))} do not respond; they do the work later")
 
     def without_state(self, topic: str, states: Sequence[State]) -> list[int]:
         """The nodes that have replicas of the topic, and are missing in the result of a wait."""

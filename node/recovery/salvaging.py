@@ -72,7 +72,7 @@ async def salvage_gap(old: ObjectStore, directory: str, manifest: Manifest, lost
     """The objects that have returned since a leader has recorded the gap."""
     start, end = max(lost.base_offset, manifest.start_offset), lost.end_offset
     bases, is_genuine = range(0 if start == manifest.start_offset else start, end), partial(fits, manifest, gap_end=end)
-    return await salvage(old, directory, start, end, bases=bases, is_candidate=lambda *_: True, is_genuine=is_genuine, run=_run)
+    return await salvage(old, directory, start, end, bases=bases, is_genuine=is_genuine, run=_run)
 
 
 def hole(start: Offset, end: Offset, wall_ms: int) -> RemoteSegment:
@@ -82,15 +82,7 @@ def hole(start: Offset, end: Offset, wall_ms: int) -> RemoteSegment:
 
 async def _replace_manifest(old: ObjectStore, source: Source, recorded: RemoteLog, metadata_ms: int) -> None:
     blank = Manifest(source.topic, Stamp(*recorded.manifest), written_ms=metadata_ms).starting_at(recorded.start_offset)
-    found = await salvage(
-        old,
-        source.directory,
-        blank.start_offset,
-        maxsize,
-        is_candidate=lambda *_: True,
-        is_genuine=partial(fits_record, recorded),
-        run=_run,
-    )
+    found = await salvage(old, source.directory, blank.start_offset, maxsize, is_genuine=partial(fits_record, recorded), run=_run)
     source.manifest = _continued(blank, found, recorded.end_offset)
     source.follow(max((one.segment.leader_epoch for one in found), default=0))
 

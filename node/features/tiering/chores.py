@@ -1,6 +1,7 @@
 """Runs the background work on remote logs in steps: merges, inventories, checks and rebuilds. The partitions take turns."""
 
 import asyncio
+from abc import ABC, abstractmethod
 from collections import defaultdict
 from functools import partial
 from typing import ClassVar
@@ -14,7 +15,7 @@ from .catalog import Unreadable
 from .shared import Shared
 
 
-class Chore:
+class Chore(ABC):
     """One kind of work on one partition, for one leader epoch. The duty of that partition owns it."""
 
     AT_ONCE: ClassVar[int]  # partitions of a node
@@ -23,13 +24,13 @@ class Chore:
         self.partition, self._shared, self._clock = partition, shared, shared.leading.clock
         self.failures, self.paused_until = 0, 0.0
 
+    @abstractmethod
     def due_at(self) -> float:
         """When it next has work, unless the partition changes."""
-        raise NotImplementedError
 
+    @abstractmethod
     async def step(self) -> None:
         """Raises ObjectStoreError or ClusterError."""
-        raise NotImplementedError
 
 
 class Chores:
