@@ -21,11 +21,12 @@ from quorumlog.wire.ids import Offset
 from .heads import ATTEMPTS_MAX, newest_manifest, outrun, read_metadata
 from .parallel import REQUESTS_AT_ONCE
 from .plan import decoded
-from .salvaging import hole, salvage_gap, salvage_page, with_holes
+from .salvaging import hole, salvage_entry, salvage_page, with_holes
 from .survey import Source, cause_of
 
 T = TypeVar("T")
 PAGES_AT_ONCE = 8
+SEARCHES_AT_ONCE = 4  # for substitutes; each reads many objects at once
 ENTRIES_AT_ONCE = 4096
 PAUSE_S = 1.0
 
@@ -48,8 +49,8 @@ class OldLog:
         self.start_offset = self.offset = source.manifest.start_offset
         self.end_offset = source.end_offset
         self._pages: dict[Page, list[RemoteSegment]] = {}
-        self._gaps: dict[RemoteSegment, list[RemoteSegment]] = {}
-        self.epochs: list[EpochStart] = []  # of the objects that were found in gaps
+        self._substitutes: dict[RemoteSegment, list[RemoteSegment]] = {}  # for gaps and lost objects
+        self.epochs: list[EpochStart] = []  # of the substitutes
         self._failed: dict[Page | RemoteSegment, str] = {}  # with the cause, before the manifest was read again
         self._attempts = 0  # at this offset
         self._pauses = 0
@@ -58,7 +59,7 @@ class OldLog:
         self.start_offset, self.offset, self.end_offset = copied.start_offset, copied.segments[-1].end_offset, copied.end_offset
 
     async def entries(self, bytes_max: int = maxsize) -> list[RemoteSegment]:
-        """The next ones. After a merge, the first can begin below `offset`, and the last can end above `end_offset`."""
+        """The next ones. After a merge or a loss, the first can begin below `offset`, and the last can end above `end_offset`."""
         chosen: list[RemoteSegment] = []
         while not chosen:
             if self.offset < self._manifest.start_offset and self.offset < self.end_offset:
@@ -66,6 +67,8 @@ class OldLog:
             if self.offset >= self.end_offset:
                 break
             for one in await self._loaded():
+                if chosen and one.base_offset < chosen[-1].end_offset:
+                    break
                 if one.end_offset > self.offset and one.base_offset < self.end_offset and bytes_max > 0:
                     chosen.append(one)
                     bytes_max -= one.object_size
@@ -88,7 +91,7 @@ class OldLog:
                 return self._lost(entry, failed.setdefault(entry, cause_of(error)))
 
         results = await in_parallel(entries, attempt, REQUESTS_AT_ONCE)
-        if failed and await self._renew(failed):
+        if failed and (await self._renew(failed) or await self._substitute([one for one in entries if one in failed])):
             del results[next(at for at, one in enumerate(entries) if one in failed) :]
         if results:
             self.offset, self._attempts = self.span(entries[len(results) - 1])[1], 0
@@ -126,14 +129,21 @@ class OldLog:
         if len(pages) < PAGES_AT_ONCE:
             loaded.append(list(manifest.segments[(at := manifest.position_of(self.offset)) : at + ENTRIES_AT_ONCE]))
         listed = [one for entries in takewhile(bool, loaded) for one in entries]
-        return [part for one in listed for part in (await self._filled(one) if one.is_gap and one.stamp != NO_STAMP else (one,))]
+        await self._substitute([one for one in listed if one.is_gap or one in self._failed])
+        return [part for one in listed for part in self._substitutes.get(one) or (one,)]
 
-    async def _filled(self, gap: RemoteSegment) -> list[RemoteSegment]:
-        if gap not in self._gaps:
-            found = await salvage_gap(self._old, self._source.directory, self._manifest, gap)
+    async def _substitute(self, lost: Sequence[RemoteSegment]) -> bool:
+        """Look for other objects with the records of these entries. Returns whether there are new ones."""
+
+        async def search(entry: RemoteSegment) -> bool:
+            found = await salvage_entry(self._old, self._source.directory, self._manifest, entry)
             self.epochs += (epoch for one in found for epoch in one.epochs)
-            self._gaps[gap] = list(with_holes((one.segment for one in found), gap.base_offset, gap.end_offset, gap.newest_ms))
-        return self._gaps[gap]
+            parts = with_holes((one.segment for one in found), entry.base_offset, entry.end_offset, entry.newest_ms)
+            self._substitutes[entry] = list(parts) if found or entry.is_gap else []
+            return bool(found)
+
+        unknown = [one for one in lost if one.stamp != NO_STAMP and one not in self._substitutes]
+        return any(await in_parallel(unknown, search, SEARCHES_AT_ONCE))
 
     async def _page(self, page: Page) -> list[RemoteSegment]:
         if page in self._pages:

@@ -19,7 +19,7 @@ from quorumlog.partitions.remote.segment_object import Packed, extended
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.ids import Offset
 
-from ..features.tiering.salvage import salvage
+from ..features.tiering.salvage import salvage, substitutes
 from .parallel import REQUESTS_AT_ONCE
 from .pieces import ALL_PIECES_AT_ONCE
 from .survey import Kind, Source, Survey
@@ -68,11 +68,9 @@ async def salvage_page(old: ObjectStore, directory: str, manifest: Manifest, pag
     return list(with_holes((one.segment for one in found), start, end, manifest.written_ms))
 
 
-async def salvage_gap(old: ObjectStore, directory: str, manifest: Manifest, lost: RemoteSegment) -> list[Packed]:
-    """The objects that have returned since a leader has recorded the gap."""
-    start, end = max(lost.base_offset, manifest.start_offset), lost.end_offset
-    bases, is_genuine = range(0 if start == manifest.start_offset else start, end), partial(fits, manifest, gap_end=end)
-    return await salvage(old, directory, start, end, bases=bases, is_genuine=is_genuine, run=_run)
+async def salvage_entry(old: ObjectStore, directory: str, manifest: Manifest, lost: RemoteSegment) -> list[Packed]:
+    """The objects with which a leader would repair a gap or a lost object."""
+    return await substitutes(old, directory, manifest, lost, end=lost.end_offset, run=_run)
 
 
 def hole(start: Offset, end: Offset, wall_ms: int) -> RemoteSegment:

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from functools import partial
 from sys import maxsize
 
-from quorumlog.partitions.remote.chain import fits
 from quorumlog.partitions.remote.checks import span
 from quorumlog.partitions.remote.manifest import NO_STAMP, RemoteSegment, gap
 from quorumlog.partitions.remote.sealed import CorruptObject
@@ -18,7 +17,7 @@ from quorumlog.wire.ids import Offset
 from .bucket import each
 from .catalog import Catalog, Outdated
 from .packing import pack_local
-from .salvage import salvage
+from .salvage import substitutes
 from .shared import Shared
 
 
@@ -41,38 +40,16 @@ async def repair(catalog: Catalog, shared: Shared, segment: RemoteSegment) -> li
         segment = rest
     if start >= segment.end_offset:
         return []
+    store, manifest = shared.bucket.store, catalog.required()
+    others = await substitutes(store, catalog.directory, manifest, segment, end=maxsize, run=shared.thread.run)
     try:
-        found = await each(
-            partial(_fitted, catalog, shared, segment, start), await _other_objects(catalog, shared, segment, start)
-        )
+        found = await each(partial(_fitted, catalog, shared, segment, start), others)
     except CorruptObject as error:
         raise Outdated from error
     entries = _with_gaps(found, segment, start)
     if found:
         await catalog.exchange([segment], entries)
     return [span(one.segment) for one in entries if one.segment.is_gap]
-
-
-async def _other_objects(catalog: Catalog, shared: Shared, lost: RemoteSegment, start: Offset) -> list[Packed]:
-    """A gap has the stamp of the object of which it is a part. That object can begin before it."""
-    manifest = catalog.required()
-    lowest = 0 if start <= manifest.start_offset else start
-
-    def is_genuine(found: Packed) -> bool:
-        if found.segment.stamp == lost.stamp and not lost.is_gap:
-            return found.segment.crc == lost.crc
-        return fits(manifest, found, gap_end=lost.end_offset if lost.is_gap else None)
-
-    return await salvage(
-        shared.bucket.store,
-        catalog.directory,
-        start,
-        maxsize,
-        bases=range(0 if lost.is_gap else lowest, lost.end_offset),
-        is_candidate=lambda base, stamp: base >= lowest or stamp == lost.stamp,
-        is_genuine=is_genuine,
-        run=shared.thread.run,
-    )
 
 
 async def _fitted(catalog: Catalog, shared: Shared, lost: RemoteSegment, start: Offset, found: Packed) -> Packed:

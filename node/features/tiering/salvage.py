@@ -5,8 +5,9 @@ from contextlib import suppress
 from functools import partial
 
 from quorumlog.host.objects import NoSuchObject, ObjectInfo, ObjectStore
-from quorumlog.partitions.remote.chain import Chain, prefix
+from quorumlog.partitions.remote.chain import Chain, fits, prefix
 from quorumlog.partitions.remote.layout import SEGMENTS, Stamp, parse_key, segments_from
+from quorumlog.partitions.remote.manifest import Manifest, RemoteSegment
 from quorumlog.partitions.remote.sealed import CorruptObject
 from quorumlog.partitions.remote.segment_object import Packed, describe
 from quorumlog.wire.ids import Offset
@@ -14,6 +15,7 @@ from quorumlog.wire.ids import Offset
 from .bucket import each
 
 READ_AT_ONCE_MAX, READ_BYTES = 64, 64 << 20
+Run = Callable[[Callable[[], Packed]], Awaitable[Packed]]
 
 
 async def salvage(
@@ -22,7 +24,7 @@ async def salvage(
     start: Offset,
     end: Offset,
     *,
-    run: Callable[[Callable[[], Packed]], Awaitable[Packed]],
+    run: Run,
     is_candidate: Callable[[Offset, Stamp], bool] = lambda *_: True,
     is_genuine: Callable[[Packed], bool] = lambda _: True,
     bases: range | None = None,
@@ -67,3 +69,29 @@ async def salvage(
         if page[-1].key >= stop:
             break
     return [entry for one in chain.finish() if (entry := await measured(one))]
+
+
+async def substitutes(
+    store: ObjectStore, directory: str, manifest: Manifest, lost: RemoteSegment, *, end: Offset, run: Run
+) -> list[Packed]:
+    """The objects that have records of a gap, or of a missing or damaged object, with their offsets below `end`.
+
+    A gap has the stamp of the object of which it is a part. That object can begin before it.
+    """
+    lowest = 0 if lost.base_offset <= manifest.start_offset else lost.base_offset
+
+    def is_genuine(found: Packed) -> bool:
+        if found.segment.stamp == lost.stamp and not lost.is_gap:
+            return found.segment.crc == lost.crc
+        return fits(manifest, found, gap_end=lost.end_offset if lost.is_gap else None)
+
+    return await salvage(
+        store,
+        directory,
+        max(lost.base_offset, manifest.start_offset),
+        end,
+        bases=range(0 if lost.is_gap else lowest, lost.end_offset),
+        is_candidate=lambda base, stamp: base >= lowest or stamp == lost.stamp,
+        is_genuine=is_genuine,
+        run=run,
+    )

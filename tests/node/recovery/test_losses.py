@@ -23,6 +23,9 @@ from tests.node.recovery.disaster import (
 )
 from tests.node.recovery.test_transactions import begin, commit
 
+MERGING = {"remote_merge_objects": "6", "remote_page_objects": "512", "remote_orphan_check_interval_ms": "20000"}
+MERGING |= {"retention_check_interval_ms": "1000"}
+
 
 def on_cluster(test, **settings):
     async def main():
@@ -80,6 +83,46 @@ def test_an_object_that_is_put_back_fills_the_gap_that_a_leader_has_recorded():
             assert (len(await committed(new, "t")), new.report.is_complete) == (30, True)
 
     on_cluster(test)
+
+
+async def merged_log(cluster, objects):
+    """Six records that are only in one object. Returns its key, and the objects that the first five had before the merge."""
+    await cluster.create("t", [1], settings=TIERED | {"local.retention.ms": "1000"})
+    await trickle(cluster[1], 5)
+    parts = sorted((key, data) for key, data in objects.items() if "segments/" in key)
+    await trickle(cluster[1], 1)
+    await asyncio.sleep(30)
+    (key,) = (key for key in objects if "segments/" in key)
+    assert len(parts) == 5
+    return key, parts
+
+
+@pytest.mark.parametrize("is_missing", [True, False])
+def test_the_parts_of_a_lost_object_are_used_if_no_leader_has_seen_the_loss(is_missing):
+    async def test(cluster, objects):
+        key, parts = await merged_log(cluster, objects)
+        damaged = without(objects, key) if is_missing else objects | {key: bytes(len(objects[key]))}
+        async with restored(damaged | dict(parts[1:]), skip_damaged=True) as new:
+            assert await committed(new, "t") == [b"1", b"2", b"3", b"4"]
+            assert [line.partition("offsets ")[2][:6] for line in new.report.damage] == ["0 to 0", "5 to 5"]
+
+    on_cluster(test, **MERGING)
+
+
+def test_an_object_that_is_put_back_fills_the_gaps_on_both_sides_of_its_parts():
+    async def test(cluster, objects):
+        key, parts = await merged_log(cluster, objects)
+        await cluster[1].stop()
+        whole = {key: objects.pop(key)}
+        objects |= parts[1:3]
+        await cluster[1].start()
+        await asyncio.sleep(60)
+        async with restored(dict(objects), skip_damaged=True) as new:
+            assert await committed(new, "t") == [b"1", b"2"]
+        async with restored(objects | whole) as new:
+            assert (await committed(new, "t"), new.report.is_complete) == ([b"%d" % one for one in range(6)], True)
+
+    on_cluster(test, **MERGING)
 
 
 def test_damaged_horizons_are_named_if_the_cut_removes_something():
