@@ -4,7 +4,7 @@
 #   docker-compose up -d
 #   docker-compose logs certs                         shows the password of the user admin, once
 #   docker-compose exec node-1 quorumlog users list   the commands in the containers authenticate as admin
-#   docker-compose exec -T node-1 cat /certs/ca.pem   the authority that clients need
+#   docker-compose exec -T node-1 cat /certs/ca.pem   the CA that clients need
 
 x-environment: &environment
   QUORUMLOG_KAFKA_PROTOCOLS: HOST:SASL_SSL,NETWORK:SASL_SSL
@@ -57,7 +57,7 @@ services:
       QUORUMLOG_TLS_CERTIFICATE_FILE: /certs/listener-node-3.pem
       QUORUMLOG_TLS_KEY_FILE: /certs/listener-node-3.key
 
-  console: # each person logs in. Its volume has the authority's certificate, and no key or password.
+  console: # each person logs in. Its volume has the CA's certificate, and no key or password.
     environment:
       QUORUMLOG_SECURITY_PROTOCOL: SASL_SSL
       QUORUMLOG_CA_FILE: /var/lib/quorumlog/ca.pem

@@ -42,7 +42,7 @@ x-node: &node
       condition: service_completed_successfully
 
 services:
-  certs: # makes what is missing of the authority and the certificates for mutual TLS between the nodes, then ends
+  certs: # makes what is missing of the CA and the certificates for mutual TLS between the nodes, then ends
     <<: *image
     command: ["quorumlog", "certs", "--dir", "/certs", "--cluster-id", "${QUORUMLOG_CLUSTER_ID:-compose}", "--nodes", "1,2,3"]
     healthcheck: {disable: true}
@@ -108,7 +108,7 @@ services:
       certs:
         condition: service_completed_successfully
 
-  gateway: # as the console, with whose volume it gets the authority's certificate of a secured cluster
+  gateway: # as the console, with whose volume it gets the CA's certificate of a secured cluster
     <<: *image
     profiles: [gateway]
     restart: unless-stopped

@@ -3,12 +3,8 @@
 import time
 from collections.abc import Iterable, Sequence
 
+from quorumlog.wire.wording import counted as counted  # noqa: PLC0414 (exported with the others)
 from quorumlog.wire.wording import some_of as some_of  # noqa: PLC0414 (exported with the others)
-
-
-def counted(count: int, one: str, many: str = "") -> str:
-    """1 record, 2 records. `many` is for words that need more than an s: counted(2, "record was", "records were")."""
-    return f"{count} {one if count == 1 else many or f'{one}s'}"
 
 
 def amount(count: int, one: str, many: str = "") -> str:

@@ -271,7 +271,7 @@ def _lines(status: Status) -> dict[str, str]:
         "topic": status.topic + (", in order by key" if status.is_ordered else ""),
         "filter": " ".join(status.filter) or "none",
         "url": status.url + (" (with an Authorization header)" if status.needs_authorization else ""),
-        "gateways": f"{gateways}, each with up to {status.concurrency_max} requests",
+        "gateways": f"{gateways}, each with up to {counted(status.concurrency_max, 'request')}",
         "backlog": f"{_backlog(status)}; {status.in_flight:,} in flight, {status.backing_off:,} backing off",
         "failed": (
             f"{status.failed:,} after {counted(status.attempts, 'attempt')}; they go to {status.dead_letters or 'no topic'}"

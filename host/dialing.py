@@ -14,7 +14,7 @@ READ_BYTES = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Tls:
-    """Texts in PEM. Without `ca` the machine's authorities count."""
+    """Texts in PEM. Without `ca` the machine's CAs count."""
 
     ca: str
     certificate: str
@@ -65,7 +65,7 @@ class _TcpLine:
 
 @lru_cache(maxsize=16)
 def _context(tls: Tls) -> ssl.SSLContext:
-    """It accepts what Java's clients accept: an authority need not be a root, or have keyUsage."""
+    """It accepts what Java's clients accept: a CA need not be a root, or have keyUsage."""
     context = ssl.create_default_context(cadata=tls.ca.encode("ascii", "ignore").decode() or None)
     context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
     context.check_hostname = tls.verifies_host

@@ -64,7 +64,7 @@ def check_pair(credentials: PeerCredentials) -> None:
         key = load_pem_private_key(credentials.key_pem, password=None)
         x509.load_pem_x509_certificates(credentials.ca_pem)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
-        raise Refused(f"the certificate, its key or the authority cannot be read: {error}") from error
+        raise Refused(f"the certificate, its key or the CA cannot be read: {error}") from error
     if key.public_key() != certificate.public_key():
         raise Refused("the key is not that of the certificate")
 

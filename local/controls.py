@@ -11,6 +11,7 @@ from typing import Any, Protocol, Self, TypeVar
 from quorumlog.admin import ErrorCode, Refused, TopicPartition
 from quorumlog.admin.configs import Resource
 from quorumlog.host.shield import shielded
+from quorumlog.wire.wording import counted
 
 from .layout import LOG_TAIL_LINES, LocalClusterError
 from .probe import GroupMember, Metadata, NodeProbe, NotYet, eventually
@@ -232,7 +233,7 @@ class Controls(ABC):
         def attempt() -> None:
             poll()
             if (found := self._probe(self.coordinator(group)).stable_members(group)) != members:
-                raise NotYet(f"group {group!r} has {found} members with an assignment, and not {members}")
+                raise NotYet(f"group {group!r} has {counted(found, 'member')} with an assignment, and not {members}")
 
         eventually(attempt, timeout_s)
 

@@ -21,6 +21,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from quorumlog.host.files import replace_file
+from quorumlog.wire.wording import counted
 
 HOST = "127.0.0.1"
 ALL_INTERFACES = "0.0.0.0"
@@ -135,7 +136,7 @@ def plan_layout(held: Layout | None, node_count: int | None, base_port: int | No
         count = DEFAULT_NODE_COUNT if node_count is None else node_count
         return _checked(Layout(_new_cluster_id(), count, base_port or DEFAULT_BASE_PORT, dict(settings)))
     if node_count not in (None, held.node_count):
-        raise LocalClusterError(f"the directory holds a cluster of {held.node_count} nodes, not of {node_count}")
+        raise LocalClusterError(f"the directory holds a cluster of {counted(held.node_count, 'node')}, not of {node_count}")
     return _checked(replace(held, base_port=base_port or held.base_port, settings=dict(settings)))
 
 

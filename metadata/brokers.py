@@ -100,7 +100,7 @@ def _registration(request: RegisterBroker, epoch: BrokerEpoch, host: str | None)
 
 
 def _write_down_min_isr(draft: Draft) -> None:
-    """Controller and leaders must agree on the least in-sync set, also when nodes' static configurations differ (KIP-966).
+    """Controller and leaders must agree on the least ISR, also when nodes' static configurations differ (KIP-966).
 
     So the first controller's static value becomes the cluster's, before there is any broker to hold a partition.
     """

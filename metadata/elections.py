@@ -1,6 +1,6 @@
 """Who is in sync, who is eligible, who leads: what happens to a partition when replicas go and come.
 
-A partition's in-sync set (ISR) holds every committed record in each member. A member that leaves it while it is smaller than
+A partition's ISR holds every committed record in each member. A member that leaves it while it is smaller than
 `min.insync.replicas` goes to the eligible leader replicas (ELR, KIP-966): the high watermark advances only while the ISR has at
 least that many members, and over flushed offsets only, so that an ELR member holds all that is committed, too. The ELR ends when
 the ISR is large enough again. With a least number of 1 the last member stays in the ISR while it is away, as in Kafka before.
@@ -32,7 +32,7 @@ Step = Callable[[str, PartitionState], PartitionState]
 
 
 def with_isr(state: PartitionState, isr: set[NodeId], min_isr: int) -> PartitionState:
-    """Another in-sync set. Who leaves it is eligible as long as it is too small for commits."""
+    """Another ISR. Who leaves it is eligible as long as it is too small for commits."""
     elr = set() if len(isr) >= min_isr else {*state.elr, *state.isr} - isr
     return replace(state, isr=tuple(sorted(isr)), elr=tuple(sorted(elr)))
 

@@ -15,6 +15,7 @@ from itertools import islice
 
 from quorumlog.wire.ids import NodeId
 from quorumlog.wire.values import Value
+from quorumlog.wire.wording import counted
 
 from .access.entries import Access
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord
@@ -149,7 +150,7 @@ def events_of(entry: Entry) -> Iterator[Event]:
         yield from _of_record(record, before, image, restarted)
     if len(records) > RECORDS_PER_ENTRY_MAX:
         rest = Counter(type(record) is PartitionChange for record in records[RECORDS_PER_ENTRY_MAX:])
-        yield Event("leader" if rest[True] else "topic", f"{rest.total()} more changes in the same decision")
+        yield Event("leader" if rest[True] else "topic", f"{counted(rest.total(), 'more change')} in the same decision")
 
 
 def _of_voters(voters: Voters) -> Iterator[Event]:
@@ -226,7 +227,7 @@ class _Reasons(Value, frozen=True):
     restarted: set[NodeId]
 
     def of_absence(self, node: NodeId) -> str:
-        """Why a node leads nothing and is in no in-sync set. Empty: it could."""
+        """Why a node leads nothing and is in no ISR. Empty: it could."""
         broker = self.image.brokers.get(node)
         if node in self.restarted:
             return f"node {node} has restarted"

@@ -74,7 +74,7 @@ class Broker:
     kafka: Endpoint  # as clients of its first listener reach it
     peer: Endpoint  # as nodes reach it
     rack: str | None
-    fenced: bool  # leads nothing, is in no in-sync set, is not shown to clients
+    fenced: bool  # leads nothing, is in no ISR, is not shown to clients
     in_shutdown: bool  # requested a controlled shutdown: leads nothing any more
     listeners: tuple[Listener, ...] = ()  # all; none if the broker registered before there were several
     host: str | None = None  # the machine, if several nodes can share one

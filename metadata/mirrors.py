@@ -7,6 +7,7 @@ from uuid import UUID
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID
 from quorumlog.wire.lineage import STILL_COPIED, Fork, forked, with_end
+from quorumlog.wire.wording import counted
 
 from .configs.alter import checked
 from .configs.mirror import ENDED, RUNNING, mirror_config, state_of
@@ -111,7 +112,7 @@ def _follow_partitions(draft: Draft, request: MirrorTopic) -> None:
     topic = draft.image.topics[request.name]
     held = len(topic.partitions)
     if held > request.partitions:
-        raise _refused(f"it has {held} partitions here, and {request.partitions} at the source")
+        raise _refused(f"it has {counted(held, 'partition')} here, and {request.partitions} at the source")
     if held < request.partitions:
         partitions, existing = Partitions(draft), [state.target for _, state in sorted(topic.partitions.items())]
         added = partitions.placed(request.name, existing, request.partitions - held, len(existing[0]))

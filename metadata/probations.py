@@ -1,4 +1,4 @@
-"""Slow nodes: a node on probation leaves the in-sync sets that can spare it, so that commits do not wait for it.
+"""Slow nodes: a node on probation leaves the ISRs that can spare it, so that commits do not wait for it.
 
     a leader reports a node -> probation -> the node leaves the sets in which it follows
     reports continue for a session timeout -> it also leaves the sets in which it leads
@@ -32,7 +32,7 @@ def excluded_nodes(image: Image) -> frozenset[NodeId]:
 
 
 def can_spare(state: PartitionState, isr: Collection[NodeId], node_id: NodeId, min_isr: int) -> bool:
-    """Whether this in-sync set is large enough without the node, and no move waits for the node.
+    """Whether this ISR is large enough without the node, and no move waits for the node.
 
     The set keeps a majority of the replicas, so that it has a member after the failure of any minority.
     """

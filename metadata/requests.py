@@ -232,7 +232,7 @@ class AlterConfigsReply(Value, frozen=True):
 
 
 class IsrProposal(Value, frozen=True):
-    """What the leader wants as in-sync set.
+    """What the leader wants as ISR.
 
     `broker_epochs` says, for each of `new_isr` in order, in which registration the leader saw that replica in sync; -1 where it
     does not know, empty for none. A replica that registered since may have lost its disk and is refused (KIP-903).

@@ -9,6 +9,7 @@ from uuid import UUID
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID, NodeId
+from quorumlog.wire.wording import counted
 
 from .configs.alter import checked
 from .configs.broker import broker_value
@@ -107,7 +108,8 @@ class Partitions:
         if self._in_cluster + self._requested + count > config.partitions_max:
             raise ClusterError(
                 ErrorCode.policy_violation,
-                f"{count} more partitions than {self._in_cluster + self._requested}; the cluster holds {config.partitions_max}",
+                f"{counted(count, 'more partition')} than {self._in_cluster + self._requested}; "
+                f"the cluster holds {config.partitions_max}",
             )
         self._requested += count
 
@@ -268,7 +270,7 @@ def _check_assignments(draft: Draft, assignments: list[Replicas], *, replication
     """Raises INVALID_REPLICA_ASSIGNMENT."""
     for partition, replicas in enumerate(assignments, start=first):
         if len(replicas) != replication_factor or not replicas:
-            raise _bad_assignment(partition, replicas, f"expected {max(1, replication_factor)} replicas")
+            raise _bad_assignment(partition, replicas, f"expected {counted(max(1, replication_factor), 'replica')}")
         if len(set(replicas)) < len(replicas):
             raise _bad_assignment(partition, replicas, "a broker is named twice")
         unknown = [node for node in replicas if node not in draft.image.brokers]
@@ -312,7 +314,7 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
     held = len(topic.partitions)
     if new.count <= held:
         raise ClusterError(
-            ErrorCode.invalid_partitions, f"topic {new.name!r} has {held} partitions; {new.count} would not be more"
+            ErrorCode.invalid_partitions, f"topic {new.name!r} has {counted(held, 'partition')}; {new.count} would not be more"
         )
     if (mirrored := draft.image.mirrored.get(new.name)) is not None:
         raise ClusterError(ErrorCode.policy_violation, f"topic {new.name} gets its partitions from mirror {mirrored.mirror}")
@@ -328,7 +330,8 @@ def _grow(draft: Draft, new: NewPartitions, times_named: int, partitions: Partit
         assignments = list(new.assignments)
         if len(assignments) != new.count - held:
             raise ClusterError(
-                ErrorCode.invalid_replica_assignment, f"{len(assignments)} assignments for {new.count - held} new partitions"
+                ErrorCode.invalid_replica_assignment,
+                f"{counted(len(assignments), 'assignment')} for {counted(new.count - held, 'new partition')}",
             )
         partitions.count(new.name, len(assignments))
         _check_assignments(draft, assignments, replication_factor=replication_factor, first=held)

@@ -17,6 +17,7 @@ from quorumlog.metadata.records import (
     UnregisterBroker,
 )
 from quorumlog.partitions.partition import Role
+from quorumlog.wire.wording import counted
 
 CAUSES_MAX = 3
 Kind = tuple[str, str]
@@ -96,5 +97,5 @@ def cause_of(records: Sequence[Record] | None) -> str:
         causes.append(f"topic {created[0]} was created" if len(created) == 1 else f"{len(created)} topics were created")
     if deleted:
         causes.append(f"{deleted} topic{'s were' if deleted > 1 else ' was'} deleted")
-    more = f" and {len(causes) - CAUSES_MAX} changes more" if len(causes) > CAUSES_MAX else ""
+    more = f" and {counted(len(causes) - CAUSES_MAX, 'change')} more" if len(causes) > CAUSES_MAX else ""
     return ", ".join(causes[:CAUSES_MAX]) + more

@@ -17,6 +17,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, ProducerEpoch
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.markers import Marker, build_marker
+from quorumlog.wire.wording import counted
 
 from .checks.admission import APPEND_TIME, admit, append_time_buffers, header_of, stored_buffers
 from .checks.inspection import DECOMPRESSED_AT_ONCE_MAX, Inspected, inspect, prepared
@@ -295,7 +296,7 @@ class Appender:
         if acks == -1 and len(replica.isr) < replica.min_insync_replicas:
             raise ClusterError(
                 ErrorCode.not_enough_replicas,
-                f"{status.tp}: {len(replica.isr)} replicas in sync, {replica.min_insync_replicas} needed",
+                f"{status.tp}: {counted(len(replica.isr), 'replica')} in sync, {replica.min_insync_replicas} needed",
             )
 
     def _inspected_again(self, batch: Inspected, wall_ms: int) -> Inspected:

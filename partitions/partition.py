@@ -3,7 +3,7 @@
 Each state has one owner, and only the methods in that file change it:
 
     status      role, leader, damage                                status.py
-    replica     in-sync set, high watermark, followers' offsets     replication/replica.py
+    replica     ISR, high watermark, followers' offsets     replication/replica.py
     log         segments, offsets, the topic's settings             log/log.py
     tier        what is in the object store                         remote/tier.py
 
@@ -155,7 +155,7 @@ class Partition:
 
     @property
     def high_watermark(self) -> Offset:
-        """Every record below this offset is on the disks of the whole in-sync set."""
+        """Every record below this offset is on the disks of the whole ISR."""
         return self.replica.high_watermark
 
     @property

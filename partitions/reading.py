@@ -162,7 +162,7 @@ class Reader:
         """Raises ClusterError unless this follower's log is known to equal the leader's below the high watermark.
 
         Until the leader has matched this log, it may contain records that an unclean election dropped. A replica outside the
-        in-sync set may stay far behind. In both cases the consumer is sent back to the leader.
+        ISR may stay far behind. In both cases the consumer is sent back to the leader.
         """
         status = self._status
         if leader_epoch >= 0:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 @dataclass(frozen=True, slots=True)
 class PartitionSettings:
     replica_lag_time_max_s: float = 10.0
-    isr_proposal_timeout_s: float = 5.0  # without an answer, another in-sync set may be proposed
+    isr_proposal_timeout_s: float = 5.0  # without an answer, another ISR may be proposed
     checkpoint_interval_bytes: int = 16 << 20
     producer_id_expiration_s: float = 86_400.0
     producers_max: int = 10_000  # known at once; the least recently active one is forgotten first

@@ -45,7 +45,7 @@ class Status:
     # --- transitions
 
     def continue_epoch(self, state: PartitionState, now: float) -> None:
-        """The replicas or the in-sync set have changed. The high watermark may advance."""
+        """The replicas or the ISR have changed. The high watermark may advance."""
         self.partition_epoch = state.partition_epoch
         self._replica.set_isr(replicas=state.replicas, isr=state.isr, adding=state.adding, now=now)
 

@@ -1,8 +1,13 @@
-"""Lists in the messages of nodes and clients."""
+"""Lists and numbers in the messages of nodes and clients."""
 
 from collections.abc import Sequence
 
 NAMED_MAX = 10  # in one sentence
+
+
+def counted(count: int, one: str, many: str = "") -> str:
+    """1 record, 2 records. `many` is for words that need more than an s: counted(2, "record was", "records were")."""
+    return f"{count} {one if count == 1 else many or f'{one}s'}"
 
 
 def some_of(things: Sequence[object], most: int = NAMED_MAX, separator: str = ", ") -> str:

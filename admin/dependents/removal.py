@@ -1,4 +1,4 @@
-"""A change that takes something away."""
+"""Describes a deletion or a revocation whose dependents are to be found."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

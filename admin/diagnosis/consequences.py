@@ -9,7 +9,7 @@ from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import Refused, partly
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.units import age, size_text
-from quorumlog.admin.wording import amount
+from quorumlog.admin.wording import amount, counted
 from quorumlog.metadata.features.delays import CANCEL_BY_KEY, CANCELLATIONS_BY_KEY, DELAY_ENABLE
 
 from .groups import read_logs
@@ -88,7 +88,7 @@ def of_cancellations(admin: Admin, settings: Values) -> list[str]:
 def _of_safety(replicas: int, settings: Values) -> Iterator[str]:
     needed = _number(settings, MIN_IN_SYNC)
     if needed is not None and needed >= replicas > 1:
-        yield f"With {MIN_IN_SYNC}={needed} and {replicas} replicas, writes with acks=all fail while one node is down."
+        yield f"With {MIN_IN_SYNC}={needed} and {counted(replicas, 'replica')}, writes with acks=all fail while one node is down."
     if needed == 1 and replicas > 2:
         yield f"With {MIN_IN_SYNC}=1, a record can be acknowledged although only one node has it."
     if (settings.get(UNCLEAN) or "").strip().lower() == "true":

@@ -1,4 +1,4 @@
-"""Finds the records that dead letters name. An offset may be deleted, or belong to another record by now."""
+"""Finds the originals of dead-letter records. An offset may be deleted, or belong to another record by now."""
 
 from collections import defaultdict
 from collections.abc import Sequence

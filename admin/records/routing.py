@@ -1,4 +1,4 @@
-"""Decides how each dead letter is replayed: its share group gets the original again, or a topic gets a copy."""
+"""Decides how each dead-letter record is replayed: its share group gets the original again, or a topic gets a copy."""
 
 import re
 import time

@@ -165,7 +165,7 @@ def _hosts(servers: Servers) -> set[str]:
 
 
 def _tls(urls: list[str], servers: Servers) -> ssl.SSLContext | None:
-    """As for the cluster. Registries of others may have a certificate of any authority that this machine trusts."""
+    """As for the cluster. Registries of others may have a certificate of any CA that this machine trusts."""
     if not any(url.startswith("https:") for url in urls):
         return None
     context = servers.security.tls_context()

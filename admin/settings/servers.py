@@ -87,7 +87,7 @@ class Security:
     """How a client connects. Without anything: in the clear, as nobody."""
 
     protocol: str = "PLAINTEXT"
-    ca_file: str | None = None  # None: the authorities that this machine trusts
+    ca_file: str | None = None  # None: the CAs that this machine trusts
     certificate_file: str | None = None  # of the client
     key_file: str | None = None  # None: the key is in certificate_file
     key_password: str | None = field(default=None, repr=False)
@@ -99,7 +99,7 @@ class Security:
     token_url: str = ""  # with OAUTHBEARER; user and password are those of the client at the identity provider
     token_scope: str = ""
     token_audience: str = ""
-    ca_text: str = field(default="", repr=False)  # authorities in PEM, beside those of ca_file
+    ca_text: str = field(default="", repr=False)  # CAs in PEM, beside those of ca_file
     extensions: tuple[tuple[str, str], ...] = ()  # names and values that are sent with a token
     tokens: TokenSource | GivenTokens | None = field(default=None, repr=False)  # of a server's user; the server renews them
 
@@ -117,8 +117,8 @@ class Security:
 
         file, folder = (None, self.ca_file) if os.path.isdir(self.ca_file or "") else (self.ca_file, None)
         context = ssl.create_default_context(cafile=file, capath=folder, cadata=self.ca_text or None)
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # as in Java and librdkafka: an authority need not have keyUsage
-        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: the authority need not be a root
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # as in Java and librdkafka: a CA need not have keyUsage
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: the CA need not be a root
         context.check_hostname = self.verifies_host
         if self.certificate_file:
             # A password of None would let OpenSSL request one from the terminal.

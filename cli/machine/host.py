@@ -174,9 +174,9 @@ def check_host_certificate(file: HostFile, nodes: Sequence[HostedNode]) -> None:
 
 
 def prepare_certificates(file: HostFile, nodes: Sequence[HostedNode]) -> None:
-    """Sign what is missing in `certs_dir`. Raises LocalClusterError if the authority is not there.
+    """Sign what is missing in `certs_dir`. Raises LocalClusterError if the CA is not there.
 
-    An authority is created only for a cluster that is on this machine alone: the nodes of others would not trust it.
+    A CA is created only for a cluster that is on this machine alone: the nodes of others would not trust it.
     """
     directory = Path(file.certs_dir)
     missing = [name for name in certificate_names(file, nodes) if not (directory / f"{name}.pem").exists()]

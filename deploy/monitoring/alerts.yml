@@ -58,7 +58,7 @@ groups:
         for: 15m  # longer than the range: one restart of a node is no reason
         labels: {severity: warning}
         annotations:
-          summary: "replicas of partitions led by {{ $labels.instance }} leave and join the in-sync sets again and again"
+          summary: "replicas of partitions led by {{ $labels.instance }} leave and join the ISRs again and again"
       - alert: DamagedRecords
         expr: quorumlog_partitions_damaged > 0 or increase(quorumlog_scrub_damaged_total[1h]) > 0
         labels: {severity: critical}

@@ -54,7 +54,7 @@ class Link(asyncio.BufferedProtocol):
         self.is_trusted = on_request is None
         self.lost = asyncio.Event()
         self.host = ""  # the address of the other side
-        self.certificate: bytes | None = None  # in DER, if the other side has proved that it has one of our authority
+        self.certificate: bytes | None = None  # in DER, if the other side has proved that it has one of our CA
         self._buffer = buffer
         self._on_request = on_request
         self._http2 = Http2(is_client=on_request is None)

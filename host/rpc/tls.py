@@ -26,7 +26,7 @@ class PeerTls:
             self.of_server = _prepared(AlertingContext(ssl.PROTOCOL_TLS_SERVER), credentials)
             self.of_client = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), credentials)
         except OSError as error:
-            raise Refused(f"the certificate, its key or the authority cannot be used: {error}") from error
+            raise Refused(f"the certificate, its key or the CA cannot be used: {error}") from error
 
 
 def handshake_fault(credentials: PeerCredentials, name: str) -> str | None:
@@ -47,7 +47,7 @@ def handshake_fault(credentials: PeerCredentials, name: str) -> str | None:
 
 def _prepared(context: ssl.SSLContext, credentials: PeerCredentials) -> ssl.SSLContext:
     context.verify_mode = ssl.CERT_REQUIRED
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in grpcio: the authority of a cluster need not be a root
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in grpcio: the CA of a cluster need not be a root
     context.set_alpn_protocols(["h2"])
     context.load_verify_locations(cadata=credentials.ca_pem.decode("ascii", "ignore"))
     with as_file(credentials.certificate_pem) as certificate, as_file(credentials.key_pem) as key:

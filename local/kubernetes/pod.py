@@ -8,6 +8,7 @@ from pathlib import Path
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.node.config import ENVIRONMENT_PREFIX
+from quorumlog.wire.wording import counted
 
 from .api import Kubernetes
 from .release import ADMIN, FIRST_VOTERS, FOUNDING, METRICS, ChartError, Release
@@ -30,7 +31,9 @@ class Pod:
 def initialize(kubernetes: Kubernetes, release: Release, pod: Pod, shared: Shared, connect: Callable[[], Admin]) -> None:
     """Raises ChartError while the node must not start."""
     if (nodes := kubernetes.stateful_set()) and pod.node > nodes.declared:
-        raise ChartError(f"the release has {nodes.declared} nodes: change the value `replicas` instead of using `kubectl scale`")
+        raise ChartError(
+            f"the release has {counted(nodes.declared, 'node')}: change the value `replicas` instead of using `kubectl scale`"
+        )
     shared.fetch_certificate(kubernetes, release, pod.node)
     if release.has_metrics_user:
         shared.http_users.write_text(f"{METRICS}:{kubernetes.password(METRICS)}\n", "utf-8")

@@ -1,4 +1,4 @@
-"""Brings the members of a cluster to the nodes 1 to `replicas`. Each function raises AdminError or ChartError."""
+"""Adds or removes nodes until the cluster has exactly the nodes 1 to `replicas`. Raises AdminError or ChartError."""
 
 import logging
 from collections.abc import Collection

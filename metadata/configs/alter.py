@@ -97,7 +97,7 @@ def _alter(draft: Draft, resource: ResourceChanges, times_named: int) -> None:
 
 
 def _taken_back(resource: ResourceChanges, held: Mapping[str, str]) -> Iterator[ConfigChange]:
-    """What a replacement does not name; all brokers' least in-sync set stays, which nobody may remove, and a topic's growth."""
+    """What a replacement does not name; all brokers' least ISR stays, which nobody may remove, and a topic's growth."""
     named = {change.key for change in resource.changes} | {GROWTH, CANCEL_BY_KEY}
     for key in sorted(held):
         if key not in named and not (resource.kind is ResourceKind.BROKER and key == MIN_INSYNC_REPLICAS):
@@ -281,7 +281,7 @@ def _follow_up(draft: Draft, before: Image, keys: set[str], topic: str | None) -
 
 
 def _end_elrs(draft: Draft, before: Image, of_topic: str | None) -> None:
-    """Where another least in-sync set counts now, the ISR may commit what ELR members do not have.
+    """Where another least ISR counts now, the ISR may commit what ELR members do not have.
 
     An ELR beside an empty ISR stays: nobody commits anything there, and it is all that knows who is complete.
     """

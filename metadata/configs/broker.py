@@ -285,7 +285,7 @@ BROKER_SETTINGS = of_brokers(
             "replica.lag.time.max.ms",
             LONG,
             "30000",
-            "A follower that has been behind for longer than this leaves the in-sync set.",
+            "A follower that has been behind for longer than this leaves the ISR.",
         ),
         _fixed(
             "replica.selector.class",

@@ -99,7 +99,7 @@ MIRROR_SETTINGS = table_of(
         choice_setting("sasl.mechanism", "How the nodes log in at the source.", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"),
         _text("sasl.username", "The user at the source.", "a name"),
         _text(PASSWORD, "Its password. It is never shown.", "a text"),
-        _text("ssl.ca.pem", "The authorities of the source's certificates. Empty: those of the machine.", "PEM"),
+        _text("ssl.ca.pem", "The CAs of the source's certificates. Empty: those of the machine.", "PEM"),
         _text("ssl.certificate.pem", "The client certificate, if the source needs one.", "PEM"),
         _text(KEY, "Its key, without encryption. It is never shown.", "PEM"),
         choice_setting("ssl.endpoint.identification.algorithm", "none: a certificate need not name its host.", "https", "none"),

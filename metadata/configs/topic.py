@@ -324,7 +324,7 @@ def check_topic_config(image: Image, topic: str, broker_defaults: Mapping[str, s
 
 
 def effective_min_isr(image: Image, topic: str, replica_count: int, broker_defaults: Mapping[str, str]) -> int:
-    """Members that an in-sync set needs for a commit: never more than there are replicas, as Kafka's controller counts (KIP-966).
+    """Members that an ISR needs for a commit: never more than there are replicas, as Kafka's controller counts (KIP-966).
 
     The leader must count by the same rule (or a stricter one), or replicas in the ELR could lack committed records.
     """

@@ -1,4 +1,4 @@
-"""All that can travel, in the order in which it must arrive. The mirror, the restore and the file backup walk this list."""
+"""The kinds of state that mirrors, backups and restores carry, in the order in which they must be applied."""
 
 from collections.abc import Iterable, Iterator
 

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
+from quorumlog.wire.wording import counted
 
 from ..configs.maintenance import NODE_LISTS, decommissioned_nodes, drained_nodes
 from ..configs.tenant import tenants_of
@@ -48,7 +49,8 @@ def _check_room(draft: Draft) -> None:
         if len(state.target) > others and not gone.isdisjoint(state.target) and not _may_shrink(draft.image, topic, others):
             raise ClusterError(
                 ErrorCode.policy_violation,
-                f"{topic}-{state.partition} has {len(state.target)} replicas, and {others} nodes would be left; add a node first",
+                f"{topic}-{state.partition} has {counted(len(state.target), 'replica')}, "
+                f"and {counted(others, 'node')} would be left; add a node first",
             )
 
 

@@ -1,4 +1,4 @@
-"""In-sync sets as leaders propose them, and replicas that find themselves damaged."""
+"""ISRs as leaders propose them, and replicas that find themselves damaged."""
 
 from dataclasses import replace
 from functools import partial
@@ -80,7 +80,7 @@ def _check_members(draft: Draft, where: str, proposal: IsrProposal, state: Parti
     if len(members) != len(proposal.new_isr) or not members <= set(state.replicas) or state.leader not in members:
         raise ClusterError(
             ErrorCode.invalid_request,
-            f"{where}: in-sync set {list(proposal.new_isr)}; allowed are the leader {state.leader} and others of "
+            f"{where}: ISR {list(proposal.new_isr)}; allowed are the leader {state.leader} and others of "
             f"{list(state.replicas)}, each once",
         )
     epochs = proposal.broker_epochs or (UNKNOWN_EPOCH,) * len(proposal.new_isr)

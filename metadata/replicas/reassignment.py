@@ -4,7 +4,7 @@
     adding                 ------------->      4 5                 --------------------->
     removing                                   1 2
 
-The new replicas are added and fetch from the leader like any follower. The change of the in-sync set with which the last of them
+The new replicas are added and fetch from the leader like any follower. The change of the ISR with which the last of them
 comes in ends the move (`elections.completed`): in the same record the old ones go, and one of the new leads if the leader was
 among the old. Who leads and who is in sync follows the same rules as ever in between, whatever becomes of the brokers.
 """
@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
+from quorumlog.wire.wording import counted
 
 from ..draft import Draft
 from ..elections import settle, with_isr
@@ -46,7 +47,7 @@ def _alter(draft: Draft, wanted: Reassignment, *, fixed_factor: bool) -> None:
     if fixed_factor and len(wanted.target) != len(state.target):
         raise ClusterError(
             ErrorCode.invalid_replication_factor,
-            f"{wanted.topic}-{wanted.partition} would go from {len(state.target)} replicas to {len(wanted.target)}, "
+            f"{wanted.topic}-{wanted.partition} would go from {counted(len(state.target), 'replica')} to {len(wanted.target)}, "
             "and the request allows no change of their number",
         )
     move(draft, wanted.topic, state, wanted.target)
@@ -99,7 +100,7 @@ def _holders_within(state: PartitionState, replicas: set[NodeId]) -> bool:
 
 
 def _among_replicas(draft: Draft, topic: str, state: PartitionState) -> PartitionState:
-    """Only replicas are in sync or eligible; the least in-sync set may be another one now."""
+    """Only replicas are in sync or eligible; the least ISR may be another one now."""
     among = replace(
         state,
         isr=tuple(node for node in state.isr if node in state.replicas),

@@ -45,10 +45,10 @@ class AccessSettings(OAuthSettings):
     )
 
     tls_certificate_file: str = setting(
-        "Certificate of this node for SSL and SASL_SSL listeners, followed by those of intermediate authorities (PEM).", ""
+        "Certificate of this node for SSL and SASL_SSL listeners, followed by those of intermediate CAs (PEM).", ""
     )
     tls_key_file: str = setting("Private key of tls_certificate_file, without a password (PEM).", "")
-    tls_ca_file: str = setting("Authorities that sign the certificates of clients (PEM).", "")
+    tls_ca_file: str = setting("CAs that sign the certificates of clients (PEM).", "")
     tls_client_auth: str = setting(
         "Whether clients of SSL listeners have certificates. `requested`: a client without one is anonymous.",
         "none",

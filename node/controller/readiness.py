@@ -11,6 +11,7 @@ from collections.abc import Callable
 from quorumlog.metadata.configs.tenant import tenants_of
 from quorumlog.metadata.image import NO_LEADER, Image
 from quorumlog.wire.ids import NodeId
+from quorumlog.wire.wording import counted
 
 from .broker_session import BrokerSession
 
@@ -36,7 +37,8 @@ class Readiness:
             return "no controller answers: a majority of the voters must be up and reach each other"
         if self._complete_since != session.services and (behind := self._next_behind()) is not None:
             example = "" if tenants_of(self._image()).owner(behind[0]) else f", {behind[0]}-{behind[1]} among them"
-            return f"catching up: {len(self._behind)} replicas here are not in sync yet{example}"  # all tenants can read this
+            replicas = counted(len(self._behind), "replica here is", "replicas here are")
+            return f"catching up: {replicas} not in sync yet{example}"  # all tenants can read this
         self._complete_since = session.services
         return None
 

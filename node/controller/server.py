@@ -1,6 +1,6 @@
 """How the active controller receives requests from other nodes, and how it learns that the process of a broker has ended.
 
-A request arrives in a single call (topic creation, in-sync sets, producer ids) or on the stream of a broker's session.
+A request arrives in a single call (topic creation, ISRs, producer ids) or on the stream of a broker's session.
 """
 
 import asyncio

@@ -24,6 +24,7 @@ from quorumlog.metadata.records import CorruptRecord
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.wording import counted
 
 from ..leading.duties import Duty
 from ..leading.leading import Leading
@@ -199,7 +200,7 @@ class LedShard(Duty, Generic[ShardT]):
         if len(partition.isr) < partition.min_insync_replicas:
             raise ClusterError(
                 ErrorCode.coordinator_not_available,
-                f"{partition.tp} has {len(partition.isr)} replicas in sync and needs {partition.min_insync_replicas}",
+                f"{partition.tp} has {counted(len(partition.isr), 'replica')} in sync and needs {partition.min_insync_replicas}",
             )
 
     def _bound(self, answer: Answer) -> None:

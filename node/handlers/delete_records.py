@@ -2,7 +2,7 @@
 # v2: flexible
 """Moves the start of a log forward. Clients can no longer read the records before it, and their segments are deleted.
 
-The response waits until the whole in-sync set has the new start on its disks, up to the client's timeout. Then the deleted
+The response waits until the whole ISR has the new start on its disks, up to the client's timeout. Then the deleted
 records do not return, whichever node leads next or loses power. After REQUEST_TIMED_OUT the deletion may still take effect, and
 the client may repeat it. Delayed records that wait are moved to the end of the log first.
 
@@ -73,7 +73,7 @@ class Deletion:
                     await services.delays.release(partition, offset)
 
     def is_over(self) -> bool:
-        """Whether the deletion has a result: the records are gone from the whole in-sync set, or another node leads."""
+        """Whether the deletion has a result: the records are gone from the whole ISR, or another node leads."""
         if self._partition is None:
             return True
         if self._partition.role is not Role.LEADER:

@@ -1,6 +1,6 @@
 # EndTxn, v0 to v5
 # v2: PRODUCER_FENCED    v3: flexible    v4: TRANSACTION_ABORTABLE    v5: an epoch for each transaction (KIP-890)
-"""Ends a transaction. The response is sent when the whole in-sync set has the decision on its disks. The markers follow."""
+"""Ends a transaction. The response is sent when the whole ISR has the decision on its disks. The markers follow."""
 
 from typing import cast
 

@@ -1,6 +1,6 @@
 # OffsetCommit, v2 to v10
 # v2 to v4: retention time    v6: leader epochs    v7: static members    v8: flexible    v9: members of KIP-848    v10: topic ids
-"""Commits offsets of a group. The response is sent when the whole in-sync set has them on its disks."""
+"""Commits offsets of a group. The response is sent when the whole ISR has them on its disks."""
 
 from collections.abc import Awaitable
 

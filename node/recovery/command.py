@@ -19,6 +19,7 @@ from quorumlog.host.object_urls import open_object_store
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.host.ports import StorageError
 from quorumlog.raft.errors import Fatal, StorageRefused
+from quorumlog.wire.wording import counted
 
 from ..config import ConfigError, NodeConfig, load_config, parse_settings
 from ..storage.opening import STORE_DIRECTORY, open_storage, refuse
@@ -112,7 +113,8 @@ async def _restore(config: NodeConfig, source: str, choice: Choice, *, dry_run: 
             await restoration.run(*(storage or stack.enter_context(open_storage(config.data_dir, create=True))), _progress)
             report = restoration.report
             _print(report.changes(shown), is_json)
-            counts = f"{report.groups} groups; {report.aborted_transactions} open transactions were aborted"
+            aborted = counted(report.aborted_transactions, "open transaction was", "open transactions were")
+            counts = f"{counted(report.groups, 'group')}; {aborted} aborted"
             _print([f"restored node {config.node_id} into {config.data_dir}, with {counts}"], is_json)
         return restoration.report
 

@@ -1,4 +1,4 @@
-"""A partition on its way to the new prefix."""
+"""The progress of a restore in copying one partition to the new prefix."""
 
 from copy import deepcopy
 from dataclasses import asdict, dataclass, field

@@ -10,7 +10,7 @@ from typing import Any
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
 from quorumlog.metadata.levels import JOURNEYS
 from quorumlog.partitions.remote.commits import Place
-from quorumlog.wire.wording import some_of
+from quorumlog.wire.wording import counted, some_of
 
 from .copied import Copied
 from .cut import Commit, Cut
@@ -47,7 +47,8 @@ class Report:
 
     def lines(self) -> Iterator[str]:
         yield f"cluster {self.source_cluster_id} in {self.source} -> cluster {self.cluster_id}, nodes {self.nodes}"
-        yield f"metadata of {_time(self.metadata_ms)}: {self.users} users, {self.acls} ACLs, {self.quotas} quotas"
+        rules = f"{counted(self.users, 'user')}, {counted(self.acls, 'ACL')}, {counted(self.quotas, 'quota')}"
+        yield f"metadata of {_time(self.metadata_ms)}: {rules}"
         yield "each partition continues at its restored end: if the old cluster had later records, their offsets are used again"
         yield from _table(self.topics)
         yield from self.remarks()
@@ -166,14 +167,15 @@ def losses_of(cut: Cut, found: Survey) -> Iterator[str]:
 
     if cut.ends:
         yield (
-            f"{len(cut.removed)} transactions from {since(cut.removed)} on, because the uploads of {names(cut.behind)} were "
+            f"{counted(len(cut.removed), 'transaction')} from {since(cut.removed)} on, because the uploads of "
+            f"{names(cut.behind)} were "
             "behind. A restore with --keep-partial-transactions keeps all that the bucket has"
         )
     for one in found.sources:
         if (end := cut.ends.get(one.place)) is not None:
             yield f"offsets {end} to {one.end_offset - 1} of {names([one.place])}, which follow an incomplete transaction"
     if cut.partial:
-        yield f"parts of {len(cut.partial)} transactions, because the uploads of {names(cut.behind)} were behind"
+        yield f"parts of {counted(len(cut.partial), 'transaction')}, because the uploads of {names(cut.behind)} were behind"
     for commit in sorted(cut.partial, key=lambda commit: commit.note.decided_ms)[:PARTIAL_NAMED_MAX]:
         places = names(commit.note.places or commit.parts)
         yield f"a part of the transaction of producer {commit.producer_id} at {since([commit])} in {places}"

@@ -17,6 +17,7 @@ from quorumlog.partitions.remote.layout import owner_key
 from quorumlog.partitions.remote.sealed import CorruptObject
 from quorumlog.raft.identity import RESTORE_KEY, read_identity
 from quorumlog.wire.ids import NodeId
+from quorumlog.wire.wording import counted
 
 from ..config import NodeConfig
 from .completion import Completion
@@ -172,7 +173,7 @@ class Restoration:
     def _check_damage(self, damage: Sequence[str]) -> None:
         if damage and not self._choice.skip_damaged:
             advice = "Put these objects back, or restore the rest with --skip-damaged"
-            raise Refused("\n".join([f"{len(damage)} objects cannot be used. {advice}:", *damage]))
+            raise Refused("\n".join([f"{counted(len(damage), 'object')} cannot be used. {advice}:", *damage]))
 
     async def _transfer(self, found: Survey, pieces: Pieces, progress: Progress) -> list[Copied]:
         advance = progress("objects to the new prefix", sum(topic["bytes"] for topic in self.report.topics))

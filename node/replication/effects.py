@@ -3,7 +3,7 @@
     a partition changes -> Effects.perform(partition) -> Partition.take_progress
 
     role, leader epoch     replication streams and duties; producers that wait at a former leader are refused
-    in-sync set            producers are refused if it is too small; consumers of a follower that left it return to the leader
+    ISR            producers are refused if it is too small; consumers of a follower that left it return to the leader
     high watermark         waiting producers and consumers, followers, duties
     log start              waiting consumers, followers
     unsynced records       the flusher
@@ -21,6 +21,7 @@ from quorumlog.partitions.partition import Partition, Role
 from quorumlog.partitions.results import Appended, Progress
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, Offset
+from quorumlog.wire.wording import counted
 
 from ..tasks import Tasks
 from .flusher import Flusher
@@ -71,7 +72,7 @@ class Effects:
         self.committed = OffsetWaits()
         self.flushed = OffsetWaits()
         self.reads = ReadWaits()
-        self.low_watermarks = ReadWaits()  # deletions that wait for the in-sync sets
+        self.low_watermarks = ReadWaits()  # deletions that wait for the ISRs
         self.flusher = Flusher(store, journal, clock, flush_worker, store_worker, tasks, on_flushed=self._on_flushed)
         self._snapshots = DerivedSaver(tasks)
         self._listeners: dict[str, list[Listener]] = {name: [] for name in vars(Listener) if not name.startswith("_")}
@@ -162,9 +163,9 @@ class Effects:
     def _check_isr(self, partition: Partition) -> None:
         tp, isr, needed = partition.tp, partition.isr, partition.min_insync_replicas
         if partition.role is not Role.LEADER:
-            self.reads.wake(tp)  # a replica that has left the in-sync set sends its consumers back to the leader
+            self.reads.wake(tp)  # a replica that has left the ISR sends its consumers back to the leader
         elif len(isr) < needed:
-            reason = f"{tp} has {len(isr)} replicas in sync and needs {needed}"
+            reason = f"{tp} has {counted(len(isr), 'replica')} in sync and needs {needed}"
             self.committed.fail(tp, ClusterError(ErrorCode.not_enough_replicas_after_append, reason))
 
     def _move_watermarks(self, partition: Partition) -> None:

@@ -1,4 +1,4 @@
-"""Proposes changes of in-sync sets to the controller, for all partitions that this node leads, one request at a time.
+"""Proposes changes of ISRs to the controller, for all partitions that this node leads, one request at a time.
 
 A timer checks the partitions that have changed, or whose followers are behind; thousands of them are checked in parts, and less
 often while no set changes. While a proposal is in progress, its partition counts the larger set. If there is no response, the
@@ -73,7 +73,7 @@ class IsrUpdates:
 
     def start(self) -> None:
         self._cluster.subscribe(self._on_image)
-        self._task = self._tasks.spawn(self._run(), "in-sync sets")
+        self._task = self._tasks.spawn(self._run(), "ISRs")
 
     async def close(self) -> None:
         await cancelled(self._task)
@@ -115,7 +115,7 @@ class IsrUpdates:
                 await self._report_damage()
                 await self._hand_over_full()
             except ClusterError as error:
-                logger.info("in-sync sets are not changed now: %s", error)
+                logger.info("ISRs are not changed now: %s", error)
 
     async def _propose(self) -> None:
         brokers = self._cluster.image.brokers
@@ -211,7 +211,7 @@ class IsrUpdates:
             went = [(f"node {node} is in sync in", "less") for node in sorted(set(held) - set(state.isr))]
             summary.add(came + went, "%s: in sync are %s", partition.tp, list(state.isr))
             return
-        summary.add([("the in-sync sets of", "stay")], "%s: in-sync set not changed: %s", partition.tp, result.error_message)
+        summary.add([("the ISRs of", "stay")], "%s: ISR not changed: %s", partition.tp, result.error_message)
         # A refusal for a stale epoch may answer a repeated proposal whose first copy was committed: the metadata will show it.
         if result.error_code in FINAL_REFUSALS:
             partition.replica.isr_refused()

@@ -1,6 +1,6 @@
 """Replicas with damaged bytes: reported to the controller, truncated when nobody counts them as complete, and fetched again.
 
-damage -> reported by `IsrUpdates` -> out of the in-sync set -> a request to the leader -> it answers INELIGIBLE_REPLICA
+damage -> reported by `IsrUpdates` -> out of the ISR -> a request to the leader -> it answers INELIGIBLE_REPLICA
        -> truncated at the damage -> fetched again
 """
 
@@ -98,7 +98,7 @@ class Repairs(Listener):
         return is_current and partition.role is Role.FOLLOWER and self._node_id not in (*state.isr, *state.elr)
 
     def _begin(self, partition: Partition) -> None:
-        """Request it from the leader first: by the position that it knows, this replica may be about to join the in-sync set."""
+        """Request it from the leader first: by the position that it knows, this replica may be about to join the ISR."""
         if partition.leader_id < 0:
             self._repair(partition)  # the next leader learns the position from the log as it is then
         elif partition not in self._requested:

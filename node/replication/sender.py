@@ -293,7 +293,7 @@ class ReplicaSender:
     def queue_watermarks(self, partition: Partition) -> None:
         """Schedule the high watermark and the log start for sending.
 
-        The delay is shorter if consumers may read from followers, if a deletion waits for the log start, or if the in-sync set is
+        The delay is shorter if consumers may read from followers, if a deletion waits for the log start, or if the ISR is
         so small that a successor of this leader could not raise the high watermark by itself.
         """
         following = self._by_partition[partition]

@@ -58,7 +58,7 @@ class _Pauses:
 
 
 class Delays:
-    """Owned by one node. `is_on_trial` says whether a replica outside the in-sync set is to be judged, too."""
+    """Owned by one node. `is_on_trial` says whether a replica outside the ISR is to be judged, too."""
 
     def __init__(self, node_id: NodeId, *, round_s: float, is_on_trial: Callable[[Partition, NodeId], bool]) -> None:
         self._node_id = node_id

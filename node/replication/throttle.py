@@ -4,7 +4,7 @@
     topic     leader.replication.throttled.replicas    follower.replication.throttled.replicas      *, or partition:broker pairs
 
 The leader holds back what it may not send; the follower requests a pause when it has taken more than it may. A follower in the
-in-sync set is never held back, for commits wait for it, and what it takes is not counted. A rate below that of the producers
+ISR is never held back, for commits wait for it, and what it takes is not counted. A rate below that of the producers
 never lets a copy catch up.
 """
 

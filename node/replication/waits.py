@@ -35,7 +35,7 @@ class OffsetWaits:
                 future.set_result(None)
 
     def fail(self, tp: TopicPartition, error: ClusterError) -> None:
-        """End all waits of the partition with an error: the leader has changed, or the in-sync set is too small."""
+        """End all waits of the partition with an error: the leader has changed, or the ISR is too small."""
         for _, future in self._waiters.pop(tp, ()):
             if not future.done():
                 future.set_exception(error)

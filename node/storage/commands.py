@@ -13,6 +13,7 @@ from quorumlog.host.ports import KVStore, StorageError
 from quorumlog.raft.errors import Fatal, StorageRefused
 from quorumlog.raft.identity import RESTORE_KEY, allow_old_cluster, format_quorum, read_identity
 from quorumlog.raft.recovery import admit_disks, stored_voter
+from quorumlog.wire.wording import counted
 
 from .opening import open_storage, refuse
 
@@ -108,7 +109,7 @@ def rebuild_command(data_dir: str) -> None:
             store.sync()
     except StorageError as error:
         refuse(str(error))
-    click.echo(f"rebuilt what the store keeps of {len(done)} partitions")
+    click.echo(f"rebuilt what the store keeps of {counted(len(done), 'partition')}")
 
 
 @click.command("voters")

@@ -19,6 +19,7 @@ from quorumlog.partitions.log.examination import Kind, examine
 from quorumlog.raft.errors import Fatal, StorageRefused
 from quorumlog.raft.identity import StorageIdentity, read_identity
 from quorumlog.raft.journal import Journal, holds_log
+from quorumlog.wire.wording import counted
 
 from ..replication.disk_space import DiskSpace
 from ..replication.strays import STRAYS_DIRECTORY, without_reasons
@@ -81,7 +82,7 @@ class Examination:
         yield from self._partitions(journaled.writes, quick=quick)
         yield from self._lost_directories()
         if strays := without_reasons(self._disk.list(STRAYS_DIRECTORY)):
-            problem = f"{len(strays)} logs belong to no partition of this node"
+            problem = f"{counted(len(strays), 'log belongs', 'logs belong')} to no partition of this node"
             yield Finding(NOTE, STRAYS_DIRECTORY, problem, "`quorumlog stray list` shows them. Delete what you do not need.")
 
     def _identity(self) -> Iterator[Finding]:
@@ -183,6 +184,6 @@ def doctor(data_dir: str, quick: bool, output: str) -> None:
 
 def _summary_text(summary: dict[str, Any], findings: list[Finding]) -> str:
     owner = f"node {summary['node_id']} of cluster {summary['cluster_id']!r}" if "node_id" in summary else summary["data_dir"]
-    held = f"{summary['partitions']} partitions, {summary['segments']} segments, {summary['bytes'] // MIB} MiB"
+    held = f"{counted(summary['partitions'], 'partition')}, {counted(summary['segments'], 'segment')}"
     errors = sum(finding.severity == ERROR for finding in findings)
-    return f"{owner}: {held}: {errors or 'no'} error{'s' * (errors != 1)}"
+    return f"{owner}: {held}, {summary['bytes'] // MIB} MiB: {errors or 'no'} error{'s' * (errors != 1)}"

@@ -14,6 +14,7 @@ from quorumlog.partitions.log.scan import DamagedBatch, Found
 from quorumlog.partitions.log.segment import Segment, base_offset_of
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.records.record import iterate_records
+from quorumlog.wire.wording import counted
 
 from .journaled import find_incomplete
 from .opening import refuse
@@ -163,7 +164,8 @@ def _summary(result: dict[str, Any]) -> str:
     files, batches, errors = result["files"], result["batches"], len(result["errors"])
     range_text = f", offsets {result['first_offset']} to {result['next_offset'] - 1}" if batches else ""
     verdict = f"{errors} places are not valid" if errors else "incomplete" if result["incomplete"] else "valid"
-    line = f"{result['path']}: {batches} batches in {files} files{range_text}: {verdict}"
+    line = f"{result['path']}: {counted(batches, 'batch', 'batches')} in {counted(files, 'file')}{range_text}: {verdict}"
     if result["missing_offsets"] and not errors:
-        line += f" ({result['missing_offsets']} offsets are missing between batches, as in a compacted topic)"
+        offsets = counted(result["missing_offsets"], "offset is", "offsets are")
+        line += f" ({offsets} missing between batches, as in a compacted topic)"
     return line

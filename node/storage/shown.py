@@ -10,6 +10,7 @@ import click
 from quorumlog.partitions.log.scan import DamagedBatch, Found
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record
+from quorumlog.wire.wording import counted
 
 output_option = click.option(
     "--output", type=click.Choice(["text", "json", "yaml"]), default="text", show_default=True, help="Format of the output."
@@ -65,7 +66,7 @@ def batch_line(fields: Mapping[str, Any]) -> str:
         f"byte {fields['position']}",
         f"{fields['size']} bytes",
         f"epoch {fields['leader_epoch']}",
-        f"{fields['record_count']} records",
+        f"{counted(fields['record_count'], 'record')}",
         time_text(fields["max_timestamp"]),
         f"compression {fields['compression']}",
         *([f"producer {producer['id']} epoch {producer['epoch']} sequence {producer['first_sequence']}"] if producer else []),

@@ -59,8 +59,8 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
             kafka="UnderMinIsrPartitionCount",
         ),
         gauge("partitions.damaged", "Replicas that have bytes that fail their CRC"),
-        counter("isr.shrinks", "Times that a replica left the in-sync set of a led partition", kafka="IsrShrinksPerSec"),
-        counter("isr.expands", "Times that a replica joined the in-sync set of a led partition", kafka="IsrExpandsPerSec"),
+        counter("isr.shrinks", "Times that a replica left the ISR of a led partition", kafka="IsrShrinksPerSec"),
+        counter("isr.expands", "Times that a replica joined the ISR of a led partition", kafka="IsrExpandsPerSec"),
         counter(
             "leader.elections",
             "Times that this node was elected as the leader of a partition",

@@ -1,7 +1,7 @@
 """Traces one of many produce requests, from its receipt to the sync of the last in-sync replica.
 
     produce                 the request is received ... its response is ready
-        sync                a batch is appended ... it is on the disk of one node; a span for each member of the in-sync set
+        sync                a batch is appended ... it is on the disk of one node; a span for each member of the ISR
         commit              a batch is appended ... its last record is committed
 
 If records have a W3C trace context in the header `traceparent`, the spans of their batch link to it. Compressed batches are not
@@ -163,7 +163,7 @@ class Traces(Listener):
             del self._followed[partition]
         syncs, followed.syncs = followed.syncs, {}  # none stays: a sync that ends later must not end its span again
         for span in syncs.values():
-            span.set_status(Status(StatusCode.ERROR, str(error or "the replica has left the in-sync set")))
+            span.set_status(Status(StatusCode.ERROR, str(error or "the replica has left the ISR")))
             span.end()
         if error is not None:
             followed.commit.set_status(Status(StatusCode.ERROR, str(error)))

@@ -14,6 +14,7 @@ from quorumlog.wire.produce import RecordError
 from quorumlog.wire.records.compression import Compression, decompress
 from quorumlog.wire.records.record import Record, iterate_records, keys_and_values
 from quorumlog.wire.records.rewriting import rebuilt
+from quorumlog.wire.wording import counted
 
 from .admission import APPEND_TIME
 
@@ -39,7 +40,7 @@ class RecordsRefused(ClusterError):
     def of(cls, tp: TopicPartition, code: ErrorCode, errors: tuple[RecordError, ...]) -> "RecordsRefused":
         """There must be at least one."""
         first = errors[0]
-        sentence = f"{tp}: {len(errors)} records cannot be taken; number {first.batch_index}: {first.message}"
+        sentence = f"{tp}: {counted(len(errors), 'record')} cannot be taken; number {first.batch_index}: {first.message}"
         return cls(code, sentence, errors)
 
 

@@ -97,7 +97,7 @@ class Follower:
             raise ClusterError(ErrorCode.corrupt_message, message) from error
 
     def repair(self) -> None:
-        """Truncate the log at the damage, to fetch the rest again. Only for a follower that is out of the in-sync set."""
+        """Truncate the log at the damage, to fetch the rest again. Only for a follower that is out of the ISR."""
         status = self._status
         while status.damage is not None:
             assert status.role is not Role.LEADER and status.node_id not in self._replica.isr, (status.role, self._replica.isr)

@@ -19,7 +19,7 @@ class Leader:
 
     @property
     def low_watermark(self) -> Offset:
-        """The smallest log start offset on the disks of the in-sync set, or -1. Records below it are deleted permanently."""
+        """The smallest log start offset on the disks of the ISR, or -1. Records below it are deleted permanently."""
         return self._replica.low_watermark(self._log.durable.start_offset)
 
     def on_position(self, follower: NodeId, position: Position, now: float) -> Diverging | OutOfRange | EarlierProducers | None:
@@ -57,13 +57,13 @@ class Leader:
             self._replica.on_acknowledged(follower, leader_epoch, flushed_offset, now)
 
     def release(self, follower: NodeId, leader_epoch: LeaderEpoch) -> bool:
-        """Whether a damaged follower may truncate its log. If so, it joins the in-sync set only with a new position."""
+        """Whether a damaged follower may truncate its log. If so, it joins the ISR only with a new position."""
         self._status.check_leads(-1)
         self._status.check_epoch(leader_epoch)
         return self._replica.release(follower)
 
     def isr_wanted(self, now: float) -> tuple[NodeId, ...] | None:
-        """The in-sync set to propose to the controller; None if the present one is right, or a proposal is under way."""
+        """The ISR to propose to the controller; None if the present one is right, or a proposal is under way."""
         return self._replica.isr_wanted(now, log_start_offset=self._log.start_offset) if self._status.damage is None else None
 
     def _start_of_new_replica(self, follower: NodeId) -> Offset:

@@ -1,15 +1,15 @@
-"""The replication state of one partition on one replica: the in-sync set and the high watermark. No I/O.
+"""The replication state of one partition on one replica: the ISR and the high watermark. No I/O.
 
-The high watermark is the smallest flushed offset in the in-sync set. Four rules keep committed records safe:
+The high watermark is the smallest flushed offset in the ISR. Four rules keep committed records safe:
   1. When the leader epoch rises, a follower truncates its log to match the leader's before it fetches.
   2. That truncation is valid only in that epoch.
   3. The high watermark rises only by acknowledgments that in-sync members made in the leader's own epoch.
-  4. A follower joins the in-sync set only after it has reached the high watermark and the start of the leader's epoch.
+  4. A follower joins the ISR only after it has reached the high watermark and the start of the leader's epoch.
 
 The high watermark also rises only while the set has `min.insync.replicas` members (KIP-966). If the set becomes smaller, those
 that left it therefore keep every committed record. While the set is being changed, old and new members all count.
 
-The same rules apply to deletions: a log start offset counts when the whole in-sync set has it on disk (`low_watermark`), and a
+The same rules apply to deletions: a log start offset counts when the whole ISR has it on disk (`low_watermark`), and a
 follower joins the set only with the leader's log start offset on its disk.
 """
 
@@ -33,7 +33,7 @@ class _Follower:
     is_fetching: bool = False  # from its position until its stream ends
     log_start_offset: Offset = UNKNOWN_OFFSET  # the log start on its disk
     is_paused: bool = False  # it wants no records now
-    is_awaited: bool = False  # commits wait for it, so that it can join the in-sync set
+    is_awaited: bool = False  # commits wait for it, so that it can join the ISR
 
 
 class ReplicaCore:
@@ -68,7 +68,7 @@ class ReplicaCore:
         self._proposal_timeout_s = proposal_timeout_s
         self._epoch_start_offset = log_end_offset
         self._followers: dict[NodeId, _Follower] = {}
-        self._proposed: set[int] = set()  # members of any in-sync set that may still be decided on
+        self._proposed: set[int] = set()  # members of any ISR that may still be decided on
         self._proposal_count = 0
         self._proposed_at = -inf
 
@@ -79,11 +79,11 @@ class ReplicaCore:
 
     @property
     def effective_isr(self) -> set[int]:
-        """Whose flushed offset counts: the in-sync set, and members that a change under way would add."""
+        """Whose flushed offset counts: the ISR, and members that a change under way would add."""
         return {*self.isr, *self._proposed}
 
     def low_watermark(self, own_start: int) -> Offset:
-        """The smallest log start over the in-sync set, as their disks have it; `own_start` is this replica's.
+        """The smallest log start over the ISR, as their disks have it; `own_start` is this replica's.
 
         UNKNOWN_OFFSET while a member's is not known, and while the set is too small to commit anything: a replica that left it
         then may still be elected (KIP-966), and would bring back what was deleted since.
@@ -196,7 +196,7 @@ class ReplicaCore:
     def release(self, follower: NodeId) -> bool:
         """A damaged follower will truncate its log. True if it counts nowhere; it joins after it has reported a new position.
 
-        False while it is in the in-sync set, or in one that the controller may still decide on.
+        False while it is in the ISR, or in one that the controller may still decide on.
         """
         seen = self._followers.get(follower)
         if not self.is_leader or seen is None:
@@ -247,10 +247,10 @@ class ReplicaCore:
         """The replicas that are known to have flushed everything below this offset."""
         return [node for node in self.replicas if self._flushed_offset_of(node) >= offset]
 
-    # --- the in-sync set
+    # --- the ISR
 
     def isr_wanted(self, now: float, *, log_start_offset: Offset = 0) -> tuple[NodeId, ...] | None:
-        """The in-sync set this leader would have; None if that is the present one, or an answer to a proposal is awaited.
+        """The ISR this leader would have; None if that is the present one, or an answer to a proposal is awaited.
 
         `log_start_offset` is the leader's, which a follower needs to join.
         """
@@ -274,7 +274,7 @@ class ReplicaCore:
         return True
 
     def close_followers(self, now: float) -> list[NodeId]:
-        """Those that keep up outside the in-sync set, but stay behind the high watermark.
+        """Those that keep up outside the ISR, but stay behind the high watermark.
 
         Under continuous traffic, a follower that is a little slower than the set never reaches it, unless commits wait.
         """
@@ -354,7 +354,7 @@ class ReplicaCore:
         return follower.flushed_offset if follower is not None else UNKNOWN_OFFSET
 
     def _advance(self) -> None:
-        """Raise the high watermark to what the effective in-sync set and the awaited followers have flushed."""
+        """Raise the high watermark to what the effective ISR and the awaited followers have flushed."""
         committed = self.flushed_offset
         if not self.is_leader or committed <= self.high_watermark:
             return

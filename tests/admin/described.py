@@ -9,7 +9,7 @@ FENCED = Broker(3, "c:1", is_fenced=True)
 
 
 def topic(name, *in_sync):
-    """On nodes 1 to 3, with a partition for each in-sync set. The first node of the set leads."""
+    """On nodes 1 to 3, with a partition for each ISR. The first node of the set leads."""
     partitions = (Partition(number, next(iter(nodes), None), 0, (1, 2, 3), tuple(nodes)) for number, nodes in enumerate(in_sync))
     return Topic(name, UUID(int=1), tuple(partitions))
 

@@ -25,7 +25,7 @@ def test_nodes_that_wait_to_be_let_in_are_fenced() -> None:
 
 
 def test_without_a_quorum_only_nodes_that_answer_count() -> None:
-    """The in-sync sets are of the time when somebody could change them."""
+    """The ISRs are of the time when somebody could change them."""
     summary = summarize(metadata(a=[1, 2, 3], b=[2, 1, 3]), ALL, {1}, controller=None, has_quorum=False)
     assert states(summary) == [("up", 2), ("no answer", 0), ("no answer", 0)]
     assert (summary.controller, summary.under_replicated, summary.leaderless) == (None, 2, 1)

@@ -198,7 +198,7 @@ def test_damage_under_production() -> None:
 
 
 def test_a_replaced_disk_is_a_new_one() -> None:
-    """A broker that is no voter comes back with an empty disk under its old id, under production: it is out of every in-sync set
+    """A broker that is no voter comes back with an empty disk under its old id, under production: it is out of every ISR
     before it serves, fetches all it should hold, and is in sync again."""
     count = 20_000
     with LocalCluster(nodes=4, settings=SETTINGS | {"leader_rebalance_interval_s": 1}) as cluster:

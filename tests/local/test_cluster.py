@@ -172,7 +172,7 @@ def test_a_node_that_copies_for_long_is_left_running(
     processes: LocalProcesses, base_port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Killed for its slowness, it would have to begin again."""
-    monkeypatch.setattr(local_cluster, "unreadiness", lambda _address: "catching up: 1 replicas here are not in sync yet")
+    monkeypatch.setattr(local_cluster, "unreadiness", lambda _address: "catching up: 1 replica here is not in sync yet")
     with pytest.raises(StillCopying, match="node 1 is catching up"):
         processes.up(node_count=1, base_port=base_port, timeout_s=0)
     assert processes.pid(1) is not None and processes.cluster_file.exists()

@@ -75,7 +75,7 @@ def tick_until(controller: Controller, start: float, end: float) -> list[Record]
 
 
 def test_first_broker_brings_the_cluster_wide_min_isr(controller_of: ControllerOf) -> None:
-    """The first registration writes down the least in-sync set, so that nodes configured differently cannot disagree."""
+    """The first registration writes down the least ISR, so that nodes configured differently cannot disagree."""
     controller = controller_of(Image("test"), broker_defaults={"min.insync.replicas": "2"})
     decision = controller.decide(registration(1, 77), now=1.0)
     assert decision.records == (ConfigRecord(ResourceKind.BROKER, "", "min.insync.replicas", "2"), registered(1, 77, epoch=1))

@@ -1,4 +1,4 @@
-"""Given complete replicas of which some may have lost the end of their logs: expect exactly this in-sync set and leader."""
+"""Given complete replicas of which some may have lost the end of their logs: expect exactly this ISR and leader."""
 
 import pytest
 

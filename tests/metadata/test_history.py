@@ -1,7 +1,7 @@
-"""Any history of deaths, restarts, lost disks, in-sync sets, moves and topics keeps what was committed.
+"""Any history of deaths, restarts, lost disks, ISRs, moves and topics keeps what was committed.
 
 Each partition's replicas are modelled as lists of record numbers, and the high watermark goes over flushed records of the
-in-sync set, only while that has `min.insync.replicas` members. Whoever is elected must hold all that was committed, unless it
+ISR, only while that has `min.insync.replicas` members. Whoever is elected must hold all that was committed, unless it
 was elected uncleanly on purpose.
 """
 
@@ -122,7 +122,7 @@ class History(RuleBasedStateMachine):
 
     unclean_allowed = False
     is_reassigning = False
-    proposed: tuple[int, ...] = ()  # as in-sync set by the leader: its commits wait for these already
+    proposed: tuple[int, ...] = ()  # as ISR by the leader: its commits wait for these already
 
     def is_balanced(self) -> bool:
         return DATA_ENABLE in self.machine.image.broker_configs.get(CLUSTER_DEFAULT, {})

@@ -1,4 +1,4 @@
-"""Given this partition, a leader proposes another in-sync set or a replica reports damage: expect exactly this."""
+"""Given this partition, a leader proposes another ISR or a replica reports damage: expect exactly this."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,4 +1,4 @@
-"""Leaders report a slow node: expect exactly these in-sync sets, at these times."""
+"""Leaders report a slow node: expect exactly these ISRs, at these times."""
 
 from dataclasses import replace
 

@@ -130,7 +130,7 @@ def test_the_target_being_moved_to_already_changes_nothing(controller_of: Contro
 
 
 def test_another_target_replaces_the_one_under_way(controller_of: ControllerOf) -> None:
-    """What came with the first and is not in the second goes, also from the in-sync set, and the epoch rises for it."""
+    """What came with the first and is not in the second goes, also from the ISR, and the epoch rises for it."""
     controller = controller_of(image(replace(MOVING, isr=(1, 2, 3, 4, 5))))
     records, _ = alter(controller, (5, 1))
     assert records == (PartitionChange(TOPIC_ID, 0, 1, isr=(1, 5), leader_epoch=1, replicas=(5, 1), adding=(), removing=()),)
@@ -172,7 +172,7 @@ def test_taking_back_loses_nothing(controller_of: ControllerOf) -> None:
 
 
 def test_taking_back_elects_who_is_eligible(controller_of: ControllerOf) -> None:
-    """2 left when the in-sync set was too small for commits, and so is complete."""
+    """2 left when the ISR was too small for commits, and so is complete."""
     controller = controller_of(image(replace(MOVING, isr=(4,), elr=(2,), leader=4), min_isr=2))
     _, result = alter(controller, None)
     assert result.error_code is ErrorCode.none

@@ -89,7 +89,7 @@ def test_a_second_failure_is_also_applied_to_the_parts_that_were_done(controller
 def test_a_broker_that_fails_during_a_fail_over_leads_again_without_the_first(
     controller_of: ControllerOf, limit: int, replicas: int, min_isr: int, second: str
 ) -> None:
-    """Node 1 never returns, so node 2 must stay eligible wherever the in-sync set is too small without both."""
+    """Node 1 never returns, so node 2 must stay eligible wherever the ISR is too small without both."""
     controller = controller_of(wide(replicas, min_isr=min_isr), changes_at_once_max=limit)
     controller.on_process_gone(1, 0.1)
     if second == "dies":

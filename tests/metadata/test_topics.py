@@ -72,7 +72,7 @@ def by_hand(*replicas: tuple[int, ...], partitions: tuple[int, ...] = (0, 1), **
 
 
 def test_a_topic_is_created_while_a_broker_is_down(controller_of: ControllerOf) -> None:
-    """It has a replica there, which joins the in-sync set when the broker is back; until then the others do."""
+    """It has a replica there, which joins the ISR when the broker is back; until then the others do."""
     controller = controller_of(image_of([1, 2, broker_record(3, 3, fenced=True)]))
     decision = controller.decide(CreateTopics((NewTopic("orders", 1, 3),)), 0.1)
     (made,) = [record.state for record in decision.records if isinstance(record, PartitionRecord)]

@@ -4,7 +4,7 @@
     replicate NODE...       a follower sends its position if it must, and appends what its leader has
     sync NODE...            the node syncs and checkpoints, and a follower acknowledges; `lazily` leaves out the checkpoint
     read NODE [OFFSET]      a consumer reads
-    propose NODE            the leader proposes the in-sync set that it wants; with `unanswered` the request stays under way
+    propose NODE            the leader proposes the ISR that it wants; with `unanswered` the request stays under way
     kill NODE...            the process ends; with `power` unsynced bytes may be lost, too
     fence NODE              the controller takes the node for dead
     start NODE...           the node recovers its log, registers, and reports damage

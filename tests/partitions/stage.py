@@ -89,7 +89,7 @@ class Host:
         )
 
     def lead(self, partition: Partition, *, leader_epoch: int = 1) -> Partition:
-        """Alone in the in-sync set."""
+        """Alone in the ISR."""
         partition.apply_state(
             state_of(
                 leader=self.node_id,

@@ -463,7 +463,7 @@ def test_reader_learns_where_the_log_parted() -> None:
 
 
 def test_damaged_follower_is_cut_and_fetched_again() -> None:
-    """After it left the in-sync set; until then it serves and counts for nothing."""
+    """After it left the ISR; until then it serves and counts for nothing."""
     host, other = Host(), Host(node_id=2)
     leader, follower = leading(host), followed(other)
     for i in range(40):

@@ -246,7 +246,7 @@ def test_replicas_that_a_reassignment_brings_do_not_raise_the_least_number() -> 
 
 
 def test_records_are_deleted_when_the_whole_in_sync_set_has_the_log_start() -> None:
-    """Nobody outside counts; an unknown start, one of another epoch, and an in-sync set that is too small prove nothing."""
+    """Nobody outside counts; an unknown start, one of another epoch, and an ISR that is too small prove nothing."""
     core = leader(isr=(1, 2), min_insync=2)
     assert core.low_watermark(8) == -1
     core.on_log_start(2, 5, 8)
@@ -285,7 +285,7 @@ def test_a_follower_that_takes_no_records_is_not_waited_for() -> None:
 
 
 def test_a_damaged_follower_is_released_only_when_it_counts_nowhere() -> None:
-    """What it told before its log was cut must not bring it into the in-sync set."""
+    """What it told before its log was cut must not bring it into the ISR."""
     core = leader(isr=(1, 3))
     match(core, n2=100, n3=100)
     assert core.isr_wanted(0.0) == (1, 2, 3)

@@ -8,7 +8,7 @@ from tests.sorting import slow_except
 
 @pytest.mark.parametrize("seed", slow_except(range(20), range(40)))
 def test_no_committed_record_is_lost_or_changed(seed: int) -> None:
-    """Whatever happens, logs match below the high watermark, and the in-sync set holds all of it; healed, all are equal again."""
+    """Whatever happens, logs match below the high watermark, and the ISR holds all of it; healed, all are equal again."""
     trio = run(seed, steps=500, min_insync_replicas=1 + seed % 2)
     assert trio.state.isr == NODES
 

@@ -1,4 +1,4 @@
-"""Three replicas of one partition, a controller that elects from the in-sync set, and a network that delays, drops and cuts.
+"""Three replicas of one partition, a controller that elects from the ISR, and a network that delays, drops and cuts.
 
 Positions and acknowledgments reach a leader in any order, late or never. What a leader sends on one stream arrives in order,
 until the follower begins another stream. Metadata reaches each node late. Every step checks that nothing committed changed.
@@ -107,7 +107,7 @@ class Trio:
         node.host.crash(power=power)
         node.partition, node.flush, node.stream, node.known = None, None, None, None
         node.serving = {}
-        # A dead broker is fenced: it leaves the in-sync set unless it is the last, and leads nothing until it is back.
+        # A dead broker is fenced: it leaves the ISR unless it is the last, and leads nothing until it is back.
         isr = tuple(m for m in self.state.isr if m != n) or self.state.isr
         if self.rng.random() < 0.3:
             isr = self.state.isr  # it was back before anybody noticed; its new registration still ends its leadership
@@ -345,7 +345,7 @@ class Trio:
         self.followers_read += bool(data)
 
     def check_isr(self) -> None:
-        """Each member of the in-sync set holds every committed batch that was not deleted, and none that was."""
+        """Each member of the ISR holds every committed batch that was not deleted, and none that was."""
         end = max((base for base in self.committed), default=-1)
         for n in self.state.isr:
             partition = self.nodes[n].partition

@@ -180,7 +180,7 @@ def test_records_of_transactions_appear_when_they_are_committed(api, cluster):
         producer.flush(30)
         end(30)
     page = api.post("records/page", {"topic": topic})
-    assert (numbers(page), page["notes"]) == ([0], ["an open transaction hides the last 1 offsets until it ends"])
+    assert (numbers(page), page["notes"]) == ([0], ["an open transaction hides the last 1 offset until it ends"])
     assert "aborted" in api.get("record", topic=topic, partition=0, offset=2, expect=404)["error"]["message"]
     producer.abort_transaction(30)
 

@@ -15,6 +15,7 @@ from quorumlog.proto import shares_pb2 as pb
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NO_TOPIC_ID, Offset, TopicPartition
+from quorumlog.wire.wording import counted
 
 from ...deliveries.progress import without_backlogs
 from ...results import Body, Request, Waiter
@@ -218,7 +219,7 @@ class Positions:
     def _empty(self, group_id: str) -> ShareGroup:
         group = share_group(self._context, group_id)
         if group.members:
-            raise ClusterError(ErrorCode.non_empty_group, f"share group {group_id} has {len(group.members)} members")
+            raise ClusterError(ErrorCode.non_empty_group, f"share group {group_id} has {counted(len(group.members), 'member')}")
         self.check_no_letters(group_id)
         return group
 

@@ -1,5 +1,6 @@
-"""Lets things of one kind follow the source. A mirror changes and deletes only what it has created, and names the others.
+"""Keeps the mirrored resources of one kind equal to those of the source.
 
+A mirror changes and deletes only what it has created, and names the others.
 The controller records a thing as the mirror's before it is created, and until it is deleted. So that holds across failovers.
 """
 

@@ -94,7 +94,7 @@ class Backups:
         return max((now - at for at in begun if at is not None), default=0.0)
 
     async def save_metadata(self) -> None:
-        """Topics, settings and users are saved at once. Leaders and in-sync sets change too often for that."""
+        """Topics, settings and users are saved at once. Leaders and ISRs change too often for that."""
         due_at = 0.0
         while True:
             await sleep(min(CHECK_S, self._interval_s))

@@ -1,4 +1,4 @@
-"""Runs `partitions/remote/stranded.py` for a leader that has dropped its log."""
+"""Fetches waiting delayed records from the bucket for a leader that has dropped its log (`partitions/remote/stranded.py`)."""
 
 from functools import partial
 

@@ -26,7 +26,7 @@ FAILURES = {  # OpenSSL's reasons
     "UNSUPPORTED_PROTOCOL": "it offers no version of TLS that is allowed here: 1.2 or 1.3",
     "NO_SHARED_CIPHER": "it offers no cipher that is allowed here",
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it has sent no certificate, and tls_client_auth requires one",
-    "TLSV1_ALERT_UNKNOWN_CA": "it does not trust the authority of this node's certificate",
+    "TLSV1_ALERT_UNKNOWN_CA": "it does not trust the CA of this node's certificate",
     "SSLV3_ALERT_CERTIFICATE_UNKNOWN": "it does not accept this node's certificate, perhaps because of its host names",
     "SSLV3_ALERT_BAD_CERTIFICATE": "it does not accept this node's certificate",
 }
@@ -61,7 +61,7 @@ def server_context(config: NodeConfig, client_auth: ssl.VerifyMode) -> ssl.SSLCo
         with _lines_checked(tls_ca_file=config.tls_ca_file), _explained(f"tls_ca_file {config.tls_ca_file}"):
             context.load_verify_locations(config.tls_ca_file)
     context.verify_mode = client_auth
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: an authority in tls_ca_file need not be a root
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # as in Java: a CA in tls_ca_file need not be a root
     return context
 
 

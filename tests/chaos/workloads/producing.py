@@ -37,9 +37,7 @@ LIBRDKAFKA_DELIVERY_S = 300.0
 START_S = 5.0
 BY_KEY = -1  # librdkafka's word for "let the partitioner choose"
 ANSWERS_MAX = 100  # taken from a queue before the thread looks at something else
-REFUSED_BEFORE_APPEND = frozenset(
-    {10, 17, 18, 19, 29, 87}
-)  # too large, bad topic name, list too large, in-sync set, denied, invalid
+REFUSED_BEFORE_APPEND = frozenset({10, 17, 18, 19, 29, 87})  # too large, bad topic name, list too large, ISR, denied, invalid
 
 
 @dataclass(frozen=True, slots=True)

@@ -209,7 +209,7 @@ def test_lists_are_added_to_and_taken_from(controller_of: ControllerOf) -> None:
 
 
 def test_a_replacement_takes_back_what_it_does_not_name(controller_of: ControllerOf) -> None:
-    """The older AlterConfigs says all that is to be set; the least in-sync set of all brokers stays, whoever forgets it."""
+    """The older AlterConfigs says all that is to be set; the least ISR of all brokers stays, whoever forgets it."""
     controller = controller_of(image_of([1], [state((1,))], min_isr=1, topic_configs={"retention.ms": "5", "segment.ms": "6"}))
     keeps_one = (ConfigChange("segment.ms", SET, "6"), ConfigChange("retention.bytes", SET, "7"))
     topic = ResourceChanges(ResourceKind.TOPIC, "events", keeps_one, replaces=True)

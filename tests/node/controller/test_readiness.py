@@ -64,7 +64,7 @@ def test_a_node_is_ready_when_all_its_replicas_are_in_sync() -> None:
     stage = Stage(BEHIND, other, replace(WHOLE, partition=2))
     assert stage.lack() == "catching up: 2 replicas here are not in sync yet, events-1 among them"
     stage.show(BEHIND, replace(WHOLE, partition=1))
-    assert stage.lack() == "catching up: 1 replicas here are not in sync yet, events-0 among them"
+    assert stage.lack() == "catching up: 1 replica here is not in sync yet, events-0 among them"
     stage.show(WHOLE, replace(BEHIND, partition=1))
     assert "events-1" in stage.lack(), "one that fell behind meanwhile counts"
     stage.show(WHOLE)
@@ -97,4 +97,4 @@ def test_nodes_do_not_wait_for_each_other(waits_for_others: PartitionState) -> N
 def test_the_topic_of_a_tenant_is_not_named() -> None:
     stage = Stage(BEHIND)
     stage.image = replace(stage.image, access=replace(stage.image.access, tenants=Map({"shop": Map({"prefix": "ev"})})))
-    assert stage.lack() == "catching up: 1 replicas here are not in sync yet"
+    assert stage.lack() == "catching up: 1 replica here is not in sync yet"

@@ -1,4 +1,4 @@
-"""What was answered as deleted is gone from the disks of the whole in-sync set: two nodes with real logs and streams."""
+"""What was answered as deleted is gone from the disks of the whole ISR: two nodes with real logs and streams."""
 
 import asyncio
 from types import SimpleNamespace

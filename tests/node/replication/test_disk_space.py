@@ -73,7 +73,7 @@ def test_a_compaction_needs_room_for_what_it_writes() -> None:
 
 
 def test_a_follower_without_room_has_its_leader_pause() -> None:
-    """It is to leave the in-sync set as soon as a record would wait for it, and gets all when there is room again."""
+    """It is to leave the ISR as soon as a record would wait for it, and gets all when there is room again."""
 
     async def script(stage: Stage) -> None:
         volume = Measured(1000 * MIB, 500 * MIB)

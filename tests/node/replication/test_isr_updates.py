@@ -1,4 +1,4 @@
-"""What this node's leaders want of the controller: other in-sync sets, and to be rid of damage."""
+"""What this node's leaders want of the controller: other ISRs, and to be rid of damage."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -78,7 +78,7 @@ class FakePartition:
 
 
 class FakeController:
-    """Accepts every in-sync set, or answers with the error that it was given."""
+    """Accepts every ISR, or answers with the error that it was given."""
 
     def __init__(self) -> None:
         self.requests: list[Any] = []
@@ -131,7 +131,7 @@ class Stage:
 
     @property
     def proposals(self) -> list[list[tuple[int, tuple[int, ...]]]]:
-        """(partition, in-sync set), request by request."""
+        """(partition, ISR), request by request."""
         asked = [one for one in self.controller.requests if isinstance(one, AlterIsr)]
         return [[(one.partition, one.new_isr) for one in request.partitions] for request in asked]
 

@@ -98,7 +98,7 @@ def test_a_damaged_replica_is_not_cut_while_it_may_still_be_elected() -> None:
 
 
 def test_damage_of_a_replica_that_does_not_count_is_repaired_at_once() -> None:
-    """It is out of the in-sync set already, so no news from the controller would come to begin the repair."""
+    """It is out of the ISR already, so no news from the controller would come to begin the repair."""
 
     async def run() -> None:
         replicas, asked = make_replicas(), list[Partition]()

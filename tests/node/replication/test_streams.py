@@ -247,7 +247,7 @@ async def refused_twice(stage: Stage) -> None:
 
 
 def test_a_replica_that_is_about_to_join_is_not_cut_at_its_damage() -> None:
-    """The controller may be adding it to the in-sync set, by what it told before; then it has to have what is committed."""
+    """The controller may be adding it to the ISR, by what it told before; then it has to have what is committed."""
 
     async def script(stage: Stage) -> None:
         stage.show(image_of(isr=(LEADER,)))

@@ -29,7 +29,7 @@ def test_exactly_those_reached_go_on(offsets: list[int], marks: list[int]) -> No
 
 
 def test_a_wait_that_fails_when_nobody_waits_any_more_is_no_error() -> None:
-    """Its request was cancelled, then the in-sync set became too small: asyncio would log an exception that nobody retrieved."""
+    """Its request was cancelled, then the ISR became too small: asyncio would log an exception that nobody retrieved."""
     logged: list[dict[str, object]] = []
 
     async def run() -> None:

@@ -76,7 +76,7 @@ def nodes(spans: list[ReadableSpan], status: StatusCode = StatusCode.UNSET) -> l
 
 
 def test_a_batch_is_followed_to_the_last_disk() -> None:
-    """A replica that leaves the in-sync set ends its span with an error, because the commit does not wait for it."""
+    """A replica that leaves the ISR ends its span with an error, because the commit does not wait for it."""
 
     async def run() -> None:
         scene = Scene()
@@ -109,7 +109,7 @@ def test_a_batch_of_a_deposed_leader_ends_with_an_error() -> None:
 
 
 def test_each_span_ends_once(caplog: pytest.LogCaptureFixture) -> None:
-    """If the in-sync set becomes too small, the commit fails before the leader's own sync ends."""
+    """If the ISR becomes too small, the commit fails before the leader's own sync ends."""
 
     async def run() -> None:
         scene = Scene()

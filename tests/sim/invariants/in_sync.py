@@ -1,4 +1,4 @@
-"""In-sync sets: KIP-966's promises."""
+"""ISRs: KIP-966's promises."""
 
 from quorumlog.metadata.image import NO_LEADER
 
@@ -8,7 +8,7 @@ from .sight import Invariant, News, PartitionKey
 
 
 class InSyncIsComplete(Invariant):
-    """Whoever is in the in-sync set, or eligible (ELR), by the newest committed image, has every committed record on its disk,
+    """Whoever is in the ISR, or eligible (ELR), by the newest committed image, has every committed record on its disk,
     safe from a power cut; a node that is down counts by its disk. Where `flush.policy` is `os` having it is enough.
 
     Not asked of: a disk that was replaced, until the node has registered with it; a replica that the simulator damaged and that
@@ -50,7 +50,7 @@ class InSyncIsComplete(Invariant):
 
 
 class InSyncIsValid(Invariant):
-    """The controller's in-sync set: replicas each once, apart from the eligible ones, with the leader in it; empty only where
+    """The controller's ISR: replicas each once, apart from the eligible ones, with the leader in it; empty only where
     nobody leads.
     """
 
@@ -69,7 +69,7 @@ class InSyncIsValid(Invariant):
 
 
 class LeaderCountsAll(Invariant):
-    """Within its epoch a leader counts at least the controller's in-sync set, whether it knows it already or has asked for it:
+    """Within its epoch a leader counts at least the controller's ISR, whether it knows it already or has asked for it:
     the set it knows and all it has proposed since cover the controller's.
     """
 

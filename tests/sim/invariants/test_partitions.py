@@ -366,7 +366,7 @@ def test_a_header_without_the_time_of_its_records() -> None:
     assert "the greatest timestamp is -1" in fires("headers-tell-the-time", scene)
 
 
-# --- in-sync sets
+# --- ISRs
 
 
 def test_an_in_sync_member_without_a_committed_record() -> None:
@@ -455,7 +455,7 @@ def test_a_member_that_is_down_counts_by_its_disk() -> None:
 
 
 def test_an_eligible_member_must_be_complete() -> None:
-    """The ELR promises the same as the in-sync set."""
+    """The ELR promises the same as the ISR."""
     scene = Scene()
     scene.decide(isr=(1, 2))
     scene.learn()

@@ -9,7 +9,7 @@ PLANNER = "quorumlog.metadata.replicas.balance:Planner"
 CONTROLLER: tuple[Mutant, ...] = (
     Mutant(
         name="takes-an-old-proposal",
-        breaks="The controller accepts a change of the in-sync set only with the right partition epoch.",
+        breaks="The controller accepts a change of the ISR only with the right partition epoch.",
         needs="A proposal that reaches the controller after it has itself taken a member out, who was only fenced, not "
         "restarted (a pause or a cut of a follower beyond the session timeout, a slow way from the leader to the "
         "controller).",
@@ -25,20 +25,20 @@ CONTROLLER: tuple[Mutant, ...] = (
     Mutant(
         name="elects-anyone",
         breaks="Only a complete replica is elected where unclean elections are off.",
-        needs="The in-sync set dies while a replica outside it lives: one node lags or restarts, then the others go.",
+        needs="The ISR dies while a replica outside it lives: one node lags or restarts, then the others go.",
         edits=(edit(f"{ELECTIONS}:elected", "5d7fa621a5d7", ("if unclean and candidates:", "if candidates:")),),
         seeds=100,
     ),
     Mutant(
         name="keeps-the-eligible",
-        breaks="Eligible replicas are no longer eligible once the in-sync set is large enough to commit without them (KIP-966).",
+        breaks="Eligible replicas are no longer eligible once the ISR is large enough to commit without them (KIP-966).",
         needs="A node that is away while the two others commit; then those two go and it comes back.",
-        edits=(edit(f"{ELECTIONS}:with_isr", "1159e65d05ca", ("set() if len(isr) >= min_isr else ", "")),),
+        edits=(edit(f"{ELECTIONS}:with_isr", "1f15f4b39afa", ("set() if len(isr) >= min_isr else ", "")),),
         seeds=40,
     ),
     Mutant(
         name="keeps-a-lost-disk-in-sync",
-        breaks="A broker that comes back with another disk leaves every in-sync set before it may serve.",
+        breaks="A broker that comes back with another disk leaves every ISR before it may serve.",
         needs="A disk wiped and replaced under a broker that is in sync (the storage id is another one), and its quick return.",
         edits=(
             edit(

@@ -149,7 +149,7 @@ GROUPS: tuple[Mutant, ...] = (
     Mutant(
         name="throws-out-who-was-refused",
         breaks="Time in which a coordinator refused heartbeats does not count against its members.",
-        needs="An in-sync set that is too small for longer than a session lasts, and members of KIP-848.",
+        needs="An ISR that is too small for longer than a session lasts, and members of KIP-848.",
         edits=(
             edit(
                 "quorumlog.node.coordination.led_groups:LedGroups.on_writable_again",

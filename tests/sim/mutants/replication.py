@@ -15,19 +15,19 @@ _KEEP_FOLLOWERS = (
 REPLICATION: tuple[Mutant, ...] = (
     Mutant(
         name="commits-on-its-own-flush",
-        breaks="The high watermark is the smallest flushed offset over the in-sync set, not the leader's own.",
+        breaks="The high watermark is the smallest flushed offset over the ISR, not the leader's own.",
         needs="Any record, looked at between the leader's sync and a follower's; for clients, the leader's end in that moment.",
-        edits=(edit(f"{CORE}._advance", "3ca7bb580d57", (_IS_BEHIND, "if False and (")),),
+        edits=(edit(f"{CORE}._advance", "5267e7b1b98e", (_IS_BEHIND, "if False and (")),),
         seeds=40,
     ),
     Mutant(
         name="commits-on-a-majority",
-        breaks="Every member of the in-sync set has flushed what is committed; a majority is not enough.",
+        breaks="Every member of the ISR has flushed what is committed; a majority is not enough.",
         needs="Three in sync, one slower than the others (a slow link or disk); for clients, the slow one elected.",
         edits=(
             edit(
                 f"{CORE}._advance",
-                "3ca7bb580d57",
+                "5267e7b1b98e",
                 (
                     "    if committed > self.high_watermark and",
                     "    flushed = sorted(map(self._flushed_offset_of, {self.node_id, *self.effective_isr}))\n"
@@ -43,17 +43,17 @@ REPLICATION: tuple[Mutant, ...] = (
         breaks="The leader counts itself with what it has synced, as it counts others.",
         needs="A leader whose sync is slower than a follower's round; for clients, its power cut then, and its election "
         "afterwards.",
-        edits=(edit(f"{CORE}._advance", "3ca7bb580d57", ("committed = self.flushed_offset", "committed = self.log_end_offset")),),
+        edits=(edit(f"{CORE}._advance", "5267e7b1b98e", ("committed = self.flushed_offset", "committed = self.log_end_offset")),),
         seeds=40,
     ),
     Mutant(
         name="ignores-silent-members",
-        breaks="A member of the in-sync set of which the leader knows nothing yet holds the high watermark back.",
+        breaks="A member of the ISR of which the leader knows nothing yet holds the high watermark back.",
         needs="An election by the fall of a leader, with a member that lacks the end of the new leader's log and comes late.",
         edits=(
             edit(
                 f"{CORE}._advance",
-                "3ca7bb580d57",
+                "5267e7b1b98e",
                 (_IS_BEHIND, "if UNKNOWN_OFFSET < follower.flushed_offset < committed and ("),
             ),
         ),
@@ -61,10 +61,10 @@ REPLICATION: tuple[Mutant, ...] = (
     ),
     Mutant(
         name="commits-below-min-insync",
-        breaks="Nothing is committed while the in-sync set has fewer than min.insync.replicas members (KIP-966).",
+        breaks="Nothing is committed while the ISR has fewer than min.insync.replicas members (KIP-966).",
         needs="min.insync.replicas=2 and a leader that goes on alone with records appended before the others left; for "
         "clients, its end and the election of an eligible replica.",
-        edits=(edit(f"{CORE}._advance", "3ca7bb580d57", (" and len(self.isr) >= self.min_insync_replicas", "")),),
+        edits=(edit(f"{CORE}._advance", "5267e7b1b98e", (" and len(self.isr) >= self.min_insync_replicas", "")),),
         seeds=40,
     ),
     Mutant(
@@ -99,29 +99,29 @@ REPLICATION: tuple[Mutant, ...] = (
     ),
     Mutant(
         name="counts-the-smaller-set",
-        breaks="While a change of the in-sync set is under way, whoever it would add counts already.",
+        breaks="While a change of the ISR is under way, whoever it would add counts already.",
         needs="A replica that joins under load: the controller has decided, the leader has not heard of it yet.",
-        edits=(edit(f"{CORE}.effective_isr", "07d3f0183a03", ("{*self.isr, *self._proposed}", "set(self.isr)")),),
+        edits=(edit(f"{CORE}.effective_isr", "3fe907512da5", ("{*self.isr, *self._proposed}", "set(self.isr)")),),
         seeds=40,
     ),
     Mutant(
         name="counts-the-proposed-set",
-        breaks="While a change of the in-sync set is under way, whoever it would remove still counts.",
+        breaks="While a change of the ISR is under way, whoever it would remove still counts.",
         needs="A leader that proposes to go on without a slow follower, and the time until the controller's decision is back.",
         edits=(
-            edit(f"{CORE}.effective_isr", "07d3f0183a03", ("{*self.isr, *self._proposed}", "set(self._proposed or self.isr)")),
+            edit(f"{CORE}.effective_isr", "3fe907512da5", ("{*self.isr, *self._proposed}", "set(self._proposed or self.isr)")),
         ),
         seeds=40,
     ),
     Mutant(
         name="forgets-a-proposal",
-        breaks="A proposed in-sync set without an answer may still be decided, and goes on counting.",
+        breaks="A proposed ISR without an answer may still be decided, and goes on counting.",
         needs="A leader that reaches the controller late, by more than the proposal timeout, while a follower joins: a cut "
         "on the way to the controller that delays instead of losing, or an answer that is lost.",
         edits=(
             edit(
                 f"{CORE}.isr_wanted",
-                "620a5bebb285",
+                "41407b80633d",
                 ("        return None\n    wanted", "        return None\n    self._forget_proposals()\n    wanted"),
             ),
         ),
@@ -129,7 +129,7 @@ REPLICATION: tuple[Mutant, ...] = (
     ),
     Mutant(
         name="joins-too-early",
-        breaks="The in-sync set grows only by a follower that has all that is committed (rule 4).",
+        breaks="The ISR grows only by a follower that has all that is committed (rule 4).",
         needs="A follower that catches up (after a crash, a pause, a cut) while records keep coming.",
         edits=(
             edit(
@@ -207,7 +207,7 @@ REPLICATION: tuple[Mutant, ...] = (
     Mutant(
         name="never-cuts",
         breaks="A follower that is told where its log parts from the leader's cuts it there.",
-        needs="A leader that falls with records which its successor lacks: it never gets into the in-sync set again.",
+        needs="A leader that falls with records which its successor lacks: it never gets into the ISR again.",
         edits=(
             edit(
                 "quorumlog.partitions.replication.following:Follower.on_diverging",
@@ -274,12 +274,12 @@ REPLICATION: tuple[Mutant, ...] = (
     ),
     Mutant(
         name="deletes-on-the-leader-alone",
-        breaks="DeleteRecords is answered when the whole in-sync set has the new log start.",
+        breaks="DeleteRecords is answered when the whole ISR has the new log start.",
         needs="Any deletion, if the followers' disks are asked; for clients, a failover before the followers have heard of it.",
         edits=(
             edit(
                 f"{CORE}.low_watermark",
-                "6985f0f1b1ab",
+                "ac05790eb6a7",
                 ("return min([own_start, *(", "return max([own_start, *("),
             ),
         ),
@@ -300,7 +300,7 @@ REPLICATION: tuple[Mutant, ...] = (
     ),
     Mutant(
         name="joins-with-deleted-records",
-        breaks="The in-sync set grows only by a follower that has its leader's log start.",
+        breaks="The ISR grows only by a follower that has its leader's log start.",
         needs="A deletion while a replica is away, which comes back and joins before it has synced the new start.",
         edits=(
             edit(

@@ -85,7 +85,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.appending:Appender._check_replicates",
-                "35fdb3a2df57",
+                "8655c30c2a96",
                 ("status.check_leads(leader_epoch)\n", "pass\n"),
             ),
             edit("quorumlog.node.handlers.produce:Appends._admitted", "e7d6b7cd5dce", ("partition.status.check_leads()", "pass")),

@@ -63,7 +63,7 @@ SICKNESS: tuple[Mutant, ...] = (
         name="spares-the-majority",
         breaks="A probation leaves a majority of the replicas in sync, also if `min.insync.replicas` is lower.",
         needs="A slow node with one of two replicas, and a minimum of one.",
-        edits=(edit(f"{PROBATIONS}:can_spare", "975c1259105b", ("max(min_isr, len(state.original) // 2 + 1)", "min_isr")),),
+        edits=(edit(f"{PROBATIONS}:can_spare", "62db86ffac03", ("max(min_isr, len(state.original) // 2 + 1)", "min_isr")),),
         seeds=20,
         judge="sick",
     ),

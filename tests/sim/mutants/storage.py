@@ -127,7 +127,7 @@ STORAGE: tuple[Mutant, ...] = (
     ),
     Mutant(
         name="takes-damage-for-a-torn-tail",
-        breaks="Bytes that were synced and are not sound any more are never cut silently by a member of the in-sync set.",
+        breaks="Bytes that were synced and are not sound any more are never cut silently by a member of the ISR.",
         needs="Flipped bits near the end of a log (between the last producer snapshot and the recovery point), and a crash "
         "of that node with a new start.",
         edits=(
@@ -216,12 +216,12 @@ STORAGE: tuple[Mutant, ...] = (
     ),
     Mutant(
         name="cuts-before-its-leader-agrees",
-        breaks="A damaged replica is cut only when its leader counts it nowhere, also not in an in-sync set that it asked for.",
-        needs="Damage that is met while the replica is about to join the in-sync set.",
+        breaks="A damaged replica is cut only when its leader counts it nowhere, also not in an ISR that it asked for.",
+        needs="Damage that is met while the replica is about to join the ISR.",
         edits=(
             edit(
                 "quorumlog.node.replication.repairs:Repairs._begin",
-                "42cce9f8c24a",
+                "86c0f13ee9dc",
                 ("partition.leader_id < 0", "True"),
             ),
         ),
@@ -236,12 +236,12 @@ STORAGE: tuple[Mutant, ...] = (
     ),
     Mutant(
         name="proposes-a-damaged-follower",
-        breaks="A follower that has reported damage to its leader is proposed for the in-sync set only after its repair.",
+        breaks="A follower that has reported damage to its leader is proposed for the ISR only after its repair.",
         needs="A partition without new records, and a follower that learns of its exclusion later than its leader.",
         edits=(
             edit(
                 "quorumlog.partitions.replication.replica:ReplicaCore.release",
-                "652ab2c97f71",
+                "f59cefe71d4e",
                 ("seen.is_fetching = seen.is_awaited = False", "seen.is_fetching = follower in self.effective_isr"),
             ),
         ),

@@ -84,7 +84,7 @@ def one_sick_node(role: str, fault: str, cluster: SlowCluster, size: Size) -> Ro
             time.sleep(LAST_RECORDS_S)
         changes = cluster.in_sync_changes()
     longest_s = _percentile(waits, (early[0], late[1]), 100)
-    details = f"longest wait {longest_s * 1e3:.0f} ms, {changes} changes of in-sync sets"
+    details = f"longest wait {longest_s * 1e3:.0f} ms, {changes} changes of ISRs"
     if fault == "stop":
         ratio = longest_s * 1e3 / SESSION_TIMEOUT_MS
         return Row("longest wait / session timeout", ratio, STOP_GOAL if role == "follower" else None, details)
@@ -143,14 +143,14 @@ def full_load(cluster: SlowCluster, size: Size) -> Row:
     cluster.create_topic(TOPIC, NODES)
     clients = [(produce, (cluster.bootstrap, Load(TOPIC, PARTITIONS, 1_000, seconds=size.seconds)))] * 2
     records = sum(sent.records for sent in run_clients(decide(), clients, size.seconds + 5 * TIMEOUT_S))
-    return Row("changes of in-sync sets", cluster.in_sync_changes(), 0, f"{records:,} records of 1 kB")
+    return Row("changes of ISRs", cluster.in_sync_changes(), 0, f"{records:,} records of 1 kB")
 
 
 def all_disks_slow(cluster: SlowCluster, size: Size) -> Row:
     cluster.create_topic(TOPIC, NODES)
     with _producer(cluster, size) as waits, cluster.slowed(NODES, sync_s=SLOW_SYNC_S):
         slow = _lasting(size.seconds)
-    return Row("changes of in-sync sets", cluster.in_sync_changes(), 0, f"p90 {_percentile(waits, slow, 90) * 1e3:.0f} ms")
+    return Row("changes of ISRs", cluster.in_sync_changes(), 0, f"p90 {_percentile(waits, slow, 90) * 1e3:.0f} ms")
 
 
 # --- measuring

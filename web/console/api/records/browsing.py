@@ -14,6 +14,7 @@ from quorumlog.admin.records.paging import QUIET_S, find_page
 from quorumlog.admin.records.positions import Span, spans
 from quorumlog.admin.records.reading import partition_of
 from quorumlog.admin.topics import LATEST
+from quorumlog.admin.wording import amount
 from quorumlog.web.console.api.common import Int64, Number, Viewing, changes_nothing, streamed_bytes
 from quorumlog.web.console.viewers import Viewer
 
@@ -156,4 +157,4 @@ def _hidden(viewer: Viewer, logs: Spans) -> list[str]:
     later = [place for place, end in ends.items() if (end or 0) > logs[place].end]
     stable, _ = partly(lambda: viewer.admin.topics.offsets(later, LATEST, committed=True))
     count = sum(max(0, (ends[place] or 0) - (end or 0)) for place, end in stable.items())
-    return [f"an open transaction hides the last {count:,} offsets until it ends"] if count else []
+    return [f"an open transaction hides the last {amount(count, 'offset')} until it ends"] if count else []

@@ -19,6 +19,7 @@ from quorumlog.admin.records.schemas import encoding
 from quorumlog.admin.records.searching import Search
 from quorumlog.admin.records.sources import Piece
 from quorumlog.admin.schemas.payloads import Payloads
+from quorumlog.admin.wording import counted
 from quorumlog.web.console.api.common import LINES, Body, Int64, Number, Viewing, changes_nothing, streamed
 from quorumlog.web.console.api.registry import registry_for
 from quorumlog.web.console.viewers import Viewer
@@ -173,7 +174,9 @@ def _warnings(viewer: Viewer, topic: str, target: str | None) -> list[str]:
         return ["the target is the same topic: it will have these records twice"]
     sizes = [len(viewer.admin.topics.describe(name).partitions) for name in (topic, target)]
     return (
-        [] if sizes[0] == sizes[1] else [f"the target has {sizes[1]} partitions, not {sizes[0]}: records may change partitions"]
+        []
+        if sizes[0] == sizes[1]
+        else [f"the target has {counted(sizes[1], 'partition')}, not {sizes[0]}: records may change partitions"]
     )
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from fastapi import APIRouter
 
 from quorumlog.admin import growth
+from quorumlog.admin.wording import counted
 from quorumlog.web.console.api.common import Int64, Viewing, changes_nothing
 from quorumlog.web.console.api.polled import Name
 
@@ -48,7 +49,10 @@ def describe_growth(viewer: Viewing, name: Name) -> TopicGrowth:
 def preview_growth(viewer: Viewing, name: Name, wanted: MorePartitions) -> TopicShape:
     """Check a growth in order, and say what it requires of producers, and which groups will wait."""
     plan = growth.plan_growth(viewer.admin, name, wanted.count)
-    groups = [f"Group {one.group} has {one.records} records to read before it gets all new partitions." for one in plan.groups]
+    groups = [
+        f"Group {one.group} has {counted(one.records, 'record')} to read before it gets all new partitions."
+        for one in plan.groups
+    ]
     return TopicShape(plan.after, None, [plan.producers, FINISH, *groups, *plan.warnings])
 
 
