@@ -8,7 +8,7 @@ from .journeys import CARGOES
 
 HEAD = """# Combinations of features
 
-`python -m quorumlog.node combinations > docs/combinations.md` generates this page. Do not edit it.
+<!-- `python -m quorumlog.node combinations > docs/combinations.md` generates this page. Do not edit it. -->
 
 A topic can have any features together, except for these pairs:
 
@@ -17,13 +17,13 @@ A topic can have any features together, except for these pairs:
 """
 
 MIDDLE = """
-The cluster judges the effective settings of a topic, which include the defaults of its tenant and of the brokers. It refuses
+The cluster checks the effective settings of a topic, which include the defaults of its tenant and of the brokers. It refuses
 the change that would create a conflict, whether that is a change of the topic, of a group, of a mirror or of a default. A
 default in a node's configuration file is not checked against the topics that exist.
 
-A feature of the first column also counts after it was switched off, while its data remain. The controller requests that from
-the leaders of the topic. Therefore such a change fails with a timeout while a partition has no leader, or a leader that runs an
-older version.
+A feature of the first column also counts after it was switched off, while its data remain. Only the leaders of the topic know
+whether data remain, so such a change fails with a timeout while a partition has no leader, or a leader that runs an older
+version.
 
 The [level](operations/upgrades.md) is the one that the cluster needs for a feature. The cluster cannot go below that level
 while the feature is in use.
@@ -37,6 +37,7 @@ JOURNEYS = """
 
 The table has each kind of state for a [mirror](mirror.md), a [restore from a bucket](tiered-storage.md#restore-a-cluster)
 and a [file backup](backup.md), at level 4. The commands name each thing that is **left behind**, if the cluster has it.
+The *lineage* of a topic lists the former topics whose offsets it continues, so that stored positions stay valid.
 
 | State | Mirror | Bucket | File backup | Offsets and topic ids |
 |---|---|---|---|---|

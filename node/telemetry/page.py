@@ -5,7 +5,7 @@ from .declared import SECTIONS
 
 HEAD = """# Metrics
 
-`python -m quorumlog.node metrics > docs/metrics.md` generates this page. Do not edit it.
+<!-- `python -m quorumlog.node metrics > docs/metrics.md` generates this page. Do not edit it. -->
 
 `/metrics` of each node returns these metrics for Prometheus, and those of its process (`process_*`, `python_*`). `target_info`
 contains the version of the node. Histograms have series with the endings `_bucket`, `_sum` and `_count`. Kafka's names are those

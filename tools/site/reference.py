@@ -22,7 +22,7 @@ HELP_WIDTH, PAGE_WIDTH = 90, 130
 
 APIS_HEAD = """# Kafka APIs
 
-`python -m tools.site.reference > docs/reference/apis.md` generates this page. Do not edit it.
+<!-- `python -m tools.site.reference > docs/reference/apis.md` generates this page. Do not edit it. -->
 
 A node offers these versions in its response to ApiVersions. [Client compatibility](../compatibility.md) shows what is tested.
 """

@@ -1,4 +1,4 @@
-"""Prints the tables of docs/capacity.md.
+"""Prints the tables on large clusters and idle nodes in docs/development/simulator.md.
 
 python -m tests.sim.scale traffic     messages and bytes between 3, 10 and 30 nodes
 python -m tests.sim.scale idling      wake-ups and Python calls of three idle nodes
