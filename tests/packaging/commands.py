@@ -1,4 +1,4 @@
-"""The `quorumlog` commands in the code blocks of a page, and whether they exist."""
+"""The `quorumlog` commands of a page, and whether they exist."""
 
 import re
 import shlex
@@ -11,6 +11,7 @@ from quorumlog.node.__main__ import USERS_NAMES
 from quorumlog.node.__main__ import main as node_program
 
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$|((?:^ {4}[^\n]*\n)+)", re.MULTILINE | re.DOTALL)
+SPAN = re.compile(r"`quorumlog ([a-z][^`]*)`")
 STARTERS = {"exec", "run", "sudo"}  # words of other programs that start a command: docker, kubectl, sudo
 
 
@@ -21,6 +22,13 @@ def commands_in(text: str) -> Iterator[list[str]]:
             for line in (fenced + indented).replace("\\\n", " ").splitlines():
                 if "quorumlog " in line:
                     yield from commands_of(line)
+
+
+def commands_in_sentences(text: str) -> Iterator[list[str]]:
+    """A sentence can name an option without its value, so the last option gets one."""
+    for span in SPAN.findall(text):
+        for words in commands_of(f"quorumlog {span}"):
+            yield [*words, "VALUE"] if words[-1].startswith("-") else words
 
 
 def commands_of(line: str) -> Iterator[list[str]]:
