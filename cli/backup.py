@@ -85,10 +85,10 @@ def create(
     bootstrap_servers: Servers,
     output: str,
 ) -> None:
-    """Add to DIRECTORY what it does not have yet: records, settings, group offsets, ACLs and quotas.
+    """Back up records, settings, group offsets, ACLs and quotas to DIRECTORY, incrementally.
 
     The first run copies everything. Each further run, also after an interruption, continues where the last one stopped. Only
-    committed records are copied, up to the end that each partition has when the command begins.
+    committed records are copied, up to the end offset that each partition has when the command begins.
 
     The exit status is 1 if a topic could not be copied. The others are complete. Without --allow-loss, it is also 1 if delayed
     records wait, because a backup cannot read them.
@@ -156,11 +156,25 @@ def point_in_time(text: str) -> PointInTime:
 @directory
 @topic_option
 @click.option(
-    "--rename", "renamed", multiple=True, type=assignment, metavar="OLD=NEW", help="Another name for a topic. Repeatable."
+    "--rename",
+    "renamed",
+    multiple=True,
+    type=assignment,
+    metavar="OLD=NEW",
+    help="Restore the topic OLD under the name NEW. Repeatable.",
 )
-@click.option("--prefix", default="", metavar="TEXT", help="Begin the names of the topics that --rename does not name with this.")
+@click.option(
+    "--prefix", default="", metavar="TEXT", help="Add this prefix to the name of each restored topic, except those in --rename."
+)
 @click.option("--until", type=parsed(point_in_time), metavar="AGE|TIME", help="Only the records before this time.")
-@click.option("--set", "settings", multiple=True, type=setting, metavar="KEY=VALUE", help="For each new topic. Repeatable.")
+@click.option(
+    "--set",
+    "settings",
+    multiple=True,
+    type=setting,
+    metavar="KEY=VALUE",
+    help="A setting for each topic that the restore creates. Repeatable.",
+)
 @click.option("--no-groups", is_flag=True, help="Do not restore the offsets and settings of groups, or push subscriptions.")
 @click.option("--rules", is_flag=True, help="Restore ACLs, quotas, tenants and the settings of the cluster and its brokers, too.")
 @click.option("--allow-deletion", is_flag=True, help="Keep a topic's retention even if it deletes restored records.")
@@ -173,15 +187,15 @@ def restore(
 ) -> None:
     """Create the topics of the backup in DIRECTORY in a running cluster, and write their records.
 
-    Records keep their partition, order, time, key and headers. Their offsets begin at 0 and have no gaps. Groups continue at the
-    same record as before: their committed offsets are translated. A topic that exists must be empty. After an interruption, the
-    same command continues.
+    Records keep their partition, order, timestamp, key and headers. Their offsets begin at 0 and have no gaps. Groups continue at
+    the same record as before: their committed offsets are translated. A topic that exists must be empty. After an interruption,
+    the same command continues.
 
     With --until, each partition ends before its first record that is not older than an age (2h, 1d) or a time
     (2025-01-31T12:00Z).
 
     Whatever is left out or changed is printed before anything is written. If a topic's retention would delete restored records,
-    the topic gets no limit instead.
+    the topic gets unlimited retention instead.
 
     The exit status is 1 if something could not be restored, such as the offsets of a group that has members. Without
     --allow-loss, it is also 1 if the backup lacks records: delayed ones that waited, or compacted ones that --until needs.

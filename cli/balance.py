@@ -64,7 +64,7 @@ def plan(admin: Admin, output: str) -> None:
 
 
 @balance.command()
-@click.option("--continuous", is_flag=True, help="Also from now on, whenever the load is uneven.")
+@click.option("--continuous", is_flag=True, help="Keep the balancer on: it moves replicas whenever the load is uneven.")
 @throttle_option
 @click.option("--wait", is_flag=True, help="Wait until the load is even, show the progress, and remove the throttle.")
 @removal_options
@@ -72,7 +72,7 @@ def plan(admin: Admin, output: str) -> None:
 def run(continuous: bool, speed: int | None, wait: bool, dry_run: bool, yes: bool, admin: Admin) -> None:
     """Move replicas and leaderships until the load is even, a few at a time.
 
-    The controller does the work, also after this command has ended. It pauses while a node is down or a partition is
+    The controller does the work, even after this command has exited. It pauses while a node is down or a partition is
     under-replicated. Without --wait, a throttle applies until `quorumlog topics reassignments --lift-throttles` removes it.
 
     --wait exits with status 1 if nothing moves for five minutes. With --timeout it waits for that time instead.
@@ -126,7 +126,7 @@ def status(admin: Admin, output: str) -> None:
 @removal_options
 @admin_option
 def stop(dry_run: bool, yes: bool, admin: Admin) -> None:
-    """Turn the balance of replicas off, and cancel its reassignments in progress. What has moved stays.
+    """Stop balancing replicas, and cancel the balancer's reassignments in progress. Finished ones are not undone.
 
     Example: quorumlog balance stop
     """

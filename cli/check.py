@@ -29,7 +29,7 @@ class BadInput(click.ClickException):
 @click.command()
 @click.argument("history", type=UserPath(exists=True, dir_okay=False, path_type=Path))
 @click.option("--report", type=UserPath(dir_okay=False, path_type=Path), help="Write a plot to this .html or .png file.")
-@max_option(type=click.IntRange(min=1), default=5, help="Anomalies of each kind in the table.")
+@max_option(type=click.IntRange(min=1), default=5, help="Maximum number of anomalies of each kind in the table.")
 @output_option
 @click.pass_context
 def check(context: click.Context, history: Path, report: Path | None, limit: int, output: str) -> None:

@@ -53,7 +53,14 @@ def describe(kind: str, name: str | None, is_for_all: bool, with_defaults: bool,
 @kind_argument
 @name_argument
 @every_option
-@click.option("--set", "settings", multiple=True, type=setting, metavar="KEY=VALUE", help="Such as retention.ms=7d. Repeatable.")
+@click.option(
+    "--set",
+    "settings",
+    multiple=True,
+    type=setting,
+    metavar="KEY=VALUE",
+    help="Change a setting, such as retention.ms=7d. Repeatable.",
+)
 @click.option("--delete", "deleted", multiple=True, metavar="KEY", help="Reset a setting to its default. Repeatable.")
 @removal_options
 @admin_option

@@ -20,9 +20,9 @@ PORT = 19080
 @click.option("--read-only", is_flag=True, help="Refuse all changes, whatever a user may do.")
 @connection_option_without_login
 def console(read_only: bool, registry: str | None, bootstrap_servers: Servers, **listening: Any) -> None:
-    """Serve pages that show and explain a cluster, until Ctrl-C. It works with Apache Kafka, too.
+    """Serve the web console, until Ctrl-C. It works with Apache Kafka, too.
 
-    If the cluster needs SASL, each person logs in on the page. A user and a password in the client properties are not used.
+    If the cluster needs SASL, each user logs in on the page. A user and a password in the client properties are not used.
 
     \b
     quorumlog console

@@ -26,10 +26,20 @@ RESETS: dict[Goal, str] = {EARLIEST: "earliest", LATEST: "latest"}
 @click.command()
 @topics_options
 @click.option(
-    "--from", "start", type=parsed(goal), metavar="beginning|end|OFFSET|-N|AGE|TIME", default="beginning", show_default=True
+    "--from",
+    "start",
+    type=parsed(goal),
+    metavar="beginning|end|OFFSET|-N|AGE|TIME",
+    default="beginning",
+    show_default=True,
+    help="Where to start reading each partition.",
 )
 @click.option(
-    "--to", "end", type=parsed(goal), metavar="OFFSET|AGE|TIME", help="Stop before this offset, or the first record since then."
+    "--to",
+    "end",
+    type=parsed(goal),
+    metavar="OFFSET|AGE|TIME",
+    help="Stop before this offset, or before the first record at or after this time.",
 )
 @click.option("--max", "count_max", type=click.IntRange(min=1), help="Stop after this number of records.")
 @click.option("--group", help="Read as a member of this consumer group, from its committed offsets.")
@@ -50,7 +60,7 @@ def consume(
     show: Callable[[Message], bool],
     bootstrap_servers: Servers,
 ) -> None:
-    """Print the records of each TOPIC until Ctrl-C, or until one of the limits.
+    """Print the records of each TOPIC until Ctrl-C, or until a limit such as --max is reached.
 
     \b
     quorumlog consume orders --from 2h --until-end

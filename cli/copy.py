@@ -18,7 +18,13 @@ from quorumlog.cli.record_options import from_option
 @click.argument("topic")
 @click.argument("target")
 @from_option
-@click.option("--to-bootstrap-server", "to_addresses", type=addresses, metavar="HOST:PORT[,...]", help="The cluster of TARGET.")
+@click.option(
+    "--to-bootstrap-server",
+    "to_addresses",
+    type=addresses,
+    metavar="HOST:PORT[,...]",
+    help="Addresses of the cluster of TARGET, if it is another cluster.",
+)
 @click.option("--to-command-config", "to_config", metavar="FILE", help="Client properties for the cluster of TARGET.")
 @client_options
 def copy(
@@ -30,10 +36,11 @@ def copy(
     quorumlog copy orders orders-test --from 1h
     quorumlog copy orders orders --to-bootstrap-server other:9092
 
-    Records keep their partition, order, time, key and headers, but not their offsets. Only committed records are copied.
+    Records keep their partition, order, timestamp, key and headers, but not their offsets. Only committed records are copied.
 
     If TARGET does not exist, it is created with the partitions and settings of TOPIC. Otherwise the records are appended, and it
-    must have as many partitions. If the command fails, TARGET has the first records of each partition: delete it, or what it has.
+    must have as many partitions. If the command fails, TARGET has the first records of each partition: delete TARGET or these
+    records before you try again.
     """
     to_admin = admin_of(replace(_servers_of_target(bootstrap_servers, to_addresses, to_config), tuning=bootstrap_servers.tuning))
     try:

@@ -40,11 +40,11 @@ def describe(topic: str, admin: Admin, output: str) -> None:
 @delays.command("list")
 @target_argument
 @click.option("--id", "record_id", help="Only the records with this deliver-id.")
-@max_option(type=click.IntRange(min=0), default=100, help="At most so many; 0 for all.")
+@max_option(type=click.IntRange(min=0), default=100, help="Maximum number of records to list; 0 lists all.")
 @admin_option
 @output_option
 def list_records(target: Target, record_id: str | None, limit: int, admin: Admin, output: str) -> None:
-    """List the records that wait in a topic, the next one first.
+    """List the delayed records that wait in a topic, by their due time.
 
     \b
     quorumlog delays list reminders --max 10
@@ -62,7 +62,7 @@ def list_records(target: Target, record_id: str | None, limit: int, admin: Admin
 @admin_option
 @output_option
 def cancel(target: Target, record_ids: Sequence[str], dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
-    """Cancel the waiting records that have one of these ids, and list them. The status is 1 if an id has none.
+    """Cancel the waiting records that have one of these ids, and list them. The exit status is 1 if an id matches none.
 
     \b
     quorumlog delays cancel reminders cart-17

@@ -48,9 +48,15 @@ class DemoError(Exception):
 
 
 @click.command()
-@click.option("--events", type=UserPath(path_type=Path, exists=True, dir_okay=False), help="A CSV file with a CustomerID.")
-@click.option("--records", type=click.IntRange(min=1000), help=f"[default: {DEFAULT_RECORDS}, or the file's]")
-@click.option("--console", is_flag=True, help="Watch it in the web console. On a terminal, the demo waits for you.")
+@click.option(
+    "--events",
+    type=UserPath(path_type=Path, exists=True, dir_okay=False),
+    help="Read the orders from this CSV file, which needs a column CustomerID.",
+)
+@click.option(
+    "--records", type=click.IntRange(min=1000), help=f"Number of orders to send. [default: {DEFAULT_RECORDS}, or all in --events]"
+)
+@click.option("--console", is_flag=True, help="Watch the demo in the web console. On a terminal, the demo waits for you.")
 def demo(events: Path | None, records: int | None, console: bool) -> None:
     """Run three nodes, stream orders through them, and kill one node: no acknowledged order is lost, repeated or reordered.
 

@@ -31,7 +31,7 @@ def usage(admin: Admin, output: str) -> None:
     """Show the space on each node, the largest topics, and how large they become.
 
     The growth is the average over the records that a topic still has. It is shown if the oldest one is older than an hour.
-    Of a tiered topic, `size` is what the disks hold, and `remote` what the object store holds.
+    For a tiered topic, `size` is what the disks hold, and `remote` what the object store holds.
 
     \b
     Which topic fills the disks, and how long does the space last?

@@ -47,10 +47,13 @@ letter_options = together(
         type=place,
         multiple=True,
         metavar="PARTITION:OFFSET",
-        help="Only this one. Repeatable.",
+        help="Only the record at this position in the dead-letter topic. Repeatable.",
     ),
     click.option(
-        "--cause", type=parsed(expression), metavar="REGEX", help="Only if 'EXCEPTION: message' contains a match (RE2)."
+        "--cause",
+        type=parsed(expression),
+        metavar="REGEX",
+        help="Only records whose cause, 'EXCEPTION: message', contains a match (RE2).",
     ),
     click.option("--group", help="Only records of this group, queue or subscription."),
     click.option("--id", "ids", multiple=True, metavar="ID", help="Only the record of a share group with this id. Repeatable."),
@@ -73,7 +76,7 @@ def dlq() -> None:
 @client_options
 @output_option
 def list_causes(topics: Sequence[str], start: Goal, bootstrap_servers: Servers, output: str) -> None:
-    """Show how many dead-letter records have which cause. Without TOPICS, in all topics whose name contains dlq or dlt.
+    """Count dead-letter records by cause. Without TOPICS, in all topics whose name contains dlq or dlt.
 
     \b
     quorumlog dlq list
@@ -104,8 +107,10 @@ def cause_rows(topic: str, letters: Iterable[Letter]) -> list[dict[str, Any]]:
 @dlq.command("describe")
 @click.argument("topic")
 @letter_options
-@click.option("--full", is_flag=True, help="Also show the value, the headers and the stack.")
-@click.option("--max", "count_max", type=click.IntRange(min=1), default=50, show_default=True, help="Stop after this number.")
+@click.option("--full", is_flag=True, help="Also show the value, the headers and the stack trace.")
+@click.option(
+    "--max", "count_max", type=click.IntRange(min=1), default=50, show_default=True, help="Stop after this number of records."
+)
 @client_options
 @output_option
 def show(topic: str, full: bool, count_max: int, bootstrap_servers: Servers, output: str, **selection: Any) -> None:
@@ -115,7 +120,7 @@ def show(topic: str, full: bool, count_max: int, bootstrap_servers: Servers, out
     quorumlog dlq describe billing.orders.dlq --cause TimeoutError --from 1h
     quorumlog dlq describe billing.orders.dlq --record 0:17 --full
 
-    JSON: one object per line, with the record, its place in its own topic, and the cause.
+    JSON: one object per line, with the record, its position in the source topic, and the cause.
     """
     with closing(_selected(admin_of(bootstrap_servers), topic, **selection)) as letters:
         found = list(islice(letters, count_max))
@@ -135,7 +140,10 @@ def show(topic: str, full: bool, count_max: int, bootstrap_servers: Servers, out
 @click.argument("topic")
 @letter_options
 @click.option(
-    "--to-source", "is_to_source", is_flag=True, help="To the topic of the records: all groups that read it receive them again."
+    "--to-source",
+    "is_to_source",
+    is_flag=True,
+    help="Send the records to their source topic: all groups that read it receive them again.",
 )
 @click.option("--dry-run", is_flag=True, help="Only say how many records would be replayed.")
 @client_options
@@ -147,7 +155,7 @@ def replay(topic: str, is_to_source: bool, dry_run: bool, bootstrap_servers: Ser
     quorumlog dlq replay billing.orders.dlq --cause TimeoutError --dry-run
     quorumlog dlq replay billing.orders.dlq --cause TimeoutError
 
-    Each record is replayed once, also if the command is interrupted and run again. The group tries it as often as a new record.
+    Each record is replayed once, even if the command is interrupted and run again. The group tries it as often as a new record.
     A share group, queue or subscription gets the original record again, at its offset. No other group receives it,
     unless the original of a queue is gone or may be deleted soon: then all groups of its topic receive a copy.
     Records of Kafka Connect and Spring Kafka need --to-source.

@@ -14,7 +14,7 @@ level_argument = click.argument("level", type=click.IntRange(min=1))
 
 @click.group(cls=Group)
 def features() -> None:
-    """Show which formats the nodes use among themselves, and change them after an upgrade.
+    """Show and change the feature level, which selects the formats that nodes use, like Kafka's metadata.version.
 
     After an upgrade of all nodes, the cluster still uses the formats of the old version, and each node can return to it.
     `features upgrade` ends this, and makes new features available.
@@ -61,7 +61,7 @@ def upgrade(level: int | None, dry_run: bool, yes: bool, admin: Admin) -> None:
 
 @features.command()
 @level_argument
-@click.option("--unsafe", is_flag=True, help="Also if settings are lost that the older formats cannot express.")
+@click.option("--unsafe", is_flag=True, help="Downgrade even if this loses settings that the older formats cannot express.")
 @removal_options
 @admin_option
 def downgrade(level: int, unsafe: bool, dry_run: bool, yes: bool, admin: Admin) -> None:

@@ -28,7 +28,9 @@ PORT = 19082
     "--cors-origin", "cors_origins", multiple=True, metavar="ORIGIN", help="Let pages of this origin use the gateway. Repeatable."
 )
 @click.option(
-    "--undecodable", type=click.Choice(["fail", "binary"]), help="For records of another format, unless a request chooses."
+    "--undecodable",
+    type=click.Choice(["fail", "binary"]),
+    help="What to do with a record that cannot be decoded in the requested format. A request can override it.",
 )
 @click.option(
     "--push-allow",

@@ -37,7 +37,12 @@ SHARE_COLUMNS = ("topic", "partition", "start", "lag", "in_flight", "oldest_lock
 MEMBER_COLUMNS = ("member", "instance", "client", "host", "assigned")
 
 target_option = click.option(
-    "--topic", "targets", type=topic_partitions, multiple=True, metavar="TOPIC[:PARTITION,...]", help="Repeatable."
+    "--topic",
+    "targets",
+    type=topic_partitions,
+    multiple=True,
+    metavar="TOPIC[:PARTITION,...]",
+    help="A topic, or some of its partitions. Repeatable.",
 )
 
 
@@ -76,7 +81,7 @@ def describe(group: str, admin: Admin, output: str) -> None:
     quorumlog groups describe billing --watch 2
 
     \b
-    Of a share group:
+    Columns for a share group:
     start     the first offset that is not finished
     waiting   records that wait for their key, a backoff or the dead-letter topic
     failed    records that were rejected, or have reached the delivery limit
@@ -116,7 +121,14 @@ def _share_rows(description: dict[str, Any]) -> list[dict[str, Any]]:
 @click.argument("group")
 @target_option
 @click.option("--all-topics", is_flag=True, help="All partitions with a committed offset.")
-@click.option("--to", "wanted", type=parsed(goal), required=True, metavar="earliest|latest|OFFSET|+N|-N|AGE|TIME")
+@click.option(
+    "--to",
+    "wanted",
+    type=parsed(goal),
+    required=True,
+    metavar="earliest|latest|OFFSET|+N|-N|AGE|TIME",
+    help="The new position of the group in each partition.",
+)
 @click.option("--dry-run", is_flag=True, help="Only show the new offsets. This is the default without a terminal.")
 @click.option("--yes", "execute", cls=Option, aliases=["--execute"], is_flag=True, help="Change the offsets, and do not ask.")
 @click.option("--create", is_flag=True, help="GROUP may be new: do not look for a group with a similar name.")
@@ -140,7 +152,7 @@ def reset(
     A share group delivers everything from the new offsets on, also records that it has finished. Its delivery counts begin again.
 
     \b
-    earliest, latest   the first record; the end
+    earliest, latest   the first record; the end offset
     1234               this offset
     +100, -100         this number of records after or before the committed offset
     90s, 15m, 2h, 1d   the first record that is not older than this age

@@ -39,24 +39,30 @@ def lake_options(command: Callable[..., None]) -> Callable[..., None]:
         "--format",
         "form",
         type=click.Choice(["parquet", "iceberg"]),
-        help="[default: iceberg with --catalog or if DESTINATION has a catalogue, and otherwise parquet]",
+        help="Format of the tables. [default: iceberg with --catalog or if DESTINATION has a catalog, and otherwise parquet]",
     )
     @click.option(
         "--catalog",
         metavar="URI",
         envvar="QUORUMLOG_CAPTURE_CATALOG",
         show_envvar=True,
-        help="Iceberg's catalogue: https://... for REST, thrift://... for Hive, a URL of SQLAlchemy, a type such as glue, "
-        "or a name in pyiceberg's configuration. [default: catalog.db in DESTINATION]",
+        help="Iceberg's catalog: https://... for REST, thrift://... for Hive, a SQLAlchemy URL, a type such as glue, or a name "
+        "in pyiceberg's configuration. [default: catalog.db in DESTINATION]",
     )
-    @click.option("--namespace", default="quorumlog", show_default=True, metavar="NAME", help="Of the Iceberg tables.")
+    @click.option(
+        "--namespace",
+        default="quorumlog",
+        show_default=True,
+        metavar="NAME",
+        help="The namespace of the Iceberg tables in the catalog.",
+    )
     @functools.wraps(command)
     def called(*, destination: str, form: str | None, catalog: str | None, namespace: str, **others: Any) -> None:
         if catalog and form == "parquet":
             raise click.UsageError("--catalog is for --format iceberg")
         if not (find_spec("pyarrow") and find_spec("pyiceberg")):
             raise click.ClickException(
-                "capture needs pyarrow and pyiceberg: in quorumlog's source directory, run pip install '.[lake]'"
+                "lake needs pyarrow and pyiceberg: in quorumlog's source directory, run pip install '.[lake]'"
             )
         command(open_lake=functools.partial(_opened, destination, form, catalog, namespace), **others)
 
@@ -92,17 +98,22 @@ def lake() -> None:
 @lake.command()
 @lake_options
 @click.option("--topic", "topics", multiple=True, required=True, metavar="NAME", help="Write this topic to a table. Repeatable.")
-@until_end_option("until_current", "Exit when everything is captured that is committed now.")
+@until_end_option("until_current", "Exit after writing the records that are committed now.")
 @click.option(
     "--commit-size",
     type=parsed(size_bytes),
     default="64MiB",
     show_default=True,
     metavar="SIZE",
-    help="Commit so many bytes of rows.",
+    help="Commit when the buffered rows reach this size.",
 )
 @click.option(
-    "--commit-interval", type=parsed(duration_ms), default="60s", show_default=True, metavar="TIME", help="Or after this time."
+    "--commit-interval",
+    type=parsed(duration_ms),
+    default="60s",
+    show_default=True,
+    metavar="TIME",
+    help="Commit after this time, even if --commit-size is not reached.",
 )
 @click.option(
     "--column",
@@ -113,15 +124,17 @@ def lake() -> None:
     help="The type of a field that has no column yet, such as lines[].price=decimal(2) or sent=timestamptz. Repeatable.",
 )
 @click.option("--raw", is_flag=True, help="Decode neither keys nor values: store a value's bytes in the column `value`.")
-@click.option("--skip-deleted", is_flag=True, help="Continue if the cluster has deleted records before they were captured.")
+@click.option("--skip-deleted", is_flag=True, help="Continue if the cluster has deleted records before the sink wrote them.")
 @click.option("--stop-at-mismatch", is_flag=True, help="Exit before the first record that would be rejected.")
 @click.option(
-    "--merge/--no-merge", default=None, help="Merge small files of Iceberg tables. [default: unless an earlier version made them]"
+    "--merge/--no-merge",
+    default=None,
+    help="Merge small files of Iceberg tables. [default: on, unless an earlier version created the table]",
 )
 @click.option(
     "--expire/--no-expire",
     default=None,
-    help="Delete old snapshots and orphan files of Iceberg tables. [default: as for --merge]",
+    help="Delete old snapshots and orphan files of Iceberg tables. [default: on, unless an earlier version created the table]",
 )
 @click.option(
     "--keep-snapshots",
@@ -129,7 +142,7 @@ def lake() -> None:
     default=100,
     show_default=True,
     metavar="N",
-    help="So many snapshots never expire.",
+    help="Number of the newest Iceberg snapshots that --expire always keeps.",
 )
 @metrics_option
 @url_option
@@ -194,7 +207,7 @@ def run(
     print_result(
         output,
         {"rows": last.rows, "rejected": last.rejected, "commits": last.commits, "left": last.left},
-        f"{counted(last.rows, 'row')} captured, {counted(last.rejected, 'record')} rejected",
+        f"{counted(last.rows, 'row')} written, {counted(last.rejected, 'record')} rejected",
     )
     if until_current and last.left:
         raise click.ClickException(f"stopped with {counted(last.left, 'record')} left; the next run continues there")
@@ -215,7 +228,7 @@ def status(
 ) -> None:
     """Show what DESTINATION has of each topic, and how far it is behind. Changes nothing.
 
-    The exit status is 1 if the capture of a topic cannot continue.
+    The exit status is 1 if the sink of a topic cannot continue.
 
     \b
     quorumlog lake status ./lake --output json
@@ -225,10 +238,10 @@ def status(
     with open_lake(may_create=False) as opened:
         states = {topic: opened.table(topic).read() for topic in topics or opened.topics()}
     if missing := [topic for topic in topics if states[topic] is None]:
-        raise click.ClickException(f"topic {missing[0]!r} is not captured there")
+        raise click.ClickException(f"topic {missing[0]!r} has no table in this destination")
     found = [status_of(admin, state) for state in states.values() if state]
     if not found:
-        raise click.ClickException("no topic is captured there")
+        raise click.ClickException("no topic has a table in this destination")
     rows = [asdict(one) | {"last_commit": f"{age(max(0, time.time() - one.committed_ms / 1000))} ago"} for one in found]
     print_rows(rows, output, COLUMNS, data=list(map(asdict, found)))
     if problems := [one.problem for one in found if one.problem]:
@@ -237,7 +250,7 @@ def status(
 
 @lake.command()
 @lake_options
-@click.option("--topic", required=True, metavar="NAME", help="The topic whose capture continues elsewhere.")
+@click.option("--topic", required=True, metavar="NAME", help="The topic whose offsets are set.")
 @click.option(
     "--to",
     "targets",
@@ -245,7 +258,7 @@ def status(
     required=True,
     type=assignment,
     metavar="PARTITION=OFFSET",
-    help="The next offset. Repeatable.",
+    help="The next offset that the sink reads in this partition. Repeatable.",
 )
 @removal_options
 @admin_option
@@ -259,7 +272,7 @@ def move(
     admin: Admin,
     output: str,
 ) -> None:
-    """Let the capture into DESTINATION continue at other offsets, after the cluster has lost records.
+    """Set the offsets at which the sink into DESTINATION continues, after the cluster has lost records.
 
     `lake status` shows where the new records begin. All rows stay, so the table can then have an offset twice.
 
@@ -277,7 +290,7 @@ def move(
         sink = Sink(admin, opened, decoder, Options(), threading.Event())
         former = sink.move(topic, offsets, validate_only=True)
         moves = ", ".join(f"{topic}-{one} from offset {former[one]} to {offsets[one]}" for one in sorted(offsets))
-        if may(f"move the capture of {moves}", dry_run=dry_run, yes=yes, output=output):
+        if may(f"move the sink of {moves}", dry_run=dry_run, yes=yes, output=output):
             former = sink.move(topic, offsets)
     rows = [{"topic": topic, "partition": one, "from": former[one], "to": offsets[one]} for one in sorted(offsets)]
     print_rows(rows, output, ("topic", "partition", "from", "to"))
@@ -297,7 +310,7 @@ def migrate(
 ) -> None:
     """Rename the columns that Spark refuses in Iceberg tables of earlier versions. No data is rewritten.
 
-    A running capture continues with the new names; one of an earlier version exits. The exit status is 1 if Spark still cannot
+    A running sink continues with the new names; a sink of an earlier version exits. The exit status is 1 if Spark still cannot
     read a table.
 
     \b
@@ -308,7 +321,7 @@ def migrate(
     with open_lake(may_create=False) as opened:
         found = [migration.migrate(opened, topic, validate_only=True) for topic in dict.fromkeys(topics or opened.topics())]
         if not found:
-            raise click.ClickException("no topic is captured there")
+            raise click.ClickException("no topic has a table in this destination")
         names = ", ".join(f"{old} to {new} in {one.topic}" for one in found for old, new in one.renamed.items())
         if may(f"rename {names}", dry_run=dry_run, yes=yes, output=output) if names else not dry_run:
             found = [migration.migrate(opened, one.topic) for one in found]
@@ -317,5 +330,5 @@ def migrate(
     if times := ", ".join(f"{path!r} of {one.topic}" for one in found for path in one.times):
         raise click.ClickException(
             f"Spark cannot read a table with the type time, and Iceberg cannot change that type in existing files: {times}. "
-            "For Spark, capture the topic into another --namespace, where times are text"
+            "For Spark, write the topic to another --namespace, where times of day are strings"
         )

@@ -21,14 +21,27 @@ FILE = UserPath(exists=True, dir_okay=False)
 def listening_options(port: int) -> Callable[[Command], Command]:
     return together(
         click.option(
-            "--host", default=HOST, show_default=True, help="The address to listen on. Others than loopback need login and TLS."
+            "--host",
+            default=HOST,
+            show_default=True,
+            help="The address to listen on. Any address other than loopback needs a login and TLS.",
         ),
         click.option(
-            "--port", type=click.IntRange(0, 65_535), default=port, show_default=True, help="With 0, the system chooses one."
+            "--port",
+            type=click.IntRange(0, 65_535),
+            default=port,
+            show_default=True,
+            help="The port to listen on. With 0, the system chooses a free port.",
         ),
-        click.option("--host-name", "host_names", multiple=True, metavar="NAME", help="A name in this server's URL. Repeatable."),
+        click.option(
+            "--host-name",
+            "host_names",
+            multiple=True,
+            metavar="NAME",
+            help="A host name by which clients reach this server. Repeatable.",
+        ),
         click.option("--tls-cert", "certificate_file", type=FILE, help="Serve HTTPS with this certificate chain, in PEM."),
-        click.option("--tls-key", "key_file", type=FILE, help="Its key, if that is in another file."),
+        click.option("--tls-key", "key_file", type=FILE, help="The private key of --tls-cert, if it is in a separate file."),
         click.option("--registry", metavar="URL[,...]", help="The schema registry, if it is not that of the nodes."),
         click.option(
             "--dangerously-allow-unprotected-access",

@@ -36,10 +36,10 @@ COMMANDS = {
     "configs": ("quorumlog.cli.configs", "Show and change the settings of topics, brokers and groups."),
     "console": ("quorumlog.cli.console", "Serve the web console, which shows and explains a cluster."),
     "consume": ("quorumlog.cli.consume", "Print the records of a topic."),
-    "copy": ("quorumlog.cli.copy", "Copy the records of a topic to another one, also in another cluster."),
+    "copy": ("quorumlog.cli.copy", "Copy the records of a topic to another topic, in the same or another cluster."),
     "delays": ("quorumlog.cli.delays", "Count, list and cancel delayed records."),
     "demo": ("quorumlog.cli.demo", "Run three nodes, stream orders through them, and kill one node."),
-    "disk": ("quorumlog.cli.disk", "Show what fills the disks, and when they are full."),
+    "disk": ("quorumlog.cli.disk", "Show what fills the disks, and when they will be full."),
     "dlq": ("quorumlog.cli.dlq", "Show dead-letter records and their causes, and replay or discard them."),
     "features": ("quorumlog.cli.features", "Show and change the feature level of the cluster."),
     "gateway": ("quorumlog.cli.gateway", "Produce and consume over HTTP."),
@@ -52,12 +52,12 @@ COMMANDS = {
     "outbox": ("quorumlog.cli.connect.outbox", "Publish the events that a service stores in its own database."),
     "partitions": ("quorumlog.cli.partitions.commands", "Find hot partitions, and the keys that cause them."),
     "produce": ("quorumlog.cli.produce", "Send the lines of the standard input to a topic as records."),
-    "profile": ("quorumlog.cli.access.profile", "Keep clusters and credentials under a name."),
+    "profile": ("quorumlog.cli.access.profile", "Save a cluster's address and credentials under a name."),
     "projections": (
         "quorumlog.cli.connect.projections",
         "Show and switch the versions of tables that services derive from topics.",
     ),
-    "queues": ("quorumlog.cli.queues", "Create job queues, show their jobs, and end locks."),
+    "queues": ("quorumlog.cli.queues", "Create job queues, show their jobs, and release locks."),
     "quorum": ("quorumlog.cli.quorum", "Show and change the voters of the metadata quorum."),
     "quotas": ("quorumlog.cli.access.quotas", "Show and change how much users, clients and addresses may use."),
     "schema": ("quorumlog.cli.schema.commands", "Register, compare and check schemas."),
@@ -155,49 +155,49 @@ def completion(context: click.Context, shell: str) -> None:
 @quorumlog.command("format", context_settings=PASS_ON)
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def format_storage(arguments: tuple[str, ...]) -> None:
-    """Format the data directory of a node: --data-dir D --cluster-id C --node-id N."""
+    """Format the data directory of a new node."""
     become_node_program("format", *arguments)
 
 
 @quorumlog.command("node", context_settings=PASS_ON)
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def run_node(arguments: tuple[str, ...]) -> None:
-    """Run one node until SIGTERM: --config FILE [--set KEY=VALUE ...]."""
+    """Run one node until SIGTERM or Ctrl-C."""
     become_node_program("run", *arguments)
 
 
 @quorumlog.command("recover", context_settings=PASS_ON)
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def restore_storage(arguments: tuple[str, ...]) -> None:
-    """Recover a lost cluster from its tiered storage, node by node: --from URL --config FILE."""
+    """Recover a lost cluster from its tiered storage, node by node."""
     become_node_program("restore", *arguments)
 
 
 @quorumlog.command("rebuild", context_settings=PASS_ON)
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def rebuild_storage(arguments: tuple[str, ...]) -> None:
-    """Rebuild a stopped node's indexes from its segments: --data-dir D."""
+    """Rebuild a stopped node's indexes from its segment files."""
     become_node_program("rebuild", *arguments)
 
 
 @quorumlog.command("doctor", context_settings=PASS_ON)
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def examine_storage(arguments: tuple[str, ...]) -> None:
-    """Examine the data directory of a stopped node, and say what to do: doctor DATA_DIR."""
+    """Examine the data directory of a stopped node, and say what to do."""
     become_node_program("doctor", *arguments)
 
 
 @quorumlog.command("log", context_settings=PASS_ON)
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def segment_files(arguments: tuple[str, ...]) -> None:
-    """Show or check segment files without a node: dump PATH, verify PATH."""
+    """Show or check segment files without a running node."""
     become_node_program("log", *arguments)
 
 
 @quorumlog.command("voters", context_settings=PASS_ON)
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def stored_voters(arguments: tuple[str, ...]) -> None:
-    """Show the disks of the metadata quorum, or admit others after a majority was lost: --data-dir D [--admit ID=STORAGE ...]."""
+    """Repair the metadata quorum after a majority of its disks was lost."""
     become_node_program("voters", *arguments)
 
 

@@ -35,7 +35,9 @@ from quorumlog.cli.seconds import Seconds
 PARTITION_COLUMNS = ("topic", "partition", "state", "high_watermark", "source_end", "lag_records", "lag_seconds")
 DIFFERS = "this differs from the source:"
 name_argument = click.argument("name")
-throttle_option = click.option("--throttle", type=rate, metavar="RATE", help="What each node may copy in a second, such as 20MB.")
+throttle_option = click.option(
+    "--throttle", type=rate, metavar="RATE", help="Maximum bytes per second that each node copies, such as 20MB."
+)
 topics_option = click.option("--topic", "topics", multiple=True, metavar="NAME", help="Only this topic. Repeatable.")
 stalled_option = click.option(
     "--stalled",
@@ -43,7 +45,7 @@ stalled_option = click.option(
     type=Seconds(min=0),
     default=STALLED_S,
     show_default=True,
-    help="Give up after so long without progress.",
+    help="Give up after this time without progress.",
 )
 source_options = together(
     click.option("--source", type=addresses, metavar="HOST:PORT[,...]", help="Nodes of the cluster to copy from."),
@@ -55,7 +57,7 @@ source_options = together(
 def mirror() -> None:
     """Copy topics from another cluster, with the same offsets, and take over from it.
 
-    The commands go to the destination. The source may be any cluster that speaks Kafka's protocol.
+    Run these commands against the destination cluster. The source may be any cluster that speaks Kafka's protocol.
     """
 
 
@@ -99,8 +101,8 @@ def create(
     quorumlog mirror create move --source old:9092 --topic orders --groups '.*'
     quorumlog mirror create move --source-config old.properties --topics '.*' --dry-run
 
-    A topic that exists here is compared with the source's. If it has offsets that the source lacks, these are shown, and
-    --truncate is required.
+    A topic that exists in the destination is compared with the source's. If it has offsets that the source lacks, these are
+    shown, and --truncate is required.
     """
     other = _source(source, source_config)
     spec = MirrorSpec(**selection, throttle_bytes_per_s=throttle, sync_interval_ms=round(sync_s * 1000) if sync_s else None)
@@ -148,7 +150,13 @@ def status(name: str | None, admin: Admin, output: str) -> None:
 @name_argument
 @source_options
 @click.option("--add-topic", "added_topics", multiple=True, metavar="NAME", help="Also copy this topic. Repeatable.")
-@click.option("--remove-topic", "removed_topics", multiple=True, metavar="NAME", help="Undo a --topic. Repeatable.")
+@click.option(
+    "--remove-topic",
+    "removed_topics",
+    multiple=True,
+    metavar="NAME",
+    help="Remove this topic from the mirror's list of topics. Repeatable.",
+)
 @click.option("--topics", "topics_pattern", metavar="REGEX", help="Replace the pattern of topics; '' for none.")
 @click.option("--groups", "groups_pattern", metavar="REGEX", help="Replace the pattern of groups; '' for none.")
 @click.option("--schemas/--no-schemas", default=None, help="Whether to copy the schemas.")
@@ -288,7 +296,7 @@ def failover(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> 
 @admin_option
 @output_option
 def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
-    """Forget a mirror that has ended or has no topics, and its credentials. Example: quorumlog mirror delete move"""
+    """Delete a mirror that has ended or has no topics, and its credentials. Example: quorumlog mirror delete move"""
     control.check_deletion(admin, name)
     if dry_run and output != "table":
         _print_result(name, "would be deleted", output)

@@ -34,8 +34,8 @@ def nodes() -> None:
     """List nodes, and take them out of service.
 
     \b
-    For a while:   drain, stop, start, undrain
-    For good:      decommission, stop, delete
+    Temporarily:   drain, stop, start, undrain
+    Permanently:   decommission, stop, delete
     """
 
 
@@ -69,7 +69,7 @@ def list_nodes(admin: Admin, output: str) -> None:
 @removal_options
 @admin_option
 def drain(node_id: int, dry_run: bool, yes: bool, admin: Admin) -> None:
-    """Move the leaderships of a node to others. It leads nothing until `undrain`, also after a restart.
+    """Move the leaderships of a node to others. It leads nothing until `undrain`, even after a restart.
 
     Its replicas stay in sync. New topics use other nodes if there are enough. Example: quorumlog nodes drain 2
     """
@@ -87,8 +87,8 @@ def drain(node_id: int, dry_run: bool, yes: bool, admin: Admin) -> None:
 def undrain(node_id: int, admin: Admin) -> None:
     """Return a drained or decommissioned node to service.
 
-    It leads the partitions of which it is the preferred replica again. Replicas that have moved away do not return, and moves
-    that have begun are finished. Example: quorumlog nodes undrain 2
+    It leads the partitions of which it is the preferred replica again. Replicas that have moved away do not return, and
+    reassignments that have begun are finished. Example: quorumlog nodes undrain 2
     """
     state = read_state(admin).node(node_id).state
     admin.nodes.undrain(node_id)
@@ -104,9 +104,9 @@ def undrain(node_id: int, admin: Admin) -> None:
 def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, yes: bool, admin: Admin) -> None:
     """Drain a node, and move its replicas to others, a few at a time. The node can be down.
 
-    A partition keeps its number of replicas, unless it is a tenant's and has more than the three or more nodes that remain. The
-    controller does the work, also after this command has ended: `quorumlog nodes list` shows how many replicas are left.
-    `undrain` stops it.
+    A partition keeps its number of replicas. If too few nodes remain for that, but at least three, a tenant's partition loses a
+    replica. The controller does the work, even after this command has exited: `quorumlog nodes list` shows how many replicas are
+    left. `undrain` cancels the decommission.
 
     --wait exits with status 1 if no replica can be copied for 45 seconds, or if none arrives for six hours. With --timeout it
     waits for that time instead.
@@ -114,9 +114,9 @@ def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, yes
     Without --wait, a throttle applies until `quorumlog topics reassignments --lift-throttles` removes it.
 
     \b
-    Remove node 4 for good:
+    Remove node 4 permanently:
         quorumlog nodes decommission 4 --throttle 20MB/s --wait
-        docker-compose stop node-4
+        # now stop the process of node 4
         quorumlog nodes delete 4
     """
     state = read_state(admin)
@@ -151,7 +151,7 @@ def decommission(node_id: int, dry_run: bool, speed: int | None, wait: bool, yes
 @removal_options
 @admin_option
 def remove(node_id: int, dry_run: bool, yes: bool, admin: Admin) -> None:
-    """Forget a node that has stopped for good and has no replicas. Example: quorumlog nodes delete 4"""
+    """Unregister a node that has stopped permanently and has no replicas. Example: quorumlog nodes delete 4"""
     is_voter = node_id in admin.quorum.voters()
     if not may_remove(
         f"node {node_id}", dry_run=dry_run, yes=yes, check=partial(evacuation.remove, admin, node_id, validate_only=True)

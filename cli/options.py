@@ -166,7 +166,10 @@ _command_config = _source_option(
     help="Client properties, as for Kafka's tools: how to authenticate.",
 )
 _profile = _source_option(
-    "--profile", envvar="QUORUMLOG_PROFILE", metavar="NAME", help="Client properties that `quorumlog profile` keeps."
+    "--profile",
+    envvar="QUORUMLOG_PROFILE",
+    metavar="NAME",
+    help="Use the client properties that `quorumlog profile` saved under this name.",
 )
 
 

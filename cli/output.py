@@ -50,7 +50,7 @@ def watch_option(command: Callable[..., None]) -> Callable[..., None]:
         "--watch",
         "watch_s",
         type=Seconds(min=0.1),
-        help="Print the result again after this time, until Ctrl-C.",
+        help="Print the result again at this interval, until Ctrl-C.",
     )
     return option(watched)
 

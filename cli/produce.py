@@ -50,8 +50,13 @@ def separator(text: str) -> str:
     help="Format of the input.",
 )
 @click.option("--file", type=UserFile("rb"), metavar="FILE", help="Read this file instead of the standard input.")
-@click.option("--encoding", metavar="NAME", help="Of a text that is neither UTF-8 nor UTF-16, such as cp1252.")
-@click.option("--csv-separator", type=separator, metavar="CHARACTER", help="[default: , ; | or tab, as in the header]")
+@click.option("--encoding", metavar="NAME", help="Encoding of the input, such as cp1252. UTF-8, UTF-16 and UTF-32 are detected.")
+@click.option(
+    "--csv-separator",
+    type=separator,
+    metavar="CHARACTER",
+    help="The separator of CSV columns. [default: , ; | or tab, as in the header]",
+)
 @click.option("--key-file", type=FILE, metavar="FILE", help="The content of this file is the key of each record.")
 @click.option(
     "--value-file",
@@ -62,17 +67,41 @@ def separator(text: str) -> str:
     help="Send the content of this file as one record, instead of the standard input. Repeatable.",
 )
 @click.option("--tombstones", is_flag=True, help="Send an empty value as a tombstone. It deletes the key in a compacted topic.")
-@click.option("--header", "headers", multiple=True, type=assignment, metavar="NAME=VALUE", help="For each record. Repeatable.")
-@click.option("-p", "--partition", type=click.IntRange(min=0), help="[default: by the key]")
+@click.option(
+    "--header",
+    "headers",
+    multiple=True,
+    type=assignment,
+    metavar="NAME=VALUE",
+    help="Add this header to each record. Repeatable.",
+)
+@click.option(
+    "-p", "--partition", type=click.IntRange(min=0), help="Send the records to this partition. [default: chosen by the key]"
+)
 @click.option(
     "--partitioner",
     type=click.Choice(list(PARTITIONERS)),
-    help="That of the Java client, of librdkafka, or of sarama. [default: what the keys in TOPIC follow, or murmur2]",
+    help="The hash that maps keys to partitions: murmur2 (Java client), crc32 (librdkafka) or fnv1a (sarama). [default: "
+    "what the keys in TOPIC follow, or murmur2]",
 )
 @click.option("--print-offsets", is_flag=True, help="Print the line, the partition and the offset of each stored record.")
-@click.option("--rate", type=click.FloatRange(min=0, min_open=True), metavar="NUMBER", help="Records per second, at most.")
-@click.option("--acks", type=click.Choice(["0", "1", "all"]), default="all", show_default=True)
-@click.option("--compression", type=click.Choice(["none", "gzip", "snappy", "lz4", "zstd"]), default="none", show_default=True)
+@click.option(
+    "--rate", type=click.FloatRange(min=0, min_open=True), metavar="NUMBER", help="Maximum number of records per second."
+)
+@click.option(
+    "--acks",
+    type=click.Choice(["0", "1", "all"]),
+    default="all",
+    show_default=True,
+    help="Wait for no acknowledgment (0), for the leader (1), or for all in-sync replicas.",
+)
+@click.option(
+    "--compression",
+    type=click.Choice(["none", "gzip", "snappy", "lz4", "zstd"]),
+    default="none",
+    show_default=True,
+    help="Compression codec of the batches.",
+)
 @schema_options("Values are JSON: send them with the latest schema of TOPIC-value. Keys, too, if there is a TOPIC-key.")
 @client_options
 @output_option
@@ -89,10 +118,10 @@ def produce(
     quorumlog produce invoices --value-file invoice.pdf --header type=pdf
 
     With --input json, each line is an object as `quorumlog consume --output json` prints it: key, value (null for a tombstone),
-    headers, timestamp_ms and partition. With --input csv, each row below the header becomes a JSON object of texts.
+    headers, timestamp_ms and partition. With --input csv, each row below the header becomes a JSON object of strings.
 
-    Text can be UTF-8 or UTF-16, and compressed with gzip. Blank lines are left out. With --input raw, each record is exactly the
-    bytes between two line feeds.
+    Text can be UTF-8, UTF-16 or UTF-32, and can be compressed with gzip. Blank lines are left out. With --input raw, each record
+    is exactly the bytes between two line feeds.
     """
     if file is not None and options["value_files"]:
         raise click.UsageError("--file and --value-file exclude each other")

@@ -23,7 +23,7 @@ COUNT: dict[str, Any] = {"type": click.IntRange(1, 10_000), "default": 1, "show_
 
 @click.group(cls=Group)
 def queues() -> None:
-    """Create job queues, show their jobs, and end locks.
+    """Create job queues, show their jobs, and release locks.
 
     A queue is a topic, a share group of the same name, and a dead-letter topic.
     """
@@ -31,13 +31,36 @@ def queues() -> None:
 
 @queues.command()
 @name_argument
-@click.option("--job-timeout", "job_timeout_ms", default="15m", help="Then the attempt has failed. 15s to 1h.", **DURATION)
-@click.option("--attempts", type=click.IntRange(2, 25), default=5, show_default=True, help="Then the job is dead-lettered.")
-@click.option("--backoff", "backoff_ms", default="1s", help="Before the second attempt. It doubles.", **DURATION)
+@click.option(
+    "--job-timeout",
+    "job_timeout_ms",
+    default="15m",
+    help="Time after which an unfinished attempt counts as failed: 15s to 1h.",
+    **DURATION,
+)
+@click.option(
+    "--attempts",
+    type=click.IntRange(2, 25),
+    default=5,
+    show_default=True,
+    help="Number of attempts before a job goes to the dead-letter topic.",
+)
+@click.option(
+    "--backoff",
+    "backoff_ms",
+    default="1s",
+    help="Delay before the second attempt. It doubles with each further attempt.",
+    **DURATION,
+)
 @click.option("--jobs-per-worker", help="How many jobs a worker holds at a time.", **COUNT)
 @click.option("--ordered", "is_ordered", is_flag=True, help="Run a job only when the earlier ones with its key are finished.")
-@click.option("--partitions", help="All workers can share one partition.", **COUNT)
-@click.option("--retention", "retention_ms", help="Older jobs are deleted, also unfinished ones.  [default: 14d]", **DURATION)
+@click.option("--partitions", help="Number of partitions. It does not limit the number of workers.", **COUNT)
+@click.option(
+    "--retention",
+    "retention_ms",
+    help="Jobs older than this are deleted, even if they are unfinished.  [default: 14d]",
+    **DURATION,
+)
 @click.option("--delays", "has_delays", is_flag=True, help="Let the headers deliver-at and deliver-after-ms delay a job.")
 @admin_option
 @output_option
@@ -95,8 +118,15 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> No
 
 @queues.command()
 @name_argument
-@click.option("--record", "places", type=place, multiple=True, metavar="PARTITION:OFFSET", help="This job. Repeatable.")
-@click.option("--member", metavar="ID", help="All jobs of this member.")
+@click.option(
+    "--record",
+    "places",
+    type=place,
+    multiple=True,
+    metavar="PARTITION:OFFSET",
+    help="Unlock the job at this position. Repeatable.",
+)
+@click.option("--member", metavar="ID", help="Unlock all jobs that this member of the group holds.")
 @click.option("--topic", help="The topic of the jobs, if the group reads several.")
 @click.option("--reject", is_flag=True, help="Dead-letter the jobs instead of running them again.")
 @removal_options
@@ -113,7 +143,7 @@ def unlock(
     admin: Admin,
     output: str,
 ) -> None:
-    """End locks in the queue or share group NAME, so that other workers get the jobs. This does not stop their worker.
+    """Release locks in the queue or share group NAME, so that other workers get the jobs. This does not stop their worker.
 
     Example: quorumlog queues unlock images --record 0:17
     """

@@ -23,7 +23,8 @@ timeout_option = click.option(
     type=Seconds(min=1),
     default=COPY_S,
     show_default=True,
-    help="Time to copy the log. Without this option, a node that has not begun within 20 seconds is given up.",
+    help="Maximum time for the node to copy the metadata log. Without this option, the command fails if the copy has not "
+    "begun within 20 seconds.",
 )
 
 
@@ -31,8 +32,8 @@ timeout_option = click.option(
 def quorum() -> None:
     """Show the voters of the metadata quorum, and change them while the cluster runs.
 
-    The voters elect the controller. The cluster needs a majority of them: of three voters one can fail, of five two. A node can
-    become a voter if it keeps the metadata log (setting quorum_learner = true).
+    The voters elect the controller. The cluster needs a majority of them: three voters tolerate one failure, and five tolerate
+    two. A node can become a voter if it keeps the metadata log (setting quorum_learner = true).
     """
 
 
@@ -48,7 +49,7 @@ def status(admin: Admin, output: str) -> None:
     voter       it elects the controller, and a majority of the voters must have each change
     uncounted   a voter whose disk was replaced; it counts when it has copied the metadata log
     learner     it keeps the metadata log, and can become a voter
-    observer    it only follows the metadata, or it is no voter and is down
+    observer    it only follows the metadata, or it is not a voter and is down
 
     The state is down for a node that has stopped, that the controller cannot reach, or that is still starting.
     """
@@ -120,7 +121,7 @@ def replace(old: int, new: int, yes: bool, timeout: float, dry_run: bool, bootst
 def update(node_id: int, address: str, admin: Admin) -> None:
     """Give a voter another address, where other nodes reach it. Example: quorumlog quorum alter 2 node2.example:9192
 
-    The voter must respond there already. One that starts with another peer_advertised needs no command.
+    The voter must respond there already. A voter that restarts with a new peer_advertised does not need this command.
     """
     if split_address(address) is None:
         raise click.UsageError(f"the address is {address!r}; expected HOST:PORT")

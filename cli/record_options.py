@@ -23,10 +23,10 @@ if TYPE_CHECKING:
 
 Function = Callable[..., None]
 MATCHES = (
-    ("key", filters.by_key, "REGEX", "Only keys that contain a match (RE2). Repeatable, as the next three."),
-    ("value", filters.by_value, "REGEX", "Only values that contain a match."),
-    ("header", filters.by_header, "NAME[=REGEX]", "Only records with this header."),
-    ("field", filters.by_field, "NAME=VALUE", "Only JSON values in which this field has exactly this value."),
+    ("key", filters.by_key, "REGEX", "Only keys that contain a match (RE2). Repeatable."),
+    ("value", filters.by_value, "REGEX", "Only values that contain a match (RE2). Repeatable."),
+    ("header", filters.by_header, "NAME[=REGEX]", "Only records with this header. Repeatable."),
+    ("field", filters.by_field, "NAME=VALUE", "Only JSON values in which this field has exactly this value. Repeatable."),
 )
 
 
@@ -41,7 +41,13 @@ topics_options = together(
 
 
 from_option = click.option(
-    "--from", "start", type=parsed(goal), metavar="beginning|OFFSET|-N|AGE|TIME", default="beginning", show_default=True
+    "--from",
+    "start",
+    type=parsed(goal),
+    metavar="beginning|OFFSET|-N|AGE|TIME",
+    default="beginning",
+    show_default=True,
+    help="Where to start reading each partition.",
 )
 
 
@@ -92,11 +98,11 @@ def showing_options(command: Function) -> Function:
 
         command(show=show, **others)
 
-    text = f"Print each record in this format instead of a table: '{{key}}: {{value}}'. It can have {', '.join(FIELDS)}."
+    text = f"Print each record in this format instead of a table: '{{key}}: {{value}}'. The fields are {', '.join(FIELDS)}."
     raw = "Print exactly the bytes of each value or --format: no line feed, nothing for null."
     return together(
         match_options,
-        schema_options("Show keys and values with a schema as JSON."),
+        schema_options("Decode keys and values that have a registered schema, and show them as JSON."),
         click.option("--format", "line", type=parsed(line_format), metavar="TEXT", help=text),
         click.option("--raw", "is_raw", is_flag=True, help=raw),
         output_option,

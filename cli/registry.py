@@ -15,7 +15,8 @@ url_option = click.option(
     "--registry",
     "url",
     metavar="URL[,...]",
-    help="The schema registry, also one of another system. [env var: QUORUMLOG_REGISTRY; default: that of the cluster's nodes]",
+    help="The URL of the schema registry, which can be an external one. [env var: QUORUMLOG_REGISTRY; default: that of the "
+    "cluster's nodes]",
 )
 
 

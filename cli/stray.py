@@ -63,7 +63,11 @@ def list_strays(data_dir: Path, output: str) -> None:
     type=UserPath(exists=True, file_okay=False, path_type=Path),
 )
 @click.option("--to", "target", required=True, metavar="TOPIC", help="The topic that is created for the records.")
-@click.option("--partitions", type=click.IntRange(min=1), help="Its partitions, if the old topic had more than DIRECTORY names.")
+@click.option(
+    "--partitions",
+    type=click.IntRange(min=1),
+    help="Number of partitions of the new topic. [default: the highest salvaged partition + 1]",
+)
 @client_options
 def restore(directories: Sequence[Path], target: str, partitions: int | None, bootstrap_servers: Servers) -> None:
     """Write the records of stray logs into a new topic.
@@ -72,7 +76,7 @@ def restore(directories: Sequence[Path], target: str, partitions: int | None, bo
     quorumlog stray salvage /var/lib/quorumlog/stray/orders-* --to orders-restored
 
     Give one DIRECTORY for each partition of one topic; copy those of other nodes to this machine first. Records keep their
-    partition, order, time, key and headers, but not their offsets. Records of aborted transactions are left out. The last
+    partition, order, timestamp, key and headers, but not their offsets. Records of aborted transactions are left out. The last
     records may never have been acknowledged.
 
     The new topic keeps its records forever, until you change retention.ms. If the command fails, delete the topic and repeat it.

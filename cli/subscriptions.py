@@ -49,10 +49,16 @@ endpoint_options = together(
         type=assignment,
         multiple=True,
         metavar="HEADER=VALUE",
-        help="Push only records with this header. A final * matches any rest. Repeatable.",
+        help="Push only records with this header. A final * matches any suffix. Repeatable.",
     ),
-    click.option("--content-type", metavar="TYPE", help="Of records without one.  [default: application/octet-stream]"),
-    click.option("--request-timeout", "timeout_ms", type=duration, metavar="DURATION", help="Of each request.  [default: 15s]"),
+    click.option(
+        "--content-type",
+        metavar="TYPE",
+        help="The Content-Type for records that do not specify one.  [default: application/octet-stream]",
+    ),
+    click.option(
+        "--request-timeout", "timeout_ms", type=duration, metavar="DURATION", help="Timeout of each HTTP request.  [default: 15s]"
+    ),
     click.option(
         "--concurrency",
         "concurrency_max",
@@ -80,17 +86,39 @@ def subscriptions() -> None:
 @subscriptions.command()
 @name_argument
 @click.option("--topic", required=True, help="The topic to push.")
-@click.option("--url", required=True, help="Where each record is posted.")
+@click.option("--url", required=True, help="The URL to which each record is posted.")
 @click.option(
-    "--from", "start", type=parsed(goal), metavar="POSITION", help="earliest, an age such as 2h, or a time.  [default: latest]"
+    "--from",
+    "start",
+    type=parsed(goal),
+    metavar="POSITION",
+    help="Where to start in the topic: earliest, an age such as 2h, or a time.  [default: latest]",
 )
 @click.option("--ordered", "is_ordered", is_flag=True, help="Push a record only when the earlier ones with its key are finished.")
 @endpoint_options
-@click.option("--attempts", type=click.IntRange(2, 25), default=10, show_default=True, help="Then the record is dead-lettered.")
 @click.option(
-    "--backoff", type=duration, default="5s", show_default=True, metavar="DURATION", help="Before the second attempt. It doubles."
+    "--attempts",
+    type=click.IntRange(2, 25),
+    default=10,
+    show_default=True,
+    help="Number of attempts before a record goes to the dead-letter topic.",
 )
-@click.option("--backoff-max", type=duration, default="1h", show_default=True, metavar="DURATION", help="The longest backoff.")
+@click.option(
+    "--backoff",
+    type=duration,
+    default="5s",
+    show_default=True,
+    metavar="DURATION",
+    help="Delay before the second attempt. It doubles with each further attempt.",
+)
+@click.option(
+    "--backoff-max",
+    type=duration,
+    default="1h",
+    show_default=True,
+    metavar="DURATION",
+    help="Maximum delay between two attempts.",
+)
 @click.option("--dead-letters", metavar="TOPIC", help="An existing dead-letter topic.  [default: dlq.NAME, which is created]")
 @secret_option
 @admin_option
@@ -154,10 +182,10 @@ def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
 
 @subscriptions.command()
 @name_argument
-@click.option("--url", help="Where each record is posted. This also makes you the owner.")
+@click.option("--url", help="The URL to which each record is posted. This also makes you the owner of the subscription.")
 @endpoint_options
 @click.option("--no-filter", is_flag=True, help="Push all records.")
-@click.option("--no-authorization", is_flag=True, help="Send no header Authorization.")
+@click.option("--no-authorization", is_flag=True, help="Send no Authorization header.")
 @admin_option
 @output_option
 def alter(
@@ -206,7 +234,12 @@ def resume(name: str, admin: Admin, output: str) -> None:
 @subscriptions.command()
 @name_argument
 @click.option(
-    "--overlap", type=duration, default="1d", show_default=True, metavar="DURATION", help="How long the old secret signs, too."
+    "--overlap",
+    type=duration,
+    default="1d",
+    show_default=True,
+    metavar="DURATION",
+    help="How long requests are also signed with the old secret.",
 )
 @secret_option
 @removal_options

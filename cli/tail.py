@@ -31,9 +31,9 @@ COUNT_MAX = 10_000  # so many of each partition are in memory
     type=click.IntRange(0, COUNT_MAX),
     default=10,
     show_default=True,
-    help="Last records.",
+    help="Number of the most recent records to print.",
 )
-@click.option("-f", "--follow", is_flag=True, help="Then print new records, until Ctrl-C.")
+@click.option("-f", "--follow", is_flag=True, help="Keep printing new records, until Ctrl-C.")
 @showing_options
 @client_options
 def tail(
@@ -45,7 +45,7 @@ def tail(
     show: Callable[[Message], bool],
     bootstrap_servers: Servers,
 ) -> None:
-    """Print the last records of each TOPIC, over all partitions in the order of their times.
+    """Print the last records of each TOPIC, over all partitions in the order of their timestamps.
 
     \b
     quorumlog tail orders

@@ -26,8 +26,10 @@ def _pairs_option(name: str, help_text: str) -> Callable[[Any], Any]:
     return click.option(f"--{name}", f"{name}s", metavar="KEY=VALUE", multiple=True, type=assignment, help=help_text)
 
 
-limit_option = _pairs_option("limit", "A limit, such as stored.bytes.max=50GB. Repeat it for several.")
-default_option = _pairs_option("default", "A setting of its new topics, num.partitions, or default.replication.factor.")
+limit_option = _pairs_option("limit", "A limit, such as stored.bytes.max=50GB. Repeatable.")
+default_option = _pairs_option(
+    "default", "A default for the tenant's new topics: a topic setting, num.partitions, or default.replication.factor."
+)
 
 
 @click.group(cls=Group)
@@ -47,8 +49,8 @@ def tenants() -> None:
 
 @tenants.command("create")
 @click.argument("name")
-@click.option("--prefix", help="Beginning of its topics, groups, transactional ids and subjects.  [default: NAME.]")
-@click.option("--user", "users", metavar="NAME", multiple=True, help="One of its users. Repeat it for several.")
+@click.option("--prefix", help="Name prefix of the tenant's topics, groups, transactional ids and subjects.  [default: NAME.]")
+@click.option("--user", "users", metavar="NAME", multiple=True, help="A user that belongs to the tenant. Repeatable.")
 @limit_option
 @default_option
 @as_written_option
@@ -65,7 +67,7 @@ def create_tenant(
     yes: bool,
     admin: Admin,
 ) -> None:
-    """Create a tenant. Topics that have its prefix become its own.
+    """Create a tenant. Existing topics with its prefix then belong to the tenant.
 
     \b
     quorumlog tenants create shop --user ann --limit partitions.max=100
@@ -120,17 +122,19 @@ def describe_tenant(name: str, admin: Admin, output: str) -> None:
 
 @tenants.command("alter")
 @click.argument("name")
-@click.option("--add-user", "added", metavar="NAME", multiple=True, help="A user that joins it.")
-@click.option("--remove-user", "removed", metavar="NAME", multiple=True, help="A user that leaves it, and can still log in.")
+@click.option("--add-user", "added", metavar="NAME", multiple=True, help="Add this user to the tenant.")
+@click.option(
+    "--remove-user", "removed", metavar="NAME", multiple=True, help="Remove this user from the tenant. The user can still log in."
+)
 @limit_option
 @default_option
-@click.option("--delete-limit", "no_limits", metavar="KEY", multiple=True, help="A limit that ends.")
-@click.option("--delete-default", "no_defaults", metavar="KEY", multiple=True, help="A default that ends.")
+@click.option("--delete-limit", "no_limits", metavar="KEY", multiple=True, help="Remove this limit.")
+@click.option("--delete-default", "no_defaults", metavar="KEY", multiple=True, help="Remove this default.")
 @as_written_option
 @removal_options
 @admin_option
 def alter_tenant(name: str, as_written: bool, dry_run: bool, yes: bool, admin: Admin, **wanted: Any) -> None:
-    """Change the users, limits or defaults of a tenant: all, or none.
+    """Change the users, limits or defaults of a tenant. Either all changes are applied, or none.
 
     \b
     quorumlog tenants alter shop --add-user bob --limit retention.ms.max=30d
@@ -153,7 +157,7 @@ def alter_tenant(name: str, as_written: bool, dry_run: bool, yes: bool, admin: A
 
 @tenants.command("delete")
 @click.argument("name")
-@click.option("--keep-topics", is_flag=True, help="Also if it has topics. They stay, without limits.")
+@click.option("--keep-topics", is_flag=True, help="Delete the tenant even if it has topics. They stay, without limits.")
 @removal_options
 @admin_option
 def delete_tenant(name: str, keep_topics: bool, dry_run: bool, yes: bool, admin: Admin) -> None:

@@ -28,8 +28,8 @@ def transactions() -> None:
 
 
 @transactions.command("list")
-@click.option("--state", "states", multiple=True, type=click.Choice(STATES), help="Only those; repeatable.")
-@click.option("--producer-id", "producer_ids", multiple=True, type=int, help="Only those; repeatable.")
+@click.option("--state", "states", multiple=True, type=click.Choice(STATES), help="Only transactions in this state. Repeatable.")
+@click.option("--producer-id", "producer_ids", multiple=True, type=int, help="Only transactions of this producer. Repeatable.")
 @click.option("--longer-than", type=Seconds(min=0), help="Minimum age of a transaction.")
 @click.option(
     "--partition",
@@ -89,13 +89,20 @@ def describe(transactional_id: str, admin: Admin, output: str) -> None:
 
 
 @transactions.command("find-hanging")
-@click.option("--topic", "targets", type=topic_partitions, multiple=True, metavar="TOPIC[:PARTITION,...]", help="Repeatable.")
+@click.option(
+    "--topic",
+    "targets",
+    type=topic_partitions,
+    multiple=True,
+    metavar="TOPIC[:PARTITION,...]",
+    help="A topic, or some of its partitions. Repeatable.",
+)
 @click.option(
     "--max-timeout-ms",
     type=click.IntRange(min=0),
     default=MAX_TIMEOUT_MS,
     show_default=True,
-    help="transaction.max.timeout.ms of the cluster: transactions younger than that and five minutes are not shown.",
+    help="transaction.max.timeout.ms of the cluster: transactions younger than this plus five minutes are not shown.",
 )
 @admin_option
 @output_option
@@ -111,7 +118,12 @@ def find_hanging(targets: Sequence[Target], max_timeout_ms: int, admin: Admin, o
 
 @transactions.command()
 @click.argument("target", type=topic_partitions, metavar="TOPIC-PARTITION")
-@click.option("--start-offset", type=click.IntRange(min=0), required=True, help="First offset, as find-hanging shows it.")
+@click.option(
+    "--start-offset",
+    type=click.IntRange(min=0),
+    required=True,
+    help="The first offset of the transaction, as find-hanging shows it.",
+)
 @removal_options
 @admin_option
 def abort(target: Target, start_offset: int, dry_run: bool, yes: bool, admin: Admin) -> None:

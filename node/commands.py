@@ -18,7 +18,13 @@ from .telemetry import page as metrics_page
 
 @click.command("run")
 @click.option("--config", "config_file", type=click.Path(dir_okay=False), help="TOML file with settings.")
-@click.option("--set", "settings", multiple=True, metavar="NAME=VALUE", help="One setting; wins over file and environment.")
+@click.option(
+    "--set",
+    "settings",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="A node setting. It overrides the file and the environment. Repeatable.",
+)
 def run_command(config_file: str | None, settings: Sequence[str]) -> None:
     """Run a node until SIGTERM or SIGINT."""
     try:

@@ -51,9 +51,15 @@ def operation(text: str) -> Operation:
     return WORDS[word]
 
 
-user_option = click.option("--user", type=principal, metavar="NAME", help="This user; '*' in an ACL means every user.")
-resource_option = click.option("--resource", type=resource, metavar="TYPE:NAME", help="Such as topic:orders, or cluster.")
-operation_option = click.option("--operation", type=operation, metavar="WORD", help="Such as read, write, describe, or all.")
+user_option = click.option(
+    "--user", type=principal, metavar="NAME", help="Only the ACLs of this user; '*' in an ACL means every user."
+)
+resource_option = click.option(
+    "--resource", type=resource, metavar="TYPE:NAME", help="The resource, such as topic:orders or cluster."
+)
+operation_option = click.option(
+    "--operation", type=operation, metavar="WORD", help="The operation, such as read, write, describe or all."
+)
 
 
 @click.group(cls=Group)
@@ -86,11 +92,33 @@ def list_acls(user: str | None, resource: Resource | None, operation: Operation 
 
 @acls.command("create")
 @click.option(
-    "--user", "users", type=principal, metavar="NAME", multiple=True, required=True, help="'*' means every user. Repeatable."
+    "--user",
+    "users",
+    type=principal,
+    metavar="NAME",
+    multiple=True,
+    required=True,
+    help="The user to which the ACL applies; '*' means every user. Repeatable.",
 )
-@click.option("--resource", "resources", type=resource, metavar="TYPE:NAME", multiple=True, required=True, help="Repeatable.")
-@click.option("--operation", "operations", type=operation, metavar="WORD", multiple=True, required=True, help="Repeatable.")
-@click.option("--prefix", "is_prefix", is_flag=True, help="For all resources whose names begin with NAME.")
+@click.option(
+    "--resource",
+    "resources",
+    type=resource,
+    metavar="TYPE:NAME",
+    multiple=True,
+    required=True,
+    help="The resource, such as topic:orders or cluster. Repeatable.",
+)
+@click.option(
+    "--operation",
+    "operations",
+    type=operation,
+    metavar="WORD",
+    multiple=True,
+    required=True,
+    help="The operation, such as read, write, describe or all. Repeatable.",
+)
+@click.option("--prefix", "is_prefix", is_flag=True, help="Apply the ACL to all resources whose names begin with NAME.")
 @click.option("--deny", is_flag=True, help="Deny the operations. This overrides each ACL that allows them.")
 @click.option("--host", default=WILDCARD, metavar="ADDRESS", help="Only for connections from this IP address.")
 @as_written_option
@@ -134,7 +162,7 @@ def create_acls(
 @user_option
 @resource_option
 @operation_option
-@click.option("--all", "is_all", is_flag=True, help="All ACLs of the cluster, if no other option selects some.")
+@click.option("--all", "is_all", is_flag=True, help="Delete all ACLs of the cluster, if no other option selects some.")
 @removal_options
 @admin_option
 @output_option
@@ -148,7 +176,7 @@ def delete_acls(
     admin: Admin,
     output: str,
 ) -> None:
-    """Delete the ACLs for a user, a resource or an operation, after they were shown. A script needs --yes.
+    """Show and then delete the ACLs for a user, a resource or an operation. A script needs --yes.
 
     \b
     quorumlog acls delete --user alice --resource topic:orders
@@ -173,10 +201,16 @@ def delete_acls(
 
 
 @acls.command()
-@click.option("--user", type=principal, metavar="NAME", required=True, help="This user.")
-@click.option("--operation", type=operation, metavar="WORD", required=True, help="Such as read, write or describe.")
-@click.option("--resource", type=resource, metavar="TYPE:NAME", required=True, help="Such as topic:orders, or cluster.")
-@click.option("--host", metavar="ADDRESS", default=UNNAMED_HOST, help="From this address. [default: one that no ACL names]")
+@click.option("--user", type=principal, metavar="NAME", required=True, help="The name of the user.")
+@click.option(
+    "--operation", type=operation, metavar="WORD", required=True, help="The operation, such as read, write or describe."
+)
+@click.option(
+    "--resource", type=resource, metavar="TYPE:NAME", required=True, help="The resource, such as topic:orders or cluster."
+)
+@click.option(
+    "--host", metavar="ADDRESS", default=UNNAMED_HOST, help="The IP address of the client. [default: one that no ACL names]"
+)
 @admin_option
 @output_option
 def explain(user: str, operation: Operation, resource: Resource, host: str, admin: Admin, output: str) -> None:

@@ -23,7 +23,9 @@ from quorumlog.local.hosting.numbering import number_in
 @click.command()
 @click.option("--dir", "directory", required=True, type=UserPath(path_type=Path), help="Directory for the files.")
 @click.option("--cluster-id", required=True, help="The organisation in the certificates of the CA and the nodes.")
-@click.option("--nodes", "ids", type=node_ids, metavar="ID,...", help="Nodes that identify themselves to each other: 1,2,3.")
+@click.option(
+    "--nodes", "ids", type=node_ids, metavar="ID,...", help="Create certificates for TLS between these nodes, such as 1,2,3."
+)
 @click.option(
     "--hosts",
     "machines",
@@ -38,8 +40,16 @@ from quorumlog.local.hosting.numbering import number_in
     metavar="HOST,...",
     help="One node's certificate for clients, with all host names and addresses by which they reach it. Repeatable.",
 )
-@click.option("--client", "clients", multiple=True, metavar="NAME", help="A client's certificate. Repeatable.")
-@click.option("--days", default=825, show_default=True, type=click.IntRange(1, 3650), help="Validity of the certificates.")
+@click.option(
+    "--client", "clients", multiple=True, metavar="NAME", help="Create a client certificate with this name. Repeatable."
+)
+@click.option(
+    "--days",
+    default=825,
+    show_default=True,
+    type=click.IntRange(1, 3650),
+    help="Number of days for which the certificates are valid.",
+)
 def certs(
     directory: Path,
     cluster_id: str,

@@ -19,7 +19,7 @@ COLUMNS = ("name", "current", "addresses", "protocol", "user")
 
 @click.group(cls=Group, aliases={"show": "describe", "set": "alter"})
 def profile() -> None:
-    """Keep clusters and credentials under a name, for --profile.
+    """Save a cluster's address and credentials under a name, for --profile.
 
     The profile in use applies to each command that names no --bootstrap-server and no --command-config.
     """
@@ -69,7 +69,7 @@ def show(name: str, output: str) -> None:
     cls=Option,
     aliases=["--from"],
     type=UserPath(exists=True, dir_okay=False, path_type=Path),
-    help="Take the properties in a file.",
+    help="Read the properties from this file.",
 )
 @click.option("--password", "prompts", is_flag=True, help="Read sasl.password from the terminal, or from the standard input.")
 def set_profile(name: str, properties: tuple[tuple[str, str], ...], file: Path | None, prompts: bool) -> None:
@@ -93,7 +93,7 @@ def set_profile(name: str, properties: tuple[tuple[str, str], ...], file: Path |
 
 @profile.command(params=list(set_profile.params))
 def create(name: str, **given: Any) -> None:
-    """Create a profile. The first profile is in use.
+    """Create a profile. The first profile that you create becomes the default.
 
     A password on the command line would stay in the history of the shell: use --password.
 

@@ -17,8 +17,12 @@ def entity_options(command: Any) -> Any:
     """--user, --client-id, --ip, and an option for the quota of each of them."""
     for kind in reversed(TYPES):
         words = {"user": "user", "client-id": "client id", "ip": "address"}[kind]
-        command = click.option(f"--{kind}-default", is_flag=True, help=f"Each {words} without a quota of its own.")(command)
-        command = click.option(f"--{kind}", metavar="NAME" if kind != "ip" else "ADDRESS", help=f"This {words}.")(command)
+        command = click.option(
+            f"--{kind}-default", is_flag=True, help=f"Select the default, which applies to each {words} without its own quota."
+        )(command)
+        command = click.option(
+            f"--{kind}", metavar="NAME" if kind != "ip" else "ADDRESS", help=f"Select the quotas of this {words}."
+        )(command)
     return command
 
 

@@ -27,9 +27,15 @@ def tokens() -> None:
 
 
 @tokens.command()
-@click.option("--owner", metavar="USER", help="Another user, to whom the token then belongs. [default: yourself]")
-@click.option("--renewer", "renewers", multiple=True, metavar="USER", help="May postpone the end, too. Repeatable.")
-@click.option("--lifetime", type=duration, default=None, metavar="TIME", help="Such as 12h or 7d. [default: the longest]")
+@click.option("--owner", metavar="USER", help="The user that owns the token. [default: yourself]")
+@click.option("--renewer", "renewers", multiple=True, metavar="USER", help="Another user that may renew the token. Repeatable.")
+@click.option(
+    "--lifetime",
+    type=duration,
+    default=None,
+    metavar="TIME",
+    help="Maximum lifetime of the token, such as 12h or 7d. [default: the longest that the cluster allows]",
+)
 @admin_option
 @output_option
 def create(owner: str | None, renewers: tuple[str, ...], lifetime: int | None, admin: Admin, output: str) -> None:
@@ -59,10 +65,17 @@ def list_tokens(admin: Admin, output: str) -> None:
 
 @tokens.command()
 @click.argument("token_id", metavar="ID")
-@click.option("--for", "period", type=duration, default=None, metavar="TIME", help="From now on. [default: the longest]")
+@click.option(
+    "--for",
+    "period",
+    type=duration,
+    default=None,
+    metavar="TIME",
+    help="How long the token stays valid from now. [default: the longest that the cluster allows]",
+)
 @admin_option
 def renew(token_id: str, period: int | None, admin: Admin) -> None:
-    """Postpone the end of token ID.
+    """Postpone the expiry of token ID.
 
     \b
     quorumlog tokens renew 5mWwkMPaTrKAIQNPlnXFjw --for 12h

@@ -42,9 +42,17 @@ def list_users(admin: Admin, output: str) -> None:
 
 @users.command()
 @click.argument("name")
-@click.option("--mechanism", "mechanisms", multiple=True, type=click.Choice(list(MECHANISMS)), help="Repeatable. Default: all.")
+@click.option(
+    "--mechanism",
+    "mechanisms",
+    multiple=True,
+    type=click.Choice(list(MECHANISMS)),
+    help="A SASL mechanism with which the user can log in. Repeatable. [default: all]",
+)
 @click.option("--password-file", type=UserFile("rb"), help="File with the password in its first line.")
-@click.option("--replace", is_flag=True, help="Give a user that exists another password. The old one ends for all mechanisms.")
+@click.option(
+    "--replace", is_flag=True, help="Change the password of an existing user. The old password stops working for all mechanisms."
+)
 @removal_options
 @admin_option
 def create(

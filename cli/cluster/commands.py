@@ -94,7 +94,7 @@ def explain(target: Target, bootstrap_servers: Servers, output: str) -> None:
     """Say why a partition has no leader, is under-replicated or does not move, and what to do.
 
     \b
-    `cluster health` named orders-3:
+    If `cluster health` reports a problem with orders-3:
         quorumlog cluster explain orders-3
     """
     from quorumlog.admin.diagnosis.causes import partition_findings
@@ -116,7 +116,7 @@ def explain(target: Target, bootstrap_servers: Servers, output: str) -> None:
     cls=Option,
     aliases=["--since"],
     metavar="AGE|TIME",
-    help="Only events from then on, such as 15m or 2026-01-31T12:00Z.",
+    help="Only events since this age or time, such as 15m or 2026-01-31T12:00Z.",
 )
 @click.option("--topic", help="Only events of this topic.")
 @click.option("-f", "--follow", is_flag=True, help="Continue with new events until Ctrl-C.")
@@ -183,9 +183,9 @@ def flush(wait_s: float, bootstrap_servers: Servers, output: str) -> None:
 def safe_to_stop(node_id: int, wait_s: float, strict: bool, bootstrap_servers: Servers, output: str) -> None:
     """Say whether a node can be stopped now, and if not, why. The exit status is 0 or 1.
 
-    It can if each partition keeps a leader and enough in-sync replicas for acks=all, and the metadata quorum keeps its majority.
-    A drained node must also wait for the running jobs of queues. A tenant's topic that needs each of its replicas is only a
-    warning, and so are the jobs of tenants that outlast --wait, unless you give --strict.
+    A node can be stopped if each partition keeps a leader and enough in-sync replicas for acks=all, and the metadata quorum keeps
+    its majority. A drained node must also wait for the running jobs of queues. A tenant's topic that needs each of its replicas
+    is only a warning, and so are the jobs of tenants that outlast --wait, unless you give --strict.
 
     \b
     Stop node 2 as soon as the others can do without it:

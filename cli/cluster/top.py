@@ -25,7 +25,9 @@ SHOWN_MAX = 15
 
 
 @click.command()
-@click.option("--interval", "interval_s", type=Seconds(min=0.5), default=2.0, show_default=True)
+@click.option(
+    "--interval", "interval_s", type=Seconds(min=0.5), default=2.0, show_default=True, help="Duration of each measurement."
+)
 @click.option("--once", is_flag=True, help="Measure for one interval, print the result and stop.")
 @admin_option
 @output_option

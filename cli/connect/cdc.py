@@ -39,7 +39,12 @@ if TYPE_CHECKING:
 COLUMNS = ("name", "state", "copied_tables", "tables", "slot_lag_bytes", "position")
 
 config_option = click.option(
-    "--config", "path", required=True, type=UserPath(path_type=Path), metavar="FILE", help="Describes the capture."
+    "--config",
+    "path",
+    required=True,
+    type=UserPath(path_type=Path),
+    metavar="FILE",
+    help="The TOML file that names the database and the tables to capture.",
 )
 
 
@@ -47,7 +52,7 @@ config_option = click.option(
 def cdc() -> None:
     """Publish the rows of a database's tables, and all their changes.
 
-    FILE names the database and the tables:
+    A TOML file (--config) defines a capture: its name, its database and its tables.
 
     \b
     name = "shop"
@@ -55,13 +60,13 @@ def cdc() -> None:
     tables = ["public.orders", "billing.*"]
 
     The URL may also begin with mysql://, mariadb:// or mongodb://.
-    The variable QUORUMLOG_CDC_URL can replace the line `database`. docs/cdc.md describes all lines, and the events.
+    The environment variable QUORUMLOG_CDC_URL can replace the key `database`. docs/cdc.md describes all keys, and the events.
     """
 
 
 @cdc.command()
 @config_option
-@until_end_option("until_current", "Exit when everything is published that is committed now.")
+@until_end_option("until_current", "Exit after publishing the changes that are committed now.")
 @metrics_option
 @connection_option
 @output_option
@@ -110,7 +115,7 @@ def run(path: Path, until_current: bool, metrics: str | None, bootstrap_servers:
 @connection_option
 @output_option
 def check(path: Path, bootstrap_servers: Servers, output: str) -> None:
-    """Show whether each table can be captured, and the SQL that makes it so. Changes nothing.
+    """Show whether each table can be captured, and the SQL that prepares it. Changes nothing.
 
     \b
     quorumlog cdc check --config shop.toml
@@ -179,7 +184,7 @@ def _state(source: "Source", config: Config, position: Position | None) -> tuple
 @connection_option
 @output_option
 def verify(path: Path, tables: tuple[str, ...], bootstrap_servers: Servers, output: str) -> None:
-    """Compare each table with the rows that the events in its topic lead to. Changes nothing.
+    """Compare each table with the rows that result from replaying its topic. Changes nothing.
 
     \b
     quorumlog cdc verify --config shop.toml
@@ -198,13 +203,13 @@ def verify(path: Path, tables: tuple[str, ...], bootstrap_servers: Servers, outp
 @removal_options
 @connection_option
 def drop(path: Path, dry_run: bool, yes: bool, bootstrap_servers: Servers) -> None:
-    """Delete a capture for good: remove its position, and in PostgreSQL its replication slot and its publication.
+    """Delete a capture permanently: remove its position, and in PostgreSQL its replication slot and its publication.
 
     \b
     quorumlog cdc delete --config shop.toml
 
-    Otherwise PostgreSQL keeps its log for the capture until the disk is full. The topics stay. If the capture runs again, it
-    copies all tables again.
+    If a stopped capture is not deleted, PostgreSQL keeps WAL for it until the disk is full. The topics stay. If the capture runs
+    again, it copies all tables again.
     """
     with _one_line(), cluster_at(bootstrap_servers):
         config = read_config(path)

@@ -39,7 +39,7 @@ table_option = click.option("--table", default=DEFAULT_TABLE, show_default=True,
 def outbox() -> None:
     """Publish the events that a service stores in its own database.
 
-    URL is that of the database, as SQLAlchemy writes it: postgresql://user:password@host/name, mysql://..., sqlite:///file.db.
+    URL is the SQLAlchemy URL of the database: postgresql://user:password@host/name, mysql://..., sqlite:///file.db.
     The variable QUORUMLOG_OUTBOX_URL keeps its password out of the list of processes.
     """
 
@@ -85,7 +85,7 @@ def status(url: str, table: str, output: str) -> None:
 @url_argument
 @table_option
 @click.option("--replication", is_flag=True, help="Follow PostgreSQL's log instead of polling. Needs wal_level=logical.")
-@until_end_option("until_empty", "Exit when no event waits. The status is 1 if the cluster refuses some.")
+@until_end_option("until_empty", "Exit when the outbox is empty. The exit status is 1 if the cluster refuses some.")
 @click.option("--allow-duplicates", is_flag=True, help="Also use topics without deduplication. A crash can repeat events.")
 @metrics_option
 @connection_option

@@ -20,7 +20,7 @@ url_option = click.option(
     envvar="QUORUMLOG_PROJECTIONS_URL",
     required=True,
     metavar="URL",
-    help="The database, as SQLAlchemy writes it. The variable QUORUMLOG_PROJECTIONS_URL hides its password.",
+    help="The SQLAlchemy URL of the database. The variable QUORUMLOG_PROJECTIONS_URL hides its password.",
 )
 name_argument = click.argument("projection")
 version_argument = click.argument("version", type=click.IntRange(min=1))
@@ -80,7 +80,7 @@ def roll_back(projection: str, url: str) -> None:
 @version_argument
 @url_option
 def switch(projection: str, version: int, url: str) -> None:
-    """Let readers use another version. It must have been complete.
+    """Let readers use another version. That version must have caught up with its topics at least once.
 
     \b
     quorumlog projections switch totals 2 --url sqlite:///shop.db

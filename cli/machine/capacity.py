@@ -82,8 +82,10 @@ def duration(text: str) -> int:
 
 
 @click.command()
-@click.option("--rate", "bytes_per_s", required=True, type=rate, metavar="RATE", help="Bytes that producers send: 50MB/s.")
-@click.option("--partitions", required=True, type=click.IntRange(min=1), help="Of all topics together.")
+@click.option(
+    "--rate", "bytes_per_s", required=True, type=rate, metavar="RATE", help="Total rate at which producers send, such as 50MB/s."
+)
+@click.option("--partitions", required=True, type=click.IntRange(min=1), help="Number of partitions of all topics together.")
 @click.option(
     "--replication-factor",
     "replicas",
@@ -94,11 +96,31 @@ def duration(text: str) -> int:
     type=click.IntRange(min=1),
     help="Replicas of each partition.",
 )
-@click.option("--retention", "retention_s", default="7d", show_default=True, type=duration, metavar="TIME", help="90m, 12h, 7d.")
-@click.option("--local-retention", "local_retention_s", type=duration, metavar="TIME", help="With tiered storage: on the disks.")
-@click.option("--reads", default=1.0, show_default=True, type=click.FloatRange(min=0), help="How often each record is read.")
 @click.option(
-    "--batch", "batch_bytes", default="100KB", show_default=True, type=rate, metavar="SIZE", help="Of the producers' batches."
+    "--retention",
+    "retention_s",
+    default="7d",
+    show_default=True,
+    type=duration,
+    metavar="TIME",
+    help="How long records are kept, such as 90m, 12h or 7d.",
+)
+@click.option(
+    "--local-retention",
+    "local_retention_s",
+    type=duration,
+    metavar="TIME",
+    help="With tiered storage: how long records stay on the nodes' disks.",
+)
+@click.option("--reads", default=1.0, show_default=True, type=click.FloatRange(min=0), help="How many times each record is read.")
+@click.option(
+    "--batch",
+    "batch_bytes",
+    default="100KB",
+    show_default=True,
+    type=rate,
+    metavar="SIZE",
+    help="Size of the producers' batches.",
 )
 @click.option("--hosts", type=click.IntRange(min=1), help="Number of machines.  [default: one for each replica]")
 @output_option

@@ -37,14 +37,20 @@ CERTIFICATE_LIFE = datetime.timedelta(days=825)
 
 
 @click.command()
-@click.option("--config", "config_file", required=True, type=UserPath(path_type=Path, dir_okay=False), help="host.toml")
+@click.option(
+    "--config",
+    "config_file",
+    required=True,
+    type=UserPath(path_type=Path, dir_okay=False),
+    help="The TOML file that describes the machines and their nodes.",
+)
 @click.option("--check", is_flag=True, help="Only check the file, and show the nodes and their addresses.")
 @output_option
 @click.pass_context
 def host(context: click.Context, config_file: Path, check: bool, output: str) -> None:
     """Run the nodes of a machine as one service, until SIGTERM or Ctrl-C.
 
-    New nodes are formatted, and nodes that end are started again. One address says whether all nodes are ready.
+    New nodes are formatted, and nodes that exit are restarted. One HTTP endpoint reports whether all nodes are ready.
 
     Example: quorumlog host --config /etc/quorumlog/host.toml
     """

@@ -49,20 +49,29 @@ def local() -> None:
 
 
 @local.command()
-@click.option("--nodes", "node_count", type=click.IntRange(1, NODE_COUNT_MAX), help=f"[default: {DEFAULT_NODE_COUNT}]")
+@click.option(
+    "--nodes", "node_count", type=click.IntRange(1, NODE_COUNT_MAX), help=f"Number of nodes. [default: {DEFAULT_NODE_COUNT}]"
+)
 @make_directory_option()
 @click.option("--base-port", type=click.IntRange(1, 65_535), help=f"Kafka port of node 1. [default: {DEFAULT_BASE_PORT}]")
 @click.option("--set", "settings", multiple=True, type=assignment, metavar="KEY=VALUE", help="Setting for all nodes. Repeatable.")
-@click.option("--secure", is_flag=True, help="Clients use TLS and a password: see DIR/client.properties. For a new cluster.")
+@click.option("--secure", is_flag=True, help="Clients use TLS and a password: see DIR/client.properties. Only for a new cluster.")
 @click.option("--tiered", is_flag=True, help="Topics can be tiered: the object store is DIR/bucket, or is in memory.")
 @click.option("--restore-from", metavar="URL", help="Make a new cluster from the bucket of another one. Implies --tiered.")
 @click.option("--detach", is_flag=True, help="Return when the cluster is ready, and leave it running.")
 @click.option("--console", is_flag=True, help="Also start the web console, on loopback.")
-@click.option("--console-port", type=click.IntRange(1, 65_535), help=f"Its port. Implies --console. [default: {CONSOLE_PORT}]")
+@click.option(
+    "--console-port",
+    type=click.IntRange(1, 65_535),
+    help=f"The port of the web console. Implies --console. [default: {CONSOLE_PORT}]",
+)
 @click.option("--memory", is_flag=True, help="For tests: all nodes in this process, data in memory, no directory.")
 @click.option("--faults-port", type=click.IntRange(0, 65_535), help="With --memory: accept faults over HTTP on this port.")
 @click.option("--listen-host", help=f"With --memory: the address of all ports, which have no authentication. [default: {HOST}]")
-@click.option("--advertised-host", help=f"With --memory: where clients are sent. [default: --listen-host; {HOST} for 0.0.0.0]")
+@click.option(
+    "--advertised-host",
+    help=f"With --memory: the host that the nodes advertise to clients. [default: --listen-host; {HOST} for 0.0.0.0]",
+)
 @click.option(
     "--ready-listen",
     metavar="HOST:PORT",
@@ -230,9 +239,11 @@ def _report_exited(processes: LocalProcesses) -> None:
 @local.command()
 @click.argument("node_id", metavar="ID", type=int)
 @directory_option
-@click.option("--signal", "signal_name", type=click.Choice(SIGNALS), default="KILL", show_default=True)
+@click.option(
+    "--signal", "signal_name", type=click.Choice(SIGNALS), default="KILL", show_default=True, help="The signal to send."
+)
 def kill(node_id: int, directory: Path, signal_name: str) -> None:
-    """Send a signal to node ID. After KILL and TERM, wait until the process has ended.
+    """Send a signal to node ID. After KILL and TERM, wait until the process has exited.
 
     \b
     quorumlog local kill 1 --dir ./cluster                   # a crash
@@ -279,8 +290,16 @@ def add(directory: Path, timeout_s: float) -> None:
 @local.command()
 @click.argument("node_id", metavar="ID", type=int)
 @directory_option
-@click.option("-n", "--lines", "count", type=click.IntRange(min=1), default=LOG_TAIL_LINES, show_default=True, help="Last lines.")
-@click.option("-f", "--follow", is_flag=True, help="Then print new lines, until Ctrl-C.")
+@click.option(
+    "-n",
+    "--lines",
+    "count",
+    type=click.IntRange(min=1),
+    default=LOG_TAIL_LINES,
+    show_default=True,
+    help="Number of lines to print from the end of the log.",
+)
+@click.option("-f", "--follow", is_flag=True, help="Keep printing new lines, until Ctrl-C.")
 def logs(node_id: int, directory: Path, count: int, follow: bool) -> None:
     """Print the end of the log of node ID. Example: quorumlog local logs 2 --dir ./cluster -f"""
     node = LocalProcesses(directory, die_with_parent=False).node(node_id)
@@ -295,7 +314,7 @@ def logs(node_id: int, directory: Path, count: int, follow: bool) -> None:
 @local.command()
 @directory_option
 def env(directory: Path) -> None:
-    """Print variables of the shell, with which all commands use this cluster.
+    """Print the environment variables that point all commands at this cluster.
 
     \b
     eval "$(quorumlog local env --dir ./cluster)"

@@ -27,9 +27,22 @@ def partitions() -> None:
 @click.argument("topic")
 @click.option("--by-field", is_flag=True, help="The values are JSON objects: compare their fields as keys.")
 @click.option(
-    "--by", "weight", type=click.Choice(["records", "bytes"]), default="records", show_default=True, help="Weight of a key."
+    "--by",
+    "weight",
+    type=click.Choice(["records", "bytes"]),
+    default="records",
+    show_default=True,
+    help="Rank keys by their number of records, or by their bytes.",
 )
-@click.option("--from", "since", type=parsed(goal), metavar="beginning|-N|AGE|TIME", default="beginning", show_default=True)
+@click.option(
+    "--from",
+    "since",
+    type=parsed(goal),
+    metavar="beginning|-N|AGE|TIME",
+    default="beginning",
+    show_default=True,
+    help="Sample only the records from this position on.",
+)
 @click.option("--sample", type=click.IntRange(min=1), default=SAMPLE, show_default=True, help="Number of records to read.")
 @admin_option
 @output_option

@@ -28,12 +28,16 @@ report_option = click.option(
 
 @click.command()
 @directory_argument
-@click.option("--against", metavar="URL|REVISION", help="A registry, or a commit, branch or tag of git. [default: the registry]")
+@click.option(
+    "--against",
+    metavar="URL|REVISION",
+    help="Compare with this registry, or with this git commit, branch or tag. [default: the registry]",
+)
 @click.option(
     "--compatibility",
     "level",
     type=click.Choice(LEVELS, case_sensitive=False),
-    help="For all subjects. [default: the levels in the registry or in schemas.yaml]",
+    help="The compatibility level to check for all subjects. [default: the levels in the registry or in schemas.yaml]",
 )
 @report_option
 @url_option
@@ -86,7 +90,7 @@ def _check_with_git(directory: Path, revision: str, found: Directory, level: str
 @click.command()
 @directory_argument
 @click.option("--ignore", "ignored", type=click.Choice(list(RULES)), multiple=True, help="Leave this rule out. Repeatable.")
-@click.option("--strict", is_flag=True, help="Let warnings fail, too.")
+@click.option("--strict", is_flag=True, help="Exit with status 1 for warnings, too.")
 @report_option
 def lint(directory: Path, ignored: Sequence[str], strict: bool, output: str) -> None:
     """Find invalid schemas in DIR, and valid ones that cause trouble when they change. No registry is needed.

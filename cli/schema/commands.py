@@ -98,7 +98,7 @@ def get(subject: str | None, version: str, schema_id: int | None, registry: Regi
 @click.argument("file", type=UserFile("rb"))
 @type_option
 @reference_option
-@click.option("--normalize", is_flag=True, help="Let schemas that differ only in their form be the same one.")
+@click.option("--normalize", is_flag=True, help="Treat schemas that differ only in their formatting as the same schema.")
 @registry_option
 @output_option
 def register(
@@ -128,14 +128,14 @@ def register(
 @schema.command()
 @subject_argument()
 @click.option("--version", type=click.IntRange(min=1), help="Only this version. [default: all]")
-@click.option("--permanent", is_flag=True, help="Delete for good. Records with the ids of these schemas become unreadable.")
+@click.option("--permanent", is_flag=True, help="Delete permanently. Records with the ids of these schemas become unreadable.")
 @removal_options
 @url_option
 @bootstrap_option
 def delete(
     subject: str, version: int | None, permanent: bool, dry_run: bool, yes: bool, url: str | None, bootstrap_servers: Servers
 ) -> None:
-    """Delete SUBJECT, or one of its versions. Its schemas can still be read by their ids, unless they are deleted for good.
+    """Delete SUBJECT, or one of its versions. Its schemas can still be read by their ids, unless you give --permanent.
 
     \b
     quorumlog schema delete orders-value --dry-run

@@ -30,7 +30,7 @@ def compatibility() -> None:
 @registry_option
 @output_option
 def get_level(subject: str | None, registry: Registry, output: str) -> None:
-    """Show the level of SUBJECT, or the general one.
+    """Show the compatibility level of SUBJECT, or the global level.
 
     \b
     quorumlog schema compatibility describe orders-value
@@ -45,7 +45,7 @@ def get_level(subject: str | None, registry: Registry, output: str) -> None:
 @subject_argument(required=False)
 @registry_option
 def set_level(level: str, subject: str | None, registry: Registry) -> None:
-    """Set the level of SUBJECT, or the general one. With INHERITED, the general one applies to SUBJECT again.
+    """Set the compatibility level of SUBJECT, or the global level. With INHERITED, the global level applies to SUBJECT again.
 
     \b
     quorumlog schema compatibility alter FULL orders-value

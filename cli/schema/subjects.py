@@ -47,13 +47,15 @@ def _reference(text: str) -> dict[str, Any]:
     return {"name": name, "subject": subject, "version": int(version)}
 
 
-version_option = click.option("--version", type=_version, default="latest", show_default=True, metavar="NUMBER|latest")
+version_option = click.option(
+    "--version", type=_version, default="latest", show_default=True, metavar="NUMBER|latest", help="The version of SUBJECT."
+)
 type_option = click.option(
     "--type",
     "schema_type",
     type=click.Choice(["avro", "protobuf", "json"], case_sensitive=False),
     callback=lambda _context, _option, value: value and value.upper(),
-    help="[default: by the name of the file; otherwise avro]",
+    help="The type of the schema. [default: by the name of the file; otherwise avro]",
 )
 reference_option = click.option(
     "--reference",
@@ -61,5 +63,5 @@ reference_option = click.option(
     type=_reference,
     multiple=True,
     metavar="NAME=SUBJECT:VERSION",
-    help="A schema that this one uses, and how it calls it. Repeatable.",
+    help="A registered schema that FILE refers to as NAME. Repeatable.",
 )

@@ -26,7 +26,7 @@ from quorumlog.cli.stopping import patience
 
 @click.command()
 @click.argument("name")
-@set_option("Such as retention.ms=7d. Repeatable.")
+@set_option("Change a setting, such as retention.ms=7d. Repeatable.")
 @click.option(
     "--delete",
     "deleted",

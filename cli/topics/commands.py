@@ -33,8 +33,10 @@ for command in (move, moves, elect, alter, add_partitions, grow, delete_records,
 
 @topics.command()
 @click.argument("name")
-@click.option("-p", "--partitions", type=click.IntRange(min=1), help="[default: the cluster's]")
-@click.option("--replication-factor", type=click.IntRange(min=1), help="[default: the cluster's]")
+@click.option("-p", "--partitions", type=click.IntRange(min=1), help="Number of partitions. [default: the cluster's]")
+@click.option(
+    "--replication-factor", type=click.IntRange(min=1), help="Number of replicas of each partition. [default: the cluster's]"
+)
 @set_option("Setting of the topic. Repeatable.")
 @admin_option
 @output_option
@@ -91,8 +93,9 @@ def describe(name: str, admin: Admin, output: str) -> None:
 
     The size is that of the leader's log. With --output json, that of each replica is included.
 
-    Of a compacted topic also how much of each partition is not compacted yet, and when it last was, on its leader (on each node
-    with --output json). Of a tiered topic also the first local offset, the remote size, and what waits for the upload.
+    For a compacted topic, the output shows how much of each partition is not compacted yet, and the time of the last compaction,
+    on its leader (on each node with --output json). For a tiered topic, it shows the first local offset, the remote size, and
+    what waits for the upload.
 
     \b
     quorumlog topics describe orders

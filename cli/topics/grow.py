@@ -24,17 +24,23 @@ PRODUCERS_S = 330.0  # most clients refresh their metadata every five minutes
 @click.argument("name")
 @click.argument("count", type=click.IntRange(1, 2**31 - 1), required=False)
 @click.option(
-    "--keep-order", is_flag=True, help="Groups get a new partition when they have read the earlier records of its keys."
+    "--keep-order",
+    is_flag=True,
+    help="Keep the order of each key: groups get a new partition only when they have read the earlier records of its keys.",
 )
 @click.option(
     "--wait-for-producers",
     "wait_ms",
     type=parsed(duration_ms),
     metavar="DURATION",
-    help="Until all producers know the new partitions; 0s if they are stopped.  [default: 330s]",
+    help="How long to wait for all producers to discover the new partitions; 0s if they are stopped.  [default: 330s]",
 )
 @click.option("--any-partitioner", is_flag=True, help="Continue although the keys follow no known partitioner.")
-@click.option("--check", is_flag=True, help="Change nothing: find records that break the order of the last growth.")
+@click.option(
+    "--check",
+    is_flag=True,
+    help="Change nothing: find records that have broken the order of their key since partitions were last added.",
+)
 @removal_options
 @admin_option
 @output_option
@@ -53,7 +59,7 @@ def grow(
     """Increase the number of partitions of topic NAME to COUNT, after a preview.
 
     With --keep-order, COUNT must be a multiple of the present number. No group gets a new partition until the command has
-    ended. If it is interrupted, run it again. --check exits with status 1 if a producer has broken the order.
+    finished. If it is interrupted, run it again. --check exits with status 1 if a producer has broken the order.
 
     \b
     quorumlog topics grow orders 12 --keep-order

@@ -59,7 +59,7 @@ def _limited(method: Callable[P, T]) -> Callable[P, T]:
         (thread := threading.Thread(target=work, name="Iceberg", daemon=True)).start()
         thread.join(CALL_S)
         if not result.done():
-            raise StoreFailure(f"Iceberg's catalogue or its store does not respond within {CALL_S:g} s")
+            raise StoreFailure(f"Iceberg's catalog or its store does not respond within {CALL_S:g} s")
         return result.result()
 
     return called
@@ -216,7 +216,7 @@ class IcebergTable:
                 self._catalogue.create_table(identifier, schema, location, properties=PROPERTIES | {OWNER: owner})
         table = self._catalogue.load_table(identifier)
         if table.properties.get(OWNER) != owner:
-            raise LakeError(f"the table {'.'.join(identifier)} was not made by this capture: drop it, or use another --namespace")
+            raise LakeError(f"the table {'.'.join(identifier)} was not created by this sink: drop it, or use another --namespace")
         return Writer(table, self._store)
 
 
@@ -233,18 +233,18 @@ def _named(catalogue: str) -> tuple[str, dict[str, str]]:
     if is_url:
         return CATALOGUE, {"uri": catalogue, "type": {"http": "rest", "https": "rest", "thrift": "hive"}.get(scheme, "sql")}
     if catalogue == CatalogType.IN_MEMORY.value:
-        raise LakeError("a catalog in memory would lose its tables and their offsets when the capture ends")
+        raise LakeError("a catalog in memory would lose its tables and their offsets when the sink exits")
     return (CATALOGUE, {"type": catalogue}) if catalogue in [one.value for one in CatalogType] else (catalogue, {})
 
 
 def _own_catalogue(store: Store, *, may_create: bool) -> str:
     if "://" in store.url:
-        raise LakeError("Iceberg tables in an object store need a catalogue: name one with --catalog")
+        raise LakeError("Iceberg tables in an object store need a catalog: name one with --catalog")
     path = Path(store.url, CATALOGUE_FILE)
     if may_create:
         path.parent.mkdir(0o700, parents=True, exist_ok=True)
     elif not path.exists():
-        raise LakeError(f"{store.url} has no Iceberg catalogue")
+        raise LakeError(f"{store.url} has no Iceberg catalog")
     return f"sqlite:///{path}?timeout={TIMEOUT_S}"
 
 

@@ -42,7 +42,7 @@ class _File(InputFile, OutputFile):
     def __init__(self, store: Store, location: str) -> None:
         super().__init__(location)
         if (key := key_of(store, location)) is None:
-            raise LakeError(f"the catalogue has the table's file {location}, which is not in {store.url}")
+            raise LakeError(f"the catalog has the table's file {location}, which is not in {store.url}")
         self.store, self.key = store, key
 
     def __len__(self) -> int:

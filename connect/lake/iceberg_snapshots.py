@@ -88,7 +88,7 @@ class Snapshots:
 
     def write_data(self, parquet: bytes, schema: Schema) -> DataFile:
         if not self.table.spec().is_unpartitioned():
-            raise LakeError(f"the table {self.name} is partitioned, and a capture cannot write to such a table")
+            raise LakeError(f"the table {self.name} is partitioned, and the sink cannot write to such a table")
         if self.table.format_version > 2:
             raise LakeError(f"the table {self.name} has the format version {self.table.format_version}; pyiceberg writes only 2")
         io, location = self.table.io, f"{self.table.location()}/data/{self.new_name('parquet')}"

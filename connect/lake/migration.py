@@ -39,11 +39,11 @@ def migrate(lake: Lake, topic: str, *, validate_only: bool = False) -> Migration
                 return planned
             state = replace(state, number=state.number + 1, staged={}, layout=lake.layout)
             table.commit(state, state.layout.of_rows(state.kind).empty_table(), state.layout.of_rejected().empty_table())
-    raise LakeError(f"the table of topic {topic!r} changes too often: stop its capture, and repeat the command")
+    raise LakeError(f"the table of topic {topic!r} changes too often: stop its sink, and repeat the command")
 
 
 def _checked(state: State | None, topic: str) -> State:
     if state is None or state.topic != topic:
-        raise LakeError(f"topic {topic!r} is not captured there")
+        raise LakeError(f"topic {topic!r} has no table in this destination")
     state.check_offsets()
     return state

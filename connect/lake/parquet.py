@@ -92,7 +92,7 @@ class ParquetTable:
         """Some servers ignore the condition of a put."""
         if all(self._store.create(f"{self._topic}/{OWN}/probe", uuid.uuid4().bytes) for _ in range(2)):
             raise LakeError(
-                f"{self._store.url} ignores conditional writes, so two captures could write a record twice: use --format iceberg"
+                f"{self._store.url} ignores conditional writes, so two sinks could write a record twice: use --format iceberg"
             )
 
     def _commit_key(self, number: int) -> str:

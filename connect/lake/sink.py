@@ -124,7 +124,7 @@ class Sink:
         for topic in topics:
             if topic.endswith(REJECTED):
                 raise LakeError(
-                    f"topic {topic!r} cannot be captured: names that end with {REJECTED} are those of rejected records"
+                    f"topic {topic!r} cannot be written: names that end with {REJECTED} are those of rejected records"
                 )
             self._admin.topics.describe(topic)
         failing_since = 0.0
@@ -135,7 +135,7 @@ class Sink:
             except _TopicChanged:
                 continue
             except Conflict:
-                self._notify("another writer has committed first; the capture continues at the stored offsets")
+                self._notify("another writer has committed first; the sink continues at the stored offsets")
             except AdminError as error:
                 failing_since = failing_since if self._failures else time.monotonic()
                 is_late = self._options.until_current and time.monotonic() - failing_since > PATIENCE_S
@@ -153,7 +153,7 @@ class Sink:
         """
         table = self._lake.table(name)
         if (state := table.read()) is None:
-            raise LakeError(f"topic {name!r} is not captured there")
+            raise LakeError(f"topic {name!r} has no table in this destination")
         topic, known = topic_of(self._admin, name, state), state.positions()
         ends = {place.partition: log.end for place, log in self._admin.topics.watermarks(topic.places()).items()}
         for number, offset in offsets.items():
@@ -264,9 +264,7 @@ class Sink:
                 works[place.topic].advance(place.partition, position.offset, polled.lasts.get(place))
         if stops:
             self._commit_all(works)
-            raise LakeError(
-                f"{'; '.join(stops.values())}. Without --stop-at-mismatch, the capture rejects the record and continues"
-            )
+            raise LakeError(f"{'; '.join(stops.values())}. Without --stop-at-mismatch, the sink rejects the record and continues")
 
     def _left(self, works: dict[str, _Work]) -> int:
         pairs = (pair for name, work in works.items() for pair in zip(self._ends[name], work.offsets, strict=False))

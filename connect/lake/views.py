@@ -120,7 +120,7 @@ FROM {versions} WHERE {unless_in_doubt} {is_current} END"""
     def _checked(self, column: Column) -> str:
         if not column.is_lost:
             return self._carried(column)
-        error = self._error(f"no type holds all values of the column {column.name}: capture the topic again with --column")
+        error = self._error(f"no type holds all values of the column {column.name}: write the topic again with --column")
         return (
             f"CASE WHEN lead(e._offset) OVER history IS NULL AND {column.is_lost} THEN {error} ELSE {self._carried(column)} END"
         )

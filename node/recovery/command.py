@@ -46,7 +46,13 @@ def _node_ids(_context: click.Context, _option: click.Parameter, text: str) -> l
     "--from", "source", required=True, metavar="URL", help="The remote_storage_url of the old cluster. It is only read."
 )
 @click.option("--config", "config_file", type=click.Path(dir_okay=False), help="The settings with which the new node will run.")
-@click.option("--set", "settings", multiple=True, metavar="NAME=VALUE", help="One setting; wins over file and environment.")
+@click.option(
+    "--set",
+    "settings",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="A node setting. It overrides the file and the environment. Repeatable.",
+)
 @click.option("--nodes", default="", callback=_node_ids, metavar="IDS", help="All nodes of the new cluster. Default: its voters.")
 @click.option("--allow-deletion", is_flag=True, help="Keep a topic's retention even if it deletes restored records.")
 @click.option("--skip-damaged", is_flag=True, help="Leave a gap in the offsets where an object is missing or damaged.")
@@ -64,7 +70,7 @@ def restore_command(
     dry_run: bool,
     output: str,
 ) -> None:
-    """Make a node of a new cluster from the bucket of a lost one, in place of `quorumlog format`.
+    """Create a node of a new cluster from the tiered storage of a lost cluster. Use it instead of `quorumlog format`.
 
     Run it on each new node, then start them. They need empty data directories, a new cluster_id and a new remote_storage_url,
     to which the objects are copied. After an interruption, the same command continues. For a rehearsal, the old cluster may

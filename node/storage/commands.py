@@ -19,10 +19,12 @@ from .opening import open_storage, refuse
 
 
 @click.command("format")
-@click.option("--data-dir", required=True)
-@click.option("--cluster-id", required=True)
-@click.option("--node-id", required=True, type=click.IntRange(min=0))
-@click.option("--voters", default="", help="Ids of the metadata quorum, such as 1,2,3; by default taken over at the first start.")
+@click.option("--data-dir", required=True, help="The data directory of the node.")
+@click.option("--cluster-id", required=True, help="The name of the cluster, as in the setting cluster_id.")
+@click.option("--node-id", required=True, type=click.IntRange(min=0), help="The id of the node, as in the setting node_id.")
+@click.option(
+    "--voters", default="", help="Node ids of the voters, such as 1,2,3. [default: from the setting `voters` at the first start]"
+)
 @click.option(
     "--add-scram",
     "users",
@@ -32,8 +34,12 @@ from .opening import open_storage, refuse
     help="A first user of a new cluster; the same for all voters. Repeatable. passwordfile=FILE and passwordenv=VARIABLE keep "
     "the password off the command line.",
 )
-@click.option("--ignore-formatted", is_flag=True, help="Succeed if the directory is formatted for just this node already.")
-@click.option("--only-new-cluster", is_flag=True, help="Never take the place of a lost disk in a cluster that exists already.")
+@click.option("--ignore-formatted", is_flag=True, help="Succeed if the directory is already formatted for this node and cluster.")
+@click.option(
+    "--only-new-cluster",
+    is_flag=True,
+    help="Use the directory only to start a new cluster, never to replace a lost disk in an existing one.",
+)
 def format_command(
     data_dir: str,
     cluster_id: str,
@@ -43,9 +49,10 @@ def format_command(
     ignore_formatted: bool,
     only_new_cluster: bool,
 ) -> None:
-    """Make a directory a node's storage, once.
+    """Format the data directory of a node, once before its first start.
 
-    A voter on a new disk counts when most of the other voters are up: they admit it once it has copied the metadata log.
+    A voter with a replaced disk counts toward the quorum after it has copied the metadata log and the other voters have admitted
+    it. For that, a majority of the other voters must be up.
     """
     try:
         with open_storage(data_dir, create=True) as (_, store):
@@ -91,11 +98,12 @@ def _format(
 
 
 @click.command("rebuild")
-@click.option("--data-dir", required=True)
+@click.option("--data-dir", required=True, help="The data directory of the node.")
 def rebuild_command(data_dir: str) -> None:
-    """Recreate everything that the store keeps about segments from the segment files alone. The node must be stopped.
+    """Rebuild the indexes and other segment data in a node's RocksDB store from its segment files. The node must be stopped.
 
-    But for one thing: which events were seen by topics with quorumlog.dedup.window.ms. Its settings are not known here.
+    The event ids that topics with quorumlog.dedup.window.ms remember for deduplication are not rebuilt, because this command does
+    not know the settings of topics.
     """
 
     from quorumlog.partitions.log.rebuild import Rebuilt, rebuild
@@ -113,13 +121,20 @@ def rebuild_command(data_dir: str) -> None:
 
 
 @click.command("voters")
-@click.option("--data-dir", required=True)
-@click.option("--admit", "disks", multiple=True, metavar="ID=STORAGE", help="Let this voter count with this storage id.")
+@click.option("--data-dir", required=True, help="The data directory of the node.")
+@click.option(
+    "--admit",
+    "disks",
+    multiple=True,
+    metavar="ID=STORAGE",
+    help="Admit voter ID to the quorum with the disk whose storage id is STORAGE. Repeatable.",
+)
 def voters_command(data_dir: str, disks: Sequence[str]) -> None:
-    """Show what a stopped voter's disk knows of the quorum; with --admit, say which disks count from now on.
+    """Show the quorum state on a stopped voter's disk. With --admit, accept the new disks of other voters.
 
-    Only for the case that most voters have lost their disks: metadata that none but those had is gone. Take the voter whose
-    last entry has the highest term, and among these the highest index; name all voters with new disks.
+    Use --admit only if a majority of the voters have lost their disks. Metadata that was only on those disks is lost. Run it on
+    the voter whose last entry has the highest term, and among these the highest index. Give --admit for each voter with a new
+    disk.
     """
     try:
         with open_storage(data_dir) as (_, store):

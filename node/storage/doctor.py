@@ -158,8 +158,8 @@ def doctor(data_dir: str, quick: bool, output: str) -> None:
     \b
     quorumlog doctor /var/lib/quorumlog
 
-    It reads everything: the identity, the store, and each batch of each partition, and compares the segment files with the
-    store. It repairs nothing. The exit status is 1 if there is an error.
+    The command reads the node's identity, its RocksDB store and each batch of each partition, and compares the segment files with
+    the store. It repairs nothing. The exit status is 1 if there is an error.
     """
     findings = []
     store_path = os.path.join(data_dir, STORE_DIRECTORY)

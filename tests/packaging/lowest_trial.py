@@ -70,7 +70,7 @@ quotas list -> producer_byte_rate
 tokens list ->
 backup create copies -> orders
 backup restore copies --topic orders --prefix restored- --rules -> restored-orders
-lake run lake --topic orders --raw --until-current -> 1 row captured
+lake run lake --topic orders --raw --until-current -> 1 row written
 lake run tables --topic orders --format iceberg --until-current -> 1 record rejected
 lake migrate tables -> nothing
 support-bundle bundle.tar.gz ->
