@@ -11,7 +11,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} does not respond"
       - alert: NoActiveController
         expr: sum by (job) (quorumlog_controller_active) == 0
         for: 30s
@@ -28,7 +28,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "the controller excludes {{ $labels.instance }}"
+          summary: "the controller has fenced {{ $labels.instance }}"
       - alert: NodeSlow
         expr: avg_over_time(quorumlog_broker_probation[5m]) > 0.5
         for: 5m
@@ -58,7 +58,7 @@ groups:
         for: 15m  # longer than the range: one restart of a node is no reason
         labels: {severity: warning}
         annotations:
-          summary: "replicas of partitions led by {{ $labels.instance }} leave and join the ISRs again and again"
+          summary: "replicas of partitions led by {{ $labels.instance }} leave and join the ISRs repeatedly"
       - alert: DamagedRecords
         expr: quorumlog_partitions_damaged > 0 or increase(quorumlog_scrub_damaged_total[1h]) > 0
         labels: {severity: critical}
@@ -74,24 +74,24 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} is full within a day, if it fills as fast as in the last 6 hours"
+          summary: "the disk of {{ $labels.instance }} will be full within a day, if it fills as fast as in the last 6 hours"
       - alert: SyncsSlow
         expr: histogram_quantile(0.99, rate(quorumlog_flush_duration_seconds_bucket[5m])) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "one of a hundred syncs of {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer"
+          summary: "the p99 fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
       - alert: ProduceSlow
         expr: histogram_quantile(0.99, rate(quorumlog_request_duration_seconds_bucket{api="produce"}[5m])) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "one of a hundred produce requests to {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer"
+          summary: "the p99 produce latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
       - alert: NodeStarved
         expr: avg_over_time(quorumlog_starved[10m]) > 0.2
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} often runs late, and can lose its session because of it"
+          summary: "the event loop of {{ $labels.instance }} often stalls, so the node risks being fenced"
       - alert: CompactionFails
         expr: increase(quorumlog_compaction_failures_total[1h]) > 3
         labels: {severity: warning}
@@ -112,7 +112,7 @@ groups:
         expr: quorumlog_mirror_stopped_partitions > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions of mirror {{ $labels.mirror }} have stopped, because the source does not continue them"
+          summary: "{{ $value }} partitions of mirror {{ $labels.mirror }} have stopped, for example because they have diverged from the source"
       - alert: MirrorBehind
         expr: quorumlog_mirror_lag_seconds > 60 or quorumlog_mirror_problems > 0
         for: 5m
@@ -134,7 +134,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "no gateway takes the records of push subscription {{ $labels.group }}"
+          summary: "no gateway delivers the records of push subscription {{ $labels.group }}"
       - alert: GroupLags
         expr: max by (job, group, topic) (quorumlog_group_lag_seconds) > 900
         for: 5m
@@ -163,7 +163,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "dead letters of share group {{ $labels.group }} are not written"
+          summary: "dead-letter records of share group {{ $labels.group }} are not written"
       - alert: AuditLogLost
         expr: increase(quorumlog_audit_lost_bytes_total[15m]) > 0
         labels: {severity: warning}

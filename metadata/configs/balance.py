@@ -34,16 +34,16 @@ BALANCE_SETTINGS = of_brokers(
             DATA_ENABLE,
             SettingType.BOOLEAN,
             "false",
-            "Whether replicas move between nodes by themselves if their load is uneven. A new node then fills up. "
+            "Whether replicas move between nodes automatically if their load is uneven. A new node then receives replicas. "
             "See `quorumlog balance`.",
         ),
         _setting(
             LEADERS_ENABLE,
             SettingType.BOOLEAN,
             "false",
-            "Whether other in-sync replicas become the preferred leaders of partitions by themselves if leadership is uneven, "
+            "Whether other in-sync replicas become the preferred leaders of partitions automatically if leadership is uneven, "
             "at the interval at which leadership returns to the preferred replicas. This copies nothing. It changes the order "
-            "of replicas, also if an administrator has chosen it.",
+            "of replicas, even if an administrator has chosen it.",
         ),
         _list(
             GOAL_WEIGHTS,
@@ -56,8 +56,8 @@ BALANCE_SETTINGS = of_brokers(
             THRESHOLD,
             SettingType.INT,
             "20",
-            "The balancer begins if two nodes still differ by more than this part of the average load after half of a move. "
-            "It ends at a quarter of it.",
+            "The balancer starts if the difference between the loads of two nodes, minus the load of the replica to move, "
+            "reaches this percentage of the average load. It stops at a quarter of this percentage.",
             least=4,
             most=1000,
         ),

@@ -89,8 +89,10 @@ NO_KERBEROS, NO_LOGIN, NO_JAVA = "there is no Kerberos", "nodes do not use SASL 
 SECURITY_SETTINGS = (
     _fixed("connection.failed.authentication.delay.ms", INT, "100", "Delay of the response that an authentication failed."),
     _fixed("connections.max.reauth.ms", LONG, "0", "Time after which a client must authenticate again. 0: never."),
-    _fixed("delegation.token.expiry.time.ms", LONG, "86400000", "Time after which a token ends if it is not renewed.", least=1),
-    _fixed("delegation.token.max.lifetime.ms", LONG, "604800000", "Time after which a token ends in any case.", least=1),
+    _fixed(
+        "delegation.token.expiry.time.ms", LONG, "86400000", "Time after which a token expires if it is not renewed.", least=1
+    ),
+    _fixed("delegation.token.max.lifetime.ms", LONG, "604800000", "Time after which a token expires in any case.", least=1),
     _fixed("listener.security.protocol.map", STRING, "", "Protocol of each listener."),
     _fixed(AUDIT_TOPIC, STRING, "", "Topic that receives the audit log.", bare=True),
     _fixed("sasl.enabled.mechanisms", LIST, "", "SASL mechanisms that clients can use."),
@@ -108,7 +110,7 @@ SECURITY_SETTINGS = (
     _fixed("sasl.oauthbearer.sub.claim.name", STRING, "sub", "Claim of a token that contains the name of the user."),
     _fixed("ssl.client.auth", STRING, "none", "Whether clients of SSL listeners have certificates."),
     _fixed("ssl.enabled.protocols", LIST, "TLSv1.2,TLSv1.3", "Versions of TLS that clients can use."),
-    _fixed("ssl.principal.mapping.rules", STRING, "DEFAULT", "Rules that make a principal of a certificate's subject."),
+    _fixed("ssl.principal.mapping.rules", STRING, "DEFAULT", "Rules that map a certificate's subject to a principal."),
 )
 
 BROKER_SETTINGS = of_brokers(
@@ -148,8 +150,8 @@ BROKER_SETTINGS = of_brokers(
             "log.cleaner.io.max.bytes.per.second",
             DOUBLE,
             "1.7976931348623157E308",
-            "Maximum number of bytes per second that a compaction reads and writes together. Compactions have the "
-            "lowest processor priority in any case.",
+            "Maximum number of bytes per second that a compaction reads and writes together. Compactions have the lowest CPU "
+            "priority in any case.",
             least=1,
             most=DOUBLE_MAX,
         ),

@@ -95,18 +95,34 @@ MIRROR_SETTINGS = table_of(
             pattern=r"(\[[0-9a-fA-F:.]+\]|[^\s:\[\]]+):[0-9]{1,5}",
             form="HOST:PORT, with commas between several",
         ),
-        choice_setting("security.protocol", "As for a client of the source.", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"),
+        choice_setting(
+            "security.protocol",
+            "The protocol with which the nodes connect to the source.",
+            "PLAINTEXT",
+            "SSL",
+            "SASL_PLAINTEXT",
+            "SASL_SSL",
+        ),
         choice_setting("sasl.mechanism", "How the nodes log in at the source.", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"),
         _text("sasl.username", "The user at the source.", "a name"),
-        _text(PASSWORD, "Its password. It is never shown.", "a text"),
+        _text(PASSWORD, "The password of sasl.username. It is never shown.", "a text"),
         _text("ssl.ca.pem", "The CAs of the source's certificates. Empty: those of the machine.", "PEM"),
         _text("ssl.certificate.pem", "The client certificate, if the source needs one.", "PEM"),
-        _text(KEY, "Its key, without encryption. It is never shown.", "PEM"),
-        choice_setting("ssl.endpoint.identification.algorithm", "none: a certificate need not name its host.", "https", "none"),
+        _text(KEY, "The unencrypted private key of ssl.certificate.pem. It is never shown.", "PEM"),
+        choice_setting(
+            "ssl.endpoint.identification.algorithm",
+            "https: the host name in the source's certificate is verified. none: it is not.",
+            "https",
+            "none",
+        ),
         _topics("topics", "The topics that are copied."),
-        _text("topics.pattern", "Also topics whose whole name matches, unless it begins with `_`.", "a regular expression"),
-        _topics(EXISTING, "Topics that exist here already, and that the mirror may take over."),
-        _topics(TOPICS_ENDED, "Topics that were promoted alone. They take producers, and are not copied any more."),
+        _text(
+            "topics.pattern",
+            "A topic is also copied if its whole name matches, unless the name begins with `_`.",
+            "a regular expression",
+        ),
+        _topics(EXISTING, "Topics that already exist in this cluster, and that the mirror may take over."),
+        _topics(TOPICS_ENDED, "Topics that were promoted individually. They accept producers, and are not copied any more."),
         _text(
             "groups.pattern",
             "The groups whose offsets, settings and subscriptions are copied. Empty: none.",
@@ -115,7 +131,12 @@ MIRROR_SETTINGS = table_of(
         Setting("acls", SettingType.BOOLEAN, "false", "Whether the ACLs of mirrored topics and of groups are copied."),
         Setting(RULES, SettingType.BOOLEAN, "false", "Whether tenants, quotas and all ACLs but the cluster's are copied."),
         Setting("schemas", SettingType.BOOLEAN, "false", "Whether `_schemas` is copied, and served by the registry."),
-        Setting("throttle.bytes.per.second", SettingType.LONG, "0", "The rate that each node copies at most. 0: no limit."),
+        Setting(
+            "throttle.bytes.per.second",
+            SettingType.LONG,
+            "0",
+            "Maximum number of bytes per second that each node copies. 0: no limit.",
+        ),
         Setting(
             "sync.interval.ms",
             SettingType.INT,
@@ -124,7 +145,9 @@ MIRROR_SETTINGS = table_of(
             least=100,
             most=3_600_000,
         ),
-        choice_setting(STATE, "ended is final: the topics then take producers.", RUNNING, PAUSED, ENDED),
+        choice_setting(
+            STATE, "The state of the mirror. ended is final: the topics then accept producers.", RUNNING, PAUSED, ENDED
+        ),
     ]
 )
 

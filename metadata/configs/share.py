@@ -67,7 +67,11 @@ def _text(name: str, default: str, documentation: str, *, pattern: str, form: st
 
 # Brokers have a default for each of these, and bounds for groups: the setting, and the defaults of the two bounds.
 _BOUNDED = (
-    (_number("share.session.timeout.ms", 45_000, "A share group removes a member that is silent for this time."), 45_000, 60_000),
+    (
+        _number("share.session.timeout.ms", 45_000, "A share group removes a member that sends no heartbeat for this time."),
+        45_000,
+        60_000,
+    ),
     (
         _number("share.heartbeat.interval.ms", 5_000, "Interval between two heartbeats of a member of a share group."),
         5_000,
@@ -110,8 +114,8 @@ SHARE_BROKER_SETTINGS = (
     *(one for bounded in _BOUNDED for one in _with_bounds(*bounded)),
     _number("group.share.max.size", 200, "Maximum number of members of a share group.", most=1_000),
     _number("group.share.max.share.sessions", 2_000, "Maximum number of share sessions on this broker."),
-    _text(DEAD_LETTER_PREFIX, "dlq.", "Beginning that the name of a topic of dead letters must have.", **_TOPIC_NAME),
-    flag_setting(DEAD_LETTER_CREATION, False, "Whether a missing topic of dead letters is created for its first letter."),
+    _text(DEAD_LETTER_PREFIX, "dlq.", "Prefix that the name of a dead-letter topic (DLQ) must have.", **_TOPIC_NAME),
+    flag_setting(DEAD_LETTER_CREATION, False, "Whether a missing dead-letter topic is created when its first record is written."),
 )
 
 QUEUE_SETTINGS = table_of(
@@ -168,7 +172,8 @@ SHARE_GROUP_SETTINGS = table_of(
         _number(
             WAITING_MAX,
             10_000,
-            "No new records of a partition are read while so many wait for their key, a backoff or a dead letter.",
+            "No new records of a partition are read while this number of records wait for their key, a backoff or the "
+            "dead-letter topic.",
             least=100,
             most=50_000,
         ),
@@ -188,13 +193,19 @@ SHARE_GROUP_SETTINGS = table_of(
             pattern=r"[^\x00-\x1f]{0,255}",
             form="a name of at most 255 characters",
         ),
-        _text(DEAD_LETTER_TOPIC, "", "Topic for records that are rejected or reach the delivery limit.", **_TOPIC_NAME),
+        _text(
+            DEAD_LETTER_TOPIC,
+            "",
+            "Dead-letter topic (DLQ) for records that are rejected or reach the delivery limit.",
+            **_TOPIC_NAME,
+        ),
         flag_setting(
             "errors.deadletterqueue.copy.record.enable",
             False,
-            "Whether a dead letter has the key, value and headers of its record. Otherwise it only names the record.",
+            "Whether a dead-letter record has the key, value and headers of the original record. Otherwise it only refers to "
+            "the original.",
         ),
-        flag_setting("errors.deadletterqueue.expired.enable", False, "Whether expired records become dead letters, too."),
+        flag_setting("errors.deadletterqueue.expired.enable", False, "Whether expired records go to the dead-letter topic, too."),
         *QUEUE_SETTINGS.values(),
     ]
 )

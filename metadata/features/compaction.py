@@ -27,7 +27,7 @@ SETTINGS = (
     long_setting(
         "delete.retention.ms",
         86_400_000,
-        "How long a compacted topic keeps deletions. A deletion is a record without a value.",
+        "How long a compacted topic keeps tombstones. A tombstone is a record with a null value.",
         "log.cleaner.delete.retention.ms",
     ),
     long_setting(

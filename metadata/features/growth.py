@@ -11,7 +11,8 @@ STEPS = Setting(
     GROWTH,
     SettingType.STRING,
     "",
-    "How the topic has grown in order; `quorumlog topics grow --keep-order` sets it. Without it, no group waits for a partition.",
+    "History of the partition increases that kept the order of keys; `quorumlog topics grow --keep-order` sets it. "
+    "Without it, no group waits for a partition.",
     pattern=PATTERN,
     form="steps such as 2>4:310,295;4>12",
 )
@@ -21,7 +22,8 @@ SETTINGS = (
     long_setting(
         GROWTH_WAIT,
         WAIT_MS,
-        "After a growth in order: how long a group without a committed offset in an old partition waits for the new ones.",
+        "After `quorumlog topics grow --keep-order`: how long a group without a committed offset in an old partition "
+        "waits for the new ones.",
     ),
 )
 

@@ -74,7 +74,9 @@ REPLAY_NOTES = Cargo(
 DEAD_LETTERS = Declaration(
     name="dead-letter records",
     level=FIRST,  # a topic can be prepared for them at any level
-    settings=(flag_setting(TAKES_DEAD_LETTERS, False, "Whether share groups can write their dead letters to this topic."),),
+    settings=(
+        flag_setting(TAKES_DEAD_LETTERS, False, "Whether share groups can write their dead-letter records to this topic."),
+    ),
     switch=Switch(
         f"the topic is a group's {DEAD_LETTER_TOPIC}",
         lambda topic: topic.name in _dead_letter_topics(topic.image.group_configs),

@@ -34,7 +34,7 @@ class AccessSettings(OAuthSettings):
         "",
     )
     allow_anonymous_network_access: bool = setting(
-        "Whether a listener that does not authenticate its clients may have another address than loopback. Everybody who "
+        "Whether a listener that does not authenticate its clients may have an address other than loopback. Everybody who "
         "reaches it can then read and write everything, unless there are ACLs.",
         False,
     )
@@ -55,7 +55,7 @@ class AccessSettings(OAuthSettings):
         choices=tuple(CLIENT_AUTH),
     )
     tls_principal_mapping_rules: str = setting(
-        "Rules that make a principal of a client certificate's subject, in the form of Kafka's ssl.principal.mapping.rules.",
+        "Rules that map a client certificate's subject to a principal, in the form of Kafka's ssl.principal.mapping.rules.",
         "DEFAULT",
     )
 
@@ -64,8 +64,8 @@ class AccessSettings(OAuthSettings):
         "SCRAM-SHA-512,SCRAM-SHA-256",
     )
     allow_passwords_without_tls: bool = setting(
-        "Whether clients may use PLAIN and OAUTHBEARER on a SASL_PLAINTEXT listener with another address than loopback. "
-        "Everybody on the way can then read their passwords and tokens.",
+        "Whether clients may use PLAIN and OAUTHBEARER on a SASL_PLAINTEXT listener with an address other than loopback. "
+        "Anyone on the network path can then read their passwords and tokens.",
         False,
     )
     authentication_timeout_ms: int = setting(
@@ -100,10 +100,10 @@ class AccessSettings(OAuthSettings):
         secret=True,
     )
     delegation_token_max_lifetime_ms: int = setting(
-        "Time after which a delegation token ends, however often it is renewed.", 604_800_000, least=1
+        "Time after which a delegation token expires, however often it is renewed.", 604_800_000, least=1
     )
     delegation_token_expiry_time_ms: int = setting(
-        "Time after which a delegation token ends if it is not renewed.", 86_400_000, least=1
+        "Time after which a delegation token expires if it is not renewed.", 86_400_000, least=1
     )
 
     audit_log_file: str = setting(
@@ -111,11 +111,11 @@ class AccessSettings(OAuthSettings):
         "there is no audit log.",
         "",
     )
-    audit_log_bytes_max: int = setting("Size at which the audit log is renamed, and a new one begins.", 100 << 20, least=1 << 16)
+    audit_log_bytes_max: int = setting("Size at which the audit log is rotated.", 100 << 20, least=1 << 16)
     audit_log_group_readable: bool = setting(
-        "Whether the group of audit_log_file may read it, for a log collector. Otherwise only its owner may.", False
+        "Whether the Unix group of audit_log_file may read it, for a log collector. Otherwise only its owner may.", False
     )
-    audit_log_old_files: int = setting("Number of renamed audit logs that are kept.", 5, least=0)
+    audit_log_old_files: int = setting("Number of rotated audit logs that are kept.", 5, least=0)
     audit_topic: str = setting(
         "Topic that receives the lines of the audit log, also without audit_log_file. It is created if it does not exist.", ""
     )

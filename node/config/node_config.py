@@ -22,11 +22,11 @@ class NodeConfig(ShareSettings):
     cluster_id: str = setting("Name of the cluster. Nodes of other clusters are refused.")
     data_dir: str = setting("Data directory. It must be formatted before the first start.")
     voters: str = setting(
-        "Voters of the metadata quorum: `id@host:peer_port` of each, separated by commas. They begin a new cluster. Later, "
-        "a node uses them to find the others; `quorumlog quorum` changes the voters."
+        "Voters of the metadata quorum: `id@host:peer_port` of each, separated by commas. They are the initial voters of "
+        "a new cluster. Later, a node uses them to find the others; `quorumlog quorum` changes the voters."
     )
     quorum_learner: bool = setting(
-        "Whether a node that is no voter keeps the metadata log on its disk. Only such a node can become a voter: "
+        "Whether a node that is not a voter keeps the metadata log on its disk. Only such a node can become a voter: "
         "`quorumlog quorum add`.",
         False,
     )
@@ -57,7 +57,7 @@ class NodeConfig(ShareSettings):
     )
     otlp_interval_s: int = setting("Interval at which metrics are sent to otlp_endpoint.", 60, least=1)
     trace_one_in: int = setting(
-        "One of so many produce requests is traced, and sent to otlp_endpoint. 1: all. 0: none.", 0, least=0
+        "With the value N, one in N produce requests is traced, and sent to otlp_endpoint. 1: all. 0: none.", 0, least=0
     )
 
     session_timeout_ms: int = broker_setting("broker.session.timeout.ms", 2_000, least=200)
@@ -68,7 +68,9 @@ class NodeConfig(ShareSettings):
         500,
         least=50,
     )
-    election_timeout_max_ms: int = setting("See election_timeout_min_ms.", 1_000, least=60)
+    election_timeout_max_ms: int = setting(
+        "Upper bound of the random election timeout. See election_timeout_min_ms.", 1_000, least=60
+    )
     raft_heartbeat_ms: int = setting("Interval between two heartbeats of the quorum's leader to the other voters.", 100, least=10)
     snapshot_every_entries: int = setting("Number of entries of the metadata log between two snapshots.", 5_000, least=10)
     leader_rebalance_interval_s: int = setting(
@@ -100,8 +102,8 @@ class NodeConfig(ShareSettings):
         choices=("fsync", "os"),
     )
     journal_bytes: int = setting(
-        "The size of the file whose sync makes the small batches of all partitions durable (from level 4 on). "
-        "0: each segment is synced by itself. Other sizes below 64 KiB count as 64 KiB.",
+        "Size of the journal, a file that makes the small batches of all partitions durable with one fsync (from feature "
+        "level 4 on). 0: each segment is synced by itself. Other sizes below 64 KiB count as 64 KiB.",
         16 << 20,
         least=0,
     )
@@ -149,7 +151,9 @@ class NodeConfig(ShareSettings):
         21_600_000,
         least=100,
     )
-    remote_merge_objects: int = setting("Small objects that a partition collects before they are merged. 0: never.", 64, least=0)
+    remote_merge_objects: int = setting(
+        "Number of small objects that a partition collects before they are merged. 0: never.", 64, least=0
+    )
     remote_page_objects: int = setting("Objects in one page of a manifest, which a leader loads as a whole.", 512, least=2)
     remote_scrub_interval_s: int = setting(
         "Interval at which each object is downloaded to find damaged bytes, at the rate `scrub_mb_per_s`. 0: never.",

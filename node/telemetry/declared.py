@@ -9,12 +9,12 @@ from ..measures.metrics import BYTES, PARTITION, SECONDS, Metric, counter, gauge
 
 OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
     "Clients": (
-        counter("requests", "Requests", labels=("api",), kafka="RequestsPerSec"),
+        counter("requests", "Kafka requests from clients", labels=("api",), kafka="RequestsPerSec"),
         histogram("request.duration", "Time from the receipt of a request to its response", labels=("api",), kafka="TotalTimeMs"),
         histogram(
             "request.phase.duration",
-            "The same time by phase: `queue` (earlier requests come first), `handle` (the node works on the request), `wait` "
-            "(for syncs, other replicas, new records or group members), `send` (the client reads slowly)",
+            "Duration of requests by phase: `queue` (earlier requests come first), `handle` (the node works on the request), "
+            "`wait` (for syncs, other replicas, new records or group members), `send` (the client reads slowly)",
             labels=("api", "phase"),
             kafka="RequestQueueTimeMs, LocalTimeMs, RemoteTimeMs, ResponseSendTimeMs",
         ),
@@ -25,7 +25,12 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
             labels=("topic",),
             kafka="BytesInPerSec",
         ),
-        counter("topic.records", "Number of these records", labels=("topic",), kafka="MessagesInPerSec"),
+        counter(
+            "topic.records",
+            "Records from producers, and dead-letter and audit records",
+            labels=("topic",),
+            kafka="MessagesInPerSec",
+        ),
         counter("topic.sent", "Bytes of records to consumers", BYTES, labels=("topic",), kafka="BytesOutPerSec"),
         counter(
             "topic.refused",
@@ -37,7 +42,7 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
         counter("requests.refused", "Connections that were closed because of what the client sent or did not read"),
         gauge("requests.held", "Memory for requests that are not answered yet", BYTES),
         gauge("answers.held", "Memory for responses that clients have not read yet", BYTES),
-        counter("throttled", "Time for which clients had to pause", SECONDS, labels=("quota",), kafka="throttle-time"),
+        counter("throttled", "Time for which quotas throttled clients", SECONDS, labels=("quota",), kafka="throttle-time"),
         counter(
             "authentications",
             "Authentications. `result` is `accepted` or `failed`",
@@ -52,15 +57,20 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
             labels=("role",),
             kafka="PartitionCount, LeaderCount",
         ),
-        gauge("partitions.under_replicated", "Led partitions that have replicas out of sync", kafka="UnderReplicatedPartitions"),
+        gauge(
+            "partitions.under_replicated",
+            "Partitions led by this node that have replicas out of sync",
+            kafka="UnderReplicatedPartitions",
+        ),
         gauge(
             "partitions.under_min_isr",
-            "Led partitions with fewer in-sync replicas than `min.insync.replicas`: they refuse records with `acks=all`",
+            "Partitions led by this node with fewer in-sync replicas than `min.insync.replicas`: they refuse records with "
+            "`acks=all`",
             kafka="UnderMinIsrPartitionCount",
         ),
         gauge("partitions.damaged", "Replicas that have bytes that fail their CRC"),
-        counter("isr.shrinks", "Times that a replica left the ISR of a led partition", kafka="IsrShrinksPerSec"),
-        counter("isr.expands", "Times that a replica joined the ISR of a led partition", kafka="IsrExpandsPerSec"),
+        counter("isr.shrinks", "Times that a replica left the ISR of a partition led by this node", kafka="IsrShrinksPerSec"),
+        counter("isr.expands", "Times that a replica joined the ISR of a partition led by this node", kafka="IsrExpandsPerSec"),
         counter(
             "leader.elections",
             "Times that this node was elected as the leader of a partition",
@@ -86,8 +96,8 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
             labels=("state",),
             kafka="ActiveBrokerCount, FencedBrokerCount",
         ),
-        gauge("broker.fenced", "1 while the controller excludes this node", kafka="broker-state"),
-        gauge("broker.probation", "1 while this node counts as slow"),
+        gauge("broker.fenced", "1 while this node is fenced: the controller keeps it out of service", kafka="broker-state"),
+        gauge("broker.probation", "1 while this node is on probation: it is so slow that commits do not wait for it"),
         gauge("metadata.index", "Last entry of the metadata log that this node has applied", kafka="last-applied-record-offset"),
     ),
     "Push subscriptions": (
@@ -100,16 +110,22 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
     ),
     "Tenants": (
         counter("tenant.produced", "Size of the produce requests of a tenant's users", BYTES, labels=("tenant",)),
-        counter("tenant.fetched", "Records that a tenant's users have fetched", BYTES, labels=("tenant",)),
-        counter("tenant.throttled", "Time for which a tenant's rates made clients pause", SECONDS, labels=("tenant", "quota")),
+        counter("tenant.fetched", "Bytes of records that a tenant's users have fetched", BYTES, labels=("tenant",)),
+        counter(
+            "tenant.throttled", "Time for which a tenant's quotas throttled its clients", SECONDS, labels=("tenant", "quota")
+        ),
     ),
     "Disk": (
         gauge("disk.size", "Size of the file system of the data directory", BYTES),
-        gauge("disk.free", "Free bytes of this file system", BYTES),
-        gauge("disk.low", "1 while the node refuses records because too little is free"),
-        histogram("flush.duration", "Time of one round of syncs", kafka="LogFlushRateAndTimeMs"),
-        counter("flush.rounds", "Rounds of syncs"),
-        counter("flush.files", "Partitions that were synced in these rounds"),
+        gauge("disk.free", "Free bytes in the file system of the data directory", BYTES),
+        gauge("disk.low", "1 while the node refuses records because its disk is almost full"),
+        histogram(
+            "flush.duration",
+            "Duration of one flush round, which syncs pending writes to disk (fsync)",
+            kafka="LogFlushRateAndTimeMs",
+        ),
+        counter("flush.rounds", "Flush rounds, which sync pending writes to disk"),
+        counter("flush.files", "Partitions that were synced in flush rounds"),
         counter("scrub.read", "Bytes that were checked for damage", BYTES),
         counter("scrub.damaged", "Segments in which damage was found"),
         gauge("scrub.left", "Bytes that are due to be checked", BYTES),
@@ -118,8 +134,8 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
         counter("compaction.unreadable", "Batches that compactions kept because their records cannot be read"),
         counter("compaction.read", "Bytes that compactions read", BYTES),
         counter("compaction.kept", "Bytes that compactions kept", BYTES),
-        counter("dedup.dropped", "Duplicates that leaders here have dropped", labels=PARTITION),
-        gauge("dedup.ids", "Event ids that are remembered", labels=PARTITION),
+        counter("dedup.dropped", "Duplicates that this node has dropped as leader", labels=PARTITION),
+        gauge("dedup.ids", "Event ids that are remembered for deduplication", labels=PARTITION),
         counter("dedup.forgotten", "Event ids that were forgotten within their window, for lack of room", labels=PARTITION),
     ),
     "Schema registry": (
@@ -132,8 +148,8 @@ OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
     ),
     "Process": (
         histogram("event_loop.lag", "How late the event loop is when it should wake up, measured ten times a second"),
-        counter("processor.wait", "Time for which the event loop could run but had no processor (Linux)", SECONDS),
-        gauge("starved", "1 if the node ran so late within the last 30 s that its session was in danger"),
+        counter("processor.wait", "Time for which the event loop could run but waited for a CPU (Linux)", SECONDS),
+        gauge("starved", "1 if the event loop stalled for so long within the last 30 s that the node risked being fenced"),
         gauge("certificate.expiry", "Unix time at which a certificate expires", SECONDS, labels=("use",)),
     ),
 }

@@ -38,9 +38,9 @@ REPORT_S = 10.0
 class Delays(Feature, Step, Listener):
     TITLE = "Delayed records"
     METRICS = (
-        gauge("delays.waiting", "Delayed records that wait in a led partition", labels=PARTITION),
-        gauge("delays.size", "Their size", BYTES, labels=PARTITION),
-        gauge("delays.overdue", "How long the next one of them has been due; 0 if none is due", SECONDS, labels=PARTITION),
+        gauge("delays.waiting", "Delayed records that wait in a partition led by this node", labels=PARTITION),
+        gauge("delays.size", "Size of the delayed records that wait", BYTES, labels=PARTITION),
+        gauge("delays.overdue", "How long the next delayed record has been due; 0 if none is due", SECONDS, labels=PARTITION),
         counter("delays.delivered", "Delayed records that this node has appended as leader", labels=PARTITION),
     )
 

@@ -31,13 +31,24 @@ class Lag(Feature):
     TITLE = "Lag of groups"
     METRICS = (
         gauge("group.lag.records", "Records that a group of any type has not committed or finished", labels=LABELS),
-        gauge("group.lag", "Age of the oldest of these records, by its timestamp", SECONDS, labels=LABELS),
-        gauge("group.lag.unknown.partitions", "Partitions that the lag lacks, because no leader has responded", labels=LABELS),
+        gauge(
+            "group.lag",
+            "Age of the oldest record that a group has not committed or finished, by its timestamp",
+            SECONDS,
+            labels=LABELS,
+        ),
+        gauge(
+            "group.lag.unknown.partitions",
+            "Partitions that are not included in a group's lag, because no leader has responded",
+            labels=LABELS,
+        ),
         gauge("group.lag.omitted", "Pairs of a group and a topic that are not measured, because the node has too many"),
         gauge("share.lag", "Records that a share group has not finished", labels=("group", *PARTITION)),
         gauge("share.retention.used", "Age of the oldest unfinished record, as a fraction of `retention.ms`", labels=LABELS),
         gauge("share.deleted", "Offsets that were deleted before the group finished them, since its last reset", labels=LABELS),
-        gauge("share.deleted.age", "Time since the last such loss was noticed", SECONDS, labels=LABELS),
+        gauge(
+            "share.deleted.age", "Time since unfinished records of a share group were last found deleted", SECONDS, labels=LABELS
+        ),
     )
 
     def __init__(self, parts: Parts) -> None:

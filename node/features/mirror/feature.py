@@ -48,9 +48,22 @@ class Mirrors(Feature):
 
     TITLE = "Mirrors"
     METRICS = (
-        gauge("mirror.lag.records", "Offsets of the source that the led partitions lack", labels=("mirror",)),
-        gauge("mirror.lag", "Longest time since a led partition had all records of the source", SECONDS, labels=("mirror",)),
-        gauge("mirror.stopped.partitions", "Led partitions that the source does not continue", labels=("mirror",)),
+        gauge(
+            "mirror.lag.records",
+            "Offsets of the source that the partitions led by this node have not copied yet",
+            labels=("mirror",),
+        ),
+        gauge(
+            "mirror.lag",
+            "Longest time since a partition led by this node had all records of the source",
+            SECONDS,
+            labels=("mirror",),
+        ),
+        gauge(
+            "mirror.stopped.partitions",
+            "Mirrored partitions led by this node that have stopped, for example because their log has diverged from the source",
+            labels=("mirror",),
+        ),
         gauge("mirror.problems", "Topics, groups and ACLs that this node could not copy in its last attempt", labels=("mirror",)),
     )
 

@@ -14,7 +14,7 @@ class Schemas(Feature):
     TITLE = "Schema registry"
     METRICS = (
         gauge("registry.subjects", "Subjects, also deleted ones that can be restored (leader of `_schemas` only)"),
-        gauge("registry.schemas", "Schemas with different ids in these subjects (leader of `_schemas` only)"),
+        gauge("registry.schemas", "Schemas with different ids in all subjects (leader of `_schemas` only)"),
     )
 
     def __init__(self, parts: Parts) -> None:

@@ -68,16 +68,16 @@ class Shares(Feature):
         gauge("share.sessions", "Share sessions", kafka="ShareSessionsCount"),
         counter(
             "share.outcomes",
-            "Records whose delivery has ended here. `outcome` is `accepted`, `released`, `rejected`, `renewed`, `gap`, "
-            "`timed_out` (its lock), `abandoned` (its member is gone), or `unlocked` and `replayed` (by an operator). "
+            "Records whose delivery has ended on this node. `outcome` is `accepted`, `released`, `rejected`, `renewed`, "
+            "`gap`, `timed_out` (its lock), `abandoned` (its member is gone), or `unlocked` and `replayed` (by an operator). "
             "`exhausted` (the delivery limit), `expired` and `deleted` (by retention) records are not delivered again",
             labels=("group", "outcome"),
             kafka="RecordAcknowledgementsPerSec, AcquisitionLockTimeoutPerSec",
         ),
         gauge(
             "share.records",
-            "Unfinished records. `state` is `acquired`, `backing_off`, `waiting_for_key` or `archiving` (its dead letter is not "
-            "written yet)",
+            "Unfinished records. `state` is `acquired`, `backing_off`, `waiting_for_key` or `archiving` (its dead-letter "
+            "record is not written yet)",
             labels=("group", *PARTITION, "state"),
             kafka="InFlightMessageCount",
         ),

@@ -42,7 +42,7 @@ class TenantStorage(Feature, Step):
     TITLE = "Tenants"
     METRICS = (
         gauge("tenant.partitions", "Partitions of a tenant in the cluster", labels=("tenant",)),
-        gauge("tenant.stored", "What a tenant stores in the cluster, as this node has last seen it", BYTES, labels=("tenant",)),
+        gauge("tenant.stored", "Bytes that a tenant stores in the cluster, as last seen by this node", BYTES, labels=("tenant",)),
         gauge("tenant.limit", "The limits of a tenant, by the names of their settings", labels=("tenant", "limit")),
         counter("tenant.refused.batches", "Batches that were refused because of stored.bytes.max", labels=("tenant",)),
     )

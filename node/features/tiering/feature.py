@@ -27,19 +27,26 @@ class TieredStorage(Feature):
         counter("remote.failures", "Uploads, downloads and checks that failed", kafka="RemoteCopyErrorsPerSec"),
         counter("remote.uploaded", "Bytes of records that were uploaded", BYTES, kafka="RemoteCopyBytesPerSec"),
         counter("remote.downloaded", "Bytes of objects that were downloaded", BYTES, kafka="RemoteFetchBytesPerSec"),
-        gauge("remote.size", "Bytes of records of led partitions in the object store", BYTES, kafka="RemoteLogSizeBytes"),
+        gauge(
+            "remote.size",
+            "Bytes of records in the object store, for the partitions led by this node",
+            BYTES,
+            kafka="RemoteLogSizeBytes",
+        ),
         gauge(
             "remote.lag",
-            "Committed bytes of led tiered and compacted partitions that the bucket lacks",
+            "Committed bytes that are not uploaded yet, for the tiered and compacted partitions led by this node",
             BYTES,
             kafka="RemoteCopyLagBytes",
         ),
-        gauge("remote.wait", "Time for which the oldest of these records, or the metadata, has waited", SECONDS),
+        gauge(
+            "remote.wait", "Longest time for which a committed record, or the metadata, has been waiting for its upload", SECONDS
+        ),
         gauge("remote.cache", "Bytes of downloaded objects on the disk", BYTES),
         counter("remote.merged", "Small objects that were merged into larger ones"),
         counter("remote.scrubbed", "Bytes that were read from the object store to find damage", BYTES),
         counter("remote.repaired", "Missing or damaged objects that were written again"),
-        gauge("remote.lost", "Led partitions with retained records that have no sound copy"),
+        gauge("remote.lost", "Partitions led by this node with retained records that have no intact copy"),
     )
 
     def __init__(self, parts: Parts) -> None:
