@@ -18,7 +18,7 @@ from quorumlog.admin.wording import counted
 from quorumlog.cli.options import admin_of, client_connection_option, parsed
 from quorumlog.cli.progress import notify
 from quorumlog.cli.record_options import showing_options, topics_options
-from quorumlog.cli.seconds import Seconds
+from quorumlog.cli.seconds import AnySeconds
 
 RESETS: dict[Goal, str] = {EARLIEST: "earliest", LATEST: "latest"}
 
@@ -43,7 +43,7 @@ RESETS: dict[Goal, str] = {EARLIEST: "earliest", LATEST: "latest"}
 )
 @click.option("--max", "count_max", type=click.IntRange(min=1), help="Stop after this number of records.")
 @click.option("--group", help="Read as a member of this consumer group, from its committed offsets.")
-@click.option("--timeout", "timeout_s", type=Seconds(), help="Stop if no record arrives for this time, such as 10 or 10s.")
+@click.option("--timeout", "timeout_s", type=AnySeconds(), help="Stop if no record arrives for this time, such as 10 or 10s.")
 @click.option("-e", "--until-end", is_flag=True, help="Stop at the end offsets that the partitions have now.")
 @showing_options
 @client_connection_option

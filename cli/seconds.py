@@ -5,7 +5,7 @@ from typing import Any
 import click
 
 
-class Seconds(click.FloatRange):
+class AnySeconds(click.types.FloatParamType):
     """A number of seconds, or a duration with a unit such as 5m."""
 
     name = "duration"
@@ -21,3 +21,7 @@ class Seconds(click.FloatRange):
             except ValueError:
                 self.fail(f"{value!r} is neither a number of seconds nor a duration such as 90s, 15m or 2h", param, ctx)
         return super().convert(seconds, param, ctx)
+
+
+class Seconds(AnySeconds, click.FloatRange):
+    """The same within a range, which the help shows."""

@@ -43,7 +43,7 @@ def _voters(identity: StorageIdentity, journal: Journal) -> tuple[int, ...]:
     return admitted.seats if admitted is not None and admitted.seats else identity.voters
 
 
-def admit_disks(store: KVStore, storages: Mapping[int, str]) -> Admitted:
+def admit_disks(store: KVStore, storages: Mapping[int, str], *, dry_run: bool = False) -> Admitted:
     """Let only this voter and the named ones count from now on, with these storage ids. Raises StorageRefused."""
     voter = stored_voter(store)
     identity, voters = voter.identity, voter.voters
@@ -54,6 +54,8 @@ def admit_disks(store: KVStore, storages: Mapping[int, str]) -> Admitted:
         raise StorageRefused("this voter has an empty disk itself: run the command on one that has kept its data")
     held = journal.admitted or Admitted.of({})
     admitted = Admitted.of({**storages, identity.node_id: identity.storage_id}, held.seats, dict(held.addresses))
+    if dry_run:
+        return admitted
     # A term of its own: no other leader can have written another entry of this term at this place.
     journal.set_vote(journal.term + 1, identity.node_id)
     journal.append(admitted_entry(admitted, index=journal.last.index + 1, term=journal.term))

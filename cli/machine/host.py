@@ -9,6 +9,7 @@ import click
 
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import counted
+from quorumlog.cli.aliases import Option
 from quorumlog.cli.output import output_option, print_data
 from quorumlog.cli.paths import UserPath
 from quorumlog.cli.stopping import StopRequested, StopSignals
@@ -44,7 +45,14 @@ CERTIFICATE_LIFE = datetime.timedelta(days=825)
     type=UserPath(path_type=Path, dir_okay=False),
     help="The TOML file that describes the machines and their nodes.",
 )
-@click.option("--check", is_flag=True, help="Only check the file, and show the nodes and their addresses.")
+@click.option(
+    "--dry-run",
+    "check",
+    cls=Option,
+    aliases=["--check"],
+    is_flag=True,
+    help="Only check the file, and show the nodes and their addresses.",
+)
 @output_option
 @click.pass_context
 def host(context: click.Context, config_file: Path, check: bool, output: str) -> None:
@@ -55,7 +63,7 @@ def host(context: click.Context, config_file: Path, check: bool, output: str) ->
     Example: quorumlog host --config /etc/quorumlog/host.toml
     """
     if output != "table" and not check:
-        raise click.UsageError("--output needs --check.")
+        raise click.UsageError("--output needs --dry-run.")
     if not check:  # there is nothing to reload before the nodes start
         before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
         context.call_on_close(lambda: signal.signal(signal.SIGHUP, before))

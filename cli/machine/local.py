@@ -14,11 +14,13 @@ from click.core import ParameterSource
 
 from quorumlog.admin import Servers
 from quorumlog.admin.wording import counted
+from quorumlog.cli.aliases import Option
 from quorumlog.cli.console import PORT as CONSOLE_PORT
 from quorumlog.cli.local_console import LocalConsole
 from quorumlog.cli.options import assignment
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.paths import UserPath
+from quorumlog.cli.seconds import AnySeconds
 from quorumlog.cli.stopping import StopRequested, StopSignals
 from quorumlog.host.support import why_no_node
 from quorumlog.local.cluster import RESTORED_IN_PART, START_TIMEOUT_S, LocalProcesses, NodeStatus, StillCopying, describe_exit
@@ -39,7 +41,12 @@ make_directory_option = partial(
 )
 directory_option = make_directory_option(required=True)
 timeout_option = click.option(
-    "--timeout", "timeout_s", default=START_TIMEOUT_S, show_default=True, type=float, help="Seconds to wait until ready."
+    "--timeout",
+    "timeout_s",
+    default=START_TIMEOUT_S,
+    show_default=True,
+    type=AnySeconds(),
+    help="How long to wait until the nodes are ready.",
 )
 
 
@@ -292,8 +299,10 @@ def add(directory: Path, timeout_s: float) -> None:
 @directory_option
 @click.option(
     "-n",
-    "--lines",
+    "--max",
     "count",
+    cls=Option,
+    aliases=["--lines"],
     type=click.IntRange(min=1),
     default=LOG_TAIL_LINES,
     show_default=True,

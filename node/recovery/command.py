@@ -119,8 +119,8 @@ async def _restore(config: NodeConfig, source: str, choice: Choice, *, dry_run: 
             await restoration.run(*(storage or stack.enter_context(open_storage(config.data_dir, create=True))), _progress)
             report = restoration.report
             _print(report.changes(shown), is_json)
-            aborted = counted(report.aborted_transactions, "open transaction was", "open transactions were")
-            counts = f"{counted(report.groups, 'group')}; {aborted} aborted"
+            aborted = counted(report.aborted_transactions or 0, "open transaction was", "open transactions were")
+            counts = f"{counted(report.groups or 0, 'group')}; {aborted} aborted"
             _print([f"restored node {config.node_id} into {config.data_dir}, with {counts}"], is_json)
         return restoration.report
 

@@ -3,6 +3,7 @@
 Each test with a local cluster waits for `format`, so the packages that only other work needs are imported there.
 """
 
+import os
 from collections.abc import Sequence
 from uuid import UUID, uuid4
 
@@ -13,7 +14,7 @@ from quorumlog.host.ports import KVStore, StorageError
 from quorumlog.raft.errors import Fatal, StorageRefused
 from quorumlog.raft.identity import RESTORE_KEY, allow_old_cluster, format_quorum, read_identity
 from quorumlog.raft.recovery import admit_disks, stored_voter
-from quorumlog.wire.wording import counted
+from quorumlog.wire.wording import counted, some_of
 
 from .opening import open_storage, refuse
 
@@ -117,7 +118,7 @@ def rebuild_command(data_dir: str) -> None:
             store.sync()
     except StorageError as error:
         refuse(str(error))
-    click.echo(f"rebuilt what the store keeps of {counted(len(done), 'partition')}")
+    click.echo(f"rebuilt the indexes of {counted(len(done), 'partition')}")
 
 
 @click.command("voters")
@@ -129,7 +130,9 @@ def rebuild_command(data_dir: str) -> None:
     metavar="ID=STORAGE",
     help="Admit voter ID to the quorum with the disk whose storage id is STORAGE. Repeatable.",
 )
-def voters_command(data_dir: str, disks: Sequence[str]) -> None:
+@click.option("--dry-run", is_flag=True, help="Check and show what would happen, and change nothing.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+def voters_command(data_dir: str, disks: Sequence[str], dry_run: bool = False, yes: bool = False) -> None:
     """Show the quorum state on a stopped voter's disk. With --admit, accept the new disks of other voters.
 
     Use --admit only if a majority of the voters have lost their disks. Metadata that was only on those disks is lost. Run it on
@@ -139,7 +142,7 @@ def voters_command(data_dir: str, disks: Sequence[str]) -> None:
     try:
         with open_storage(data_dir) as (_, store):
             if disks:
-                admit_disks(store, _parse_disks(disks))
+                _admit(store, _parse_disks(disks), dry_run=dry_run, yes=yes)
             voter = stored_voter(store)
     except (StorageError, StorageRefused, Fatal, ValueError) as error:
         refuse(str(error))
@@ -149,6 +152,17 @@ def voters_command(data_dir: str, disks: Sequence[str]) -> None:
     for node_id in sorted(voter.voters):
         storage = voter.admitted.storage_of(node_id) if voter.admitted is not None else ""
         click.echo(f"voter {node_id} counts with the storage id {storage}" if storage else f"voter {node_id} does not count")
+
+
+def _admit(store: KVStore, disks: dict[int, str], *, dry_run: bool, yes: bool) -> None:
+    admit_disks(store, disks, dry_run=True)
+    action = f"admit the disks of the voters {some_of(sorted(disks))}, and lose all metadata that this voter lacks"
+    if dry_run:
+        click.echo(f"would {action}")
+        return
+    if not yes and os.isatty(0):
+        click.confirm(f"{action.capitalize()}?", abort=True, err=True)
+    admit_disks(store, disks)
 
 
 def _parse_disks(disks: Sequence[str]) -> dict[int, str]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
+import click
 import pytest
 from click.testing import CliRunner
 from confluent_kafka import Producer
@@ -12,6 +13,8 @@ from quorumlog.admin.acls import AclFilter
 from quorumlog.admin.configs import ALL_BROKERS, Resource
 from quorumlog.admin.subscriptions.stored import read_secrets
 from quorumlog.cli.main import quorumlog
+from quorumlog.node.__main__ import USERS_NAMES
+from quorumlog.node.__main__ import main as node_program
 from quorumlog.testing import Cluster
 from tests.cli.conftest import Run
 from tests.cli.tree import commands
@@ -23,14 +26,20 @@ GUARDED = """
     quorum add, quorum remove, quorum replace, quotas delete, schema delete, subscriptions delete, subscriptions rotate,
     tenants alter, tenants delete, tokens delete, topics alter, topics compact, topics delete, topics delete-records,
     topics elect, topics grow, topics reassign, transactions abort, users create, users delete, dlq discard, queues delete,
-    queues unlock, tenants create
+    queues unlock, tenants create, voters
 """
-# The last words of the other commands. They read, add, run a program, or make a change that another command can undo.
+READING = {"list", "describe", "status", "explain", "verify"}
+# These read, add, run a program, or make a change that another command can undo.
 HARMLESS = """
-    add alter capacity certs check completion console consume copy create create-table demo describe diff doctor down env events
-    explain export find-hanging flush format gateway health host hot import kill lint list log logs node pause plan produce
-    reassignments rebuild recover register renew replay restore resume roll-back run safe-to-stop salvage start status
-    support-bundle switch tail test top undrain up usage use verify voters
+    backup create, backup restore, balance plan, capacity, cdc check, cdc run, certs, check, cluster events, cluster flush,
+    cluster health, cluster safe-to-stop, cluster top, completion, console, consume, copy, demo, disk usage, dlq replay, doctor,
+    format, gateway, host, lake run, local add, local down, local env, local kill, local logs, local start, local up, log,
+    mirror alter, mirror pause, mirror resume, node, nodes undrain, outbox create-table, outbox run, partitions hot, produce,
+    profile alter, profile create, profile use, projections roll-back, projections switch, queues create, quorum alter, quotas
+    alter, rebuild, recover, schema check, schema compatibility alter, schema compatibility test, schema diff, schema export,
+    schema import, schema lint, schema register, stray salvage, subscriptions alter, subscriptions create, subscriptions pause,
+    subscriptions resume, support-bundle, tail, tokens create, tokens renew, topics create, topics reassignments, transactions
+    find-hanging
 """
 POSSIBLE = """
     acls create --user bob --operation read --resource topic:orders --deny; acls delete --user ann; balance run; balance stop
@@ -64,10 +73,11 @@ IMPOSSIBLE = {
 
 def test_each_command_is_guarded_or_harmless() -> None:
     """A new command must be added to one of the two lists."""
-    guarded = {" ".join(words.split()) for words in GUARDED.split(",")}
-    found = {words: {name for one in command.params for name in one.opts} for words, command in commands()}
+    guarded, harmless = ({" ".join(words.split()) for words in listed.split(",")} for listed in (GUARDED, HARMLESS))
+    of_node = {shown: node_program.get_command(click.Context(node_program), name) for name, shown in USERS_NAMES.items()}
+    found = {words: {name for one in of_node.get(words, command).params for name in one.opts} for words, command in commands()}
     assert {words for words, options in found.items() if {"--dry-run", "--yes"} <= options} == guarded
-    assert {words.split()[-1] for words in found.keys() - guarded} == set(HARMLESS.split())
+    assert {words for words in found.keys() - guarded if words.split()[-1] not in READING} == harmless
 
 
 @pytest.fixture(scope="module")

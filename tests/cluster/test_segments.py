@@ -187,7 +187,7 @@ def test_rebuild_recreates_what_the_store_holds(stopped: tuple[Path, list[Found]
         )  # fmt: skip
         assert done.returncode == 0, done.stderr
         held = len(list((directory / f"node-{node}" / "logs").iterdir()))  # those of groups are there as well
-        assert f"rebuilt what the store keeps of {held} partitions" in done.stdout
+        assert f"rebuilt the indexes of {held} partition" in done.stdout
     before = log_sizes(directory)
     with LocalCluster(directory=directory, settings=SETTINGS) as cluster:
         assert read(cluster, TOPIC) == found

@@ -24,7 +24,7 @@ export function Operations({ cluster }) {
     cluster.is_quorumlog && { number: true, cell: (node) => html`<span class="row end"><${Service} node=${node} /></span>` },
   ];
   return html`
-    <${Card} title="Nodes" hint="Drain a node before maintenance. Decommission one that leaves for good.">
+    <${Card} title="Nodes" hint="Drain a node before maintenance. Decommission one that leaves permanently.">
       <${Table} label="Nodes" columns=${columns} rows=${cluster.nodes} rowKey=${(node) => node.id} />
     <//>
     <${Moves} cluster=${cluster} />

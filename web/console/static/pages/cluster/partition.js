@@ -65,7 +65,7 @@ function Elect({ topic, partition, isUnclean = false }) {
       </div>
       ${isUnclean &&
       html`<${Notice} tone="bad" title="Acknowledged records can be lost">
-        The records that the new leader lacks are lost for good, even if the other nodes return.
+        The records that the new leader lacks are lost permanently, even if the other nodes return.
       <//>`}
     `;
   }

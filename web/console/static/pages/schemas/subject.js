@@ -73,7 +73,7 @@ const Places = ({ places }) =>
     </div>
   `);
 
-/** One `version`, or the whole subject. What is deleted already can only be deleted for good. */
+/** One `version`, or the whole subject. What is deleted already can only be deleted permanently. */
 function Delete({ schema: { subject, versions, deleted }, version }) {
   const isDeleted = (version ? [version] : versions).every((one) => deleted.includes(one));
   const params = ({ permanent }) => ({ subject, version, permanent });
@@ -85,7 +85,7 @@ function Delete({ schema: { subject, versions, deleted }, version }) {
     else amend({ version: "", old: "" });
     return gone;
   }
-  const form = (bind) => html`<${Field} type="checkbox" label="Delete for good" disabled=${isDeleted} ...${bind("permanent")} />`;
+  const form = (bind) => html`<${Field} type="checkbox" label="Delete permanently" disabled=${isDeleted} ...${bind("permanent")} />`;
   const shown = ({ versions, referenced_by }, { permanent }) => html`
     <p>
       This deletes ${some(versions.length, "version")}:${" "}

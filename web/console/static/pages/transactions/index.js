@@ -114,7 +114,7 @@ function Abort({ topic, partition, start_offset, producer_id, producer_epoch, he
       <div class="stack">
         <${Facts} items=${facts} />
         <${Notice} tone="warn">
-          Its records on this partition are discarded for good, even if other partitions have committed it. If your user may not
+          Its records on this partition are discarded permanently, even if other partitions have committed it. If your user may not
           describe all transactional ids, it may still be running.
         <//>
       </div>
