@@ -9,6 +9,7 @@ from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.record import iterate_records
 
 DECOMPRESSED_BYTES_MAX = 4 << 20
+PRECISION_MS = 1000  # a batch that spans less time is not decoded for a timestamp
 
 
 @dataclass(slots=True)
@@ -17,16 +18,17 @@ class Tally:
 
     offset: Offset  # the next one to examine
     records: int = 0
-    first_ms: int = -1  # the timestamp of the first batch with records
-    reads: int = 0  # from that batch on
+    first_ms: int = -1  # the timestamp of the first record
+    reads: int = 0  # from that record on
 
     def add(self, read: ReadResult) -> None:
         for buffer in read.buffers:
             for at, header in iterate_headers(buffer):
                 if header.next_offset > self.offset and not header.is_control and not read.is_aborted(header):
-                    count = _records_from(self.offset, memoryview(buffer)[at : at + header.size], header)
+                    batch = memoryview(buffer)[at : at + header.size]
+                    count = _records_from(self.offset, batch, header)
                     if count and not self.records:
-                        self.first_ms = header.max_timestamp
+                        self.first_ms = _timestamp_at(self.offset, batch, header)
                     self.records += count
         self.offset = max(self.offset, read.next_offset)
         self.reads += self.records > 0
@@ -43,3 +45,11 @@ def _records_from(offset: Offset, batch: Buffer, header: BatchHeader) -> int:
             records = iterate_records(batch, header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
             return sum(record.offset >= offset for record in records)
     return min(header.record_count, header.next_offset - offset)
+
+
+def _timestamp_at(offset: Offset, batch: Buffer, header: BatchHeader) -> int:
+    if abs(header.max_timestamp - header.base_timestamp) > PRECISION_MS:
+        with suppress(BatchError):
+            records = iterate_records(batch, header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
+            return next((record.timestamp for record in records if record.offset >= offset), header.max_timestamp)
+    return header.max_timestamp

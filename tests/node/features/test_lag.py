@@ -48,6 +48,15 @@ def about(seconds):
 
 
 @on_a_queue()
+async def test_the_age_is_that_of_a_record_and_not_of_its_batch(queue):
+    now_ms = queue.node.services.clock.wall_ms()
+    await queue.produce([Record(key=None, value=b"v", timestamp=now_ms - 1000 * age) for age in (7200, 3600, 0)])
+    for offset, age in enumerate((7200, 3600)):
+        await commit(queue.stage, offset, "billing")
+        assert await scrape(queue, SECONDS, group="billing") == [about(age)]
+
+
+@on_a_queue()
 async def test_records_behind_an_open_transaction_count_from_each_offset(queue):
     await queue.produce(1)
     await asyncio.sleep(10)
