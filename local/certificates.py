@@ -118,7 +118,8 @@ def make_certificates(
     directory.mkdir(parents=True, exist_ok=True)
     authority = _load_pair(directory, "ca") or _make_authority(directory, cluster_id)
     if organisation(authority.certificate) != cluster_id:
-        raise CertificateError(f"{authority.path} is the CA of cluster {organisation(authority.certificate)!r}")
+        other = organisation(authority.certificate)
+        raise CertificateError(f"{authority.path} is the CA of cluster {other!r}; each cluster needs its own directory")
     pairs = [_load_pair(directory, spec.file_name) or _make_pair(directory, authority, spec, life) for spec in specs]
     for pair in pairs:
         _verify_signed(pair, authority)

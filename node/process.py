@@ -239,9 +239,10 @@ def _require_directory(config: NodeConfig) -> None:
 
 
 def _unformatted(config: NodeConfig) -> StorageRefused:
+    user = " --add-scram 'SCRAM-SHA-512=[name=NAME,passwordfile=FILE]'  # the first user, if the cluster is new"
     return StorageRefused(
         f"{config.data_dir} is not formatted; run: quorumlog format --data-dir {config.data_dir} "
-        f"--cluster-id {config.cluster_id} --node-id {config.node_id}"
+        f"--cluster-id {config.cluster_id} --node-id {config.node_id}{user * config.needs_passwords}"
     )
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from quorumlog.security.authorizer import AccessPolicy
 from quorumlog.security.principal import USER, Principal
 from quorumlog.security.principal_mapping import Rule, parse_rules
+from quorumlog.security.sasl.mechanisms import OAUTHBEARER
 
 from .address import Address, ConfigError
 from .fields import setting
@@ -155,6 +156,11 @@ class AccessSettings(OAuthSettings):
             missing = [name for name in needed if not getattr(self, name)]
             if missing:
                 raise ConfigError(f"the listener {listener.name} uses {listener.protocol}, and needs {', '.join(missing)}")
+
+    @property
+    def needs_passwords(self) -> bool:
+        """Whether a client can log in only as a user that the cluster stores."""
+        return all(one.protocol.uses_sasl for one in self.listeners) and OAUTHBEARER not in self.sasl_mechanism_names
 
     @property
     def sasl_mechanism_names(self) -> tuple[str, ...]:

@@ -5,7 +5,6 @@ Sources, later ones win: defaults < TOML file < environment (`QUORUMLOG_` + the 
 """
 
 import dataclasses
-import difflib
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -29,6 +28,7 @@ from .address import ConfigError, parse_address, parse_voters
 from .mechanisms import check_passwords_are_safe
 from .node_config import NodeConfig
 from .risks import check_risks
+from .unknown import unknown_setting
 
 ENVIRONMENT_PREFIX = "QUORUMLOG_"
 MESSAGE_MARGIN_BYTES = 1 << 20  # of a message between nodes, around the records
@@ -65,7 +65,7 @@ def load_config(
         return _checked(of_file | others, generation)
     except ConfigError as error:
         name = _subject(str(error))
-        if name in of_file and name not in others:
+        if (name in of_file or name.partition(".")[0] in of_file) and name not in others:
             raise ConfigError(located(str(error), text, str(file))) from error
         if name in others and name not in (overrides or {}):
             raise ConfigError(f"{error} (from {names[name]})") from error
@@ -92,9 +92,7 @@ def _checked(values: Mapping[str, Any], generation: int) -> NodeConfig:
     known = {spec.name: spec for spec in fields(NodeConfig)}
     for name in values:
         if name not in known:
-            nearest = difflib.get_close_matches(name.lower(), sorted(known), n=1)
-            guess = f" did you mean {nearest[0]!r}?" if nearest else ""
-            raise ConfigError(f"unknown setting {name!r};{guess} known are {', '.join(sorted(known))}")
+            raise ConfigError(unknown_setting(name, values[name]))
     for name, spec in known.items():
         if name not in values and spec.default is dataclasses.MISSING:
             raise ConfigError(f"{name} is not set: {spec.metadata['doc']}")

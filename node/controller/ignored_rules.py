@@ -24,6 +24,7 @@ KEY = b"access/ran-open"
 YES, NO = b"yes", b"no"
 REFUSED_SINCE = 3  # the generation of data directories (raft/identity.py)
 PROBLEM = "the cluster has users or ACLs, but no listener of this node authenticates its clients, so anybody could do everything"
+NO_USERS = "no client can log in at this node, because the cluster has no users: see docs/security.md#if-you-are-locked-out"
 STEP = (
     "restore the node's security settings (with docker-compose, add -f docker-compose.secure.yml), "
     "or set authorization=none if the node is meant to be open"
@@ -59,6 +60,8 @@ class IgnoredRules:
         self._is_tolerated = self._store.get(KEY) == YES
         if self._would_ignore and _has_rules(image) and not self._is_tolerated:
             return f"{PROBLEM}: {STEP}"
+        if self._config.needs_passwords and not image.access.credentials:
+            logger.warning(NO_USERS)
         self._is_checked = True
         self._warn(image)
         return None

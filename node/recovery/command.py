@@ -22,6 +22,7 @@ from quorumlog.raft.errors import Fatal, StorageRefused
 from quorumlog.wire.wording import counted
 
 from ..config import ConfigError, NodeConfig, load_config, parse_settings
+from ..kafka.tls.certificates import check_existing_certificates
 from ..storage.opening import STORE_DIRECTORY, open_storage, refuse
 from .credentials import source_credentials
 from .disk import restore_id_of
@@ -74,7 +75,7 @@ def restore_command(
 
     Run it on each new node, then start them. They need empty data directories, a new cluster_id and a new remote_storage_url,
     to which the objects are copied. After an interruption, the same command continues. For a rehearsal, the old cluster may
-    keep running.
+    keep running. With certs_dir, the nodes also need certificates for the new cluster_id.
 
     If the old prefix needs other credentials, put RESTORE_FROM_ before the names of their variables, as in
     RESTORE_FROM_AWS_ACCESS_KEY_ID.
@@ -92,6 +93,7 @@ def restore_command(
         report = asyncio.run(_restore(config, source, choice, dry_run=dry_run, is_json=output == "json"))
     except (ObjectStoreError, Refused, ConfigError, StorageError, StorageRefused, Fatal, OSError) as error:
         refuse(str(error))
+    _warn_of_certificates(config)
     if output == "json":
         click.echo(json.dumps({**asdict(report), "complete": report.is_complete, "dry_run": dry_run}, indent=2))
     if not report.is_complete:
@@ -123,6 +125,15 @@ async def _restore(config: NodeConfig, source: str, choice: Choice, *, dry_run: 
             counts = f"{counted(report.groups or 0, 'group')}; {aborted} aborted"
             _print([f"restored node {config.node_id} into {config.data_dir}, with {counts}"], is_json)
         return restoration.report
+
+
+def _warn_of_certificates(config: NodeConfig) -> None:
+    """Those of the old cluster do not fit the new cluster_id. They are needed only at the start, so this is no error."""
+    try:
+        check_existing_certificates(config)
+    except ConfigError as error:
+        advice = f"`quorumlog certs --dir NEW --cluster-id {config.cluster_id}` creates certificates for the new cluster"
+        _print([f"warning: correct this before you start the node: {error}. {advice}"], is_json=True)
 
 
 def _open(url: str, credentials: Mapping[str, str]) -> RetryingObjects:

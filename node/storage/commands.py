@@ -94,7 +94,8 @@ def _format(
     if (held.cluster_id, held.node_id) == (cluster_id, node_id) and ignore_formatted:
         if not only_new_cluster:
             allow_old_cluster(store)
-        return f"{data_dir} is formatted for node {node_id} of cluster {cluster_id!r} already"
+        ignored = ", so --add-scram has no effect" if users else ""
+        return f"{data_dir} is formatted for node {node_id} of cluster {cluster_id!r} already{ignored}"
     raise StorageRefused(f"{data_dir} is formatted already, for node {held.node_id} of cluster {held.cluster_id!r}")
 
 

@@ -24,7 +24,7 @@ def test_later_sources_win(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("setting", "message"),
     [
-        ({"sesion_timeout_ms": "1"}, "unknown setting 'sesion_timeout_ms'; did you mean 'session_timeout_ms'. known are"),
+        ({"sesion_timeout_ms": "1"}, "unknown setting 'sesion_timeout_ms'; did you mean 'session_timeout_ms'"),
         ({"x": "1"}, "unknown setting 'x'; known are"),
         ({"session_timeout_ms": "soon"}, "session_timeout_ms is 'soon'; expected int"),
         ({"session_timeout_ms": "5"}, "session_timeout_ms is 5; the least allowed is 200"),
@@ -137,3 +137,19 @@ def test_a_mapping_rule_that_an_earlier_version_read_differently_is_a_warning(ru
     config = load_config(environment={}, overrides=LEAST | {"tls_principal_mapping_rules": rule})
     assert ["(?U)" in warning for warning in check_risks(config, 2)] == [True] * is_changed
     assert check_risks(config, 3) == []
+
+
+@pytest.mark.parametrize(
+    ("key", "advice"),
+    [
+        ("auto.create.topics.enable", "'auto_create_topics'"),
+        ('"advertised.listeners"', "'kafka_advertised'"),
+        ("super.users", "'super_users'"),
+        ("log.retention.hours", "--all-brokers"),
+    ],
+)
+def test_a_name_of_kafka_leads_to_our_setting(tmp_path, key, advice):
+    (file := tmp_path / "node.toml").write_text(f"node_id = 1\n{key} = 1\n")
+    name = key.strip('"')
+    with pytest.raises(ConfigError, match=f"line 2: unknown setting '{name}'; .*{advice}"):
+        load_config(file=str(file), environment={})

@@ -6,6 +6,7 @@ import os
 import time
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import timedelta
 
 import pytest
 from click.testing import CliRunner
@@ -17,6 +18,7 @@ from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.admin.schemas.registry import Registry
 from quorumlog.host.object_directory import DirectoryObjects
 from quorumlog.host.objects import ObjectStoreError
+from quorumlog.local.certificates import make_certificates, node_pair
 from quorumlog.local.memory.storage import Medium, MemoryDisk, MemoryStore
 from quorumlog.metadata.access.entries import Acl
 from quorumlog.node.__main__ import main
@@ -233,6 +235,13 @@ def test_the_topics_that_the_copy_has_changed_get_a_table_of_their_own():
     _, heading, row, note = report({"orders": 3, "prices": 5}, ["old", "new"]).changes(before)
     assert (heading.split()[0], row.split()[:4], note) == ("TOPIC", ["orders", "tiered", "1", "3"], "note: new")
     assert not list(before.changes(before))
+
+
+@pytest.mark.parametrize("cluster_id", ["old", "new"])
+def test_certificates_of_another_cluster_are_named(restore, tmp_path, cluster_id):
+    make_certificates(tmp_path / "certs", cluster_id=cluster_id, specs=[node_pair(cluster_id, 1, [])], life=timedelta(days=1))
+    result = restore("--dry-run", certs_dir=tmp_path / "certs")
+    assert ("certs --dir NEW --cluster-id new" in result.stderr) == (cluster_id == "old")
 
 
 def test_a_dry_run_reports_and_writes_nothing(restore, tmp_path):

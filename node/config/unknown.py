@@ -1,0 +1,31 @@
+"""Explains a name that is no setting of a node. It is often a typing error, or a line of Kafka's server.properties."""
+
+import difflib
+from dataclasses import fields
+
+from .node_config import NodeConfig
+
+OF_KAFKA = {  # beside those that the settings declare
+    "broker.id": "node_id",
+    "broker.rack": "rack",
+    "listeners": "kafka_listen",
+    "advertised.listeners": "kafka_advertised",
+    "listener.security.protocol.map": "kafka_protocols",
+    "log.dir": "data_dir",
+    "log.dirs": "data_dir",
+    "controller.quorum.voters": "voters",
+}
+
+
+def unknown_setting(name: str, value: object) -> str:
+    while isinstance(value, dict) and value:  # TOML reads a key with dots as nested tables
+        part, value = next(iter(value.items()))
+        name += f".{part}"
+    specs, dotted = fields(NodeConfig), name.lower().replace("_", ".")
+    ours = ({spec.metadata["kafka"]: spec.name for spec in specs} | OF_KAFKA).get(dotted)
+    if ours is None and name.startswith("log."):
+        return f"unknown setting {name!r}; `quorumlog configs alter broker --all-brokers` sets the defaults of topics"
+    known = sorted(spec.name for spec in specs)
+    if nearest := [ours] if ours else difflib.get_close_matches(dotted.replace(".", "_"), known, n=1):
+        return f"unknown setting {name!r}; did you mean {nearest[0]!r}?"
+    return f"unknown setting {name!r}; known are {', '.join(known)}"
