@@ -182,7 +182,8 @@ def _explanation(address: str, error: BaseException) -> Exception | None:
             is_outage = isinstance(error, ProviderUnavailable) or str(error).endswith(KEYS_UNAVAILABLE)
             return NodeUnavailable(address, Finding.UNVERIFIED if is_outage else Finding.REFUSING, str(error))
         case ssl.SSLCertVerificationError():
-            return NodeUnavailable(address, Finding.REFUSING, f"its certificate is not trusted: {error.verify_message}")
+            detail = f"the node's certificate is not trusted: {error.verify_message}; check the address and ssl.ca.location"
+            return NodeUnavailable(address, Finding.REFUSING, detail)
         case ssl.SSLError() if not isinstance(error, ssl.SSLEOFError):
             return NodeUnavailable(address, Finding.REFUSING, f"no TLS connection: {_reason(error)}")
         case DecodeError():

@@ -1,6 +1,7 @@
 """The offsets that a group gets when it is reset to a position."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import UTC, datetime
 
 from quorumlog.wire.ids import TopicPartition
 
@@ -12,6 +13,8 @@ from .records.positions import Ago, At, Earliest, Exactly, Goal, Latest, Shift
 from .shares import SHARE
 
 NAMED_MAX = 5
+
+TIMESTAMP_MS_MIN = 10**12  # the year 2001
 
 
 def offsets_of(admin: Admin, group: str) -> Offsets:
@@ -71,7 +74,7 @@ def new_offsets(
     at_time: Callable[[int], Mapping[TopicPartition, int | None]],
     now_ms: int,
 ) -> Offsets:
-    """The offset for each partition, never outside its log. Raises InvalidInput where there is nothing to shift from."""
+    """The offset for each partition, never outside its log. Raises InvalidInput."""
     found: Mapping[TopicPartition, int | None]
     match wanted:
         case Earliest():
@@ -79,6 +82,9 @@ def new_offsets(
         case Latest():
             found = ends
         case Exactly(offset=offset):
+            if max([TIMESTAMP_MS_MIN, *ends.values()]) < offset <= now_ms:
+                moment = datetime.fromtimestamp(offset / 1000, UTC).isoformat(timespec="milliseconds")
+                raise InvalidInput(f"no partition has the offset {offset}. If that is a time, write it as {moment}")
             found = dict.fromkeys(places, offset)
         case Shift(count=count):
             if missing := _missing(places, committed):

@@ -7,6 +7,17 @@ from typing import Any
 
 import click
 
+# Options of Kafka's scripts, by the command in which users try them. click would suggest a similar name with another meaning.
+KAFKAS_OPTIONS = {
+    ("alter", "--add-config"): "--set",
+    ("alter", "--delete-config"): "--delete",
+    ("alter", "--partitions"): "`quorumlog topics grow`",
+    ("describe", "--under-replicated-partitions"): "`quorumlog cluster health`",
+    ("describe", "--unavailable-partitions"): "`quorumlog cluster health`",
+    ("consume", "--max-messages"): "--max",
+    **{("reset", f"--to-{goal}"): "--to" for goal in ("datetime", "earliest", "latest", "offset")},
+}
+
 
 class Group(click.Group):
     """A group that accepts `aliases`, the singular and the plural of its commands, and suggests a command for a typo."""
@@ -25,6 +36,14 @@ class Group(click.Group):
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         return self.commands.get(self.main_spelling(ctx, cmd_name))
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except click.NoSuchOption as error:
+            if ours := KAFKAS_OPTIONS.get((str(ctx.invoked_subcommand), error.option_name)):
+                raise click.UsageError(f"No such option: {error.option_name}. Use {ours}.", error.ctx) from None
+            raise
 
     def main_spelling(self, ctx: click.Context, name: str) -> str:
         """An unknown name is returned as it is."""

@@ -14,7 +14,7 @@ from quorumlog.admin.wording import counted
 from quorumlog.cli.aliases import Group
 from quorumlog.cli.options import admin_option, may, removal_options, throttle_option
 from quorumlog.cli.output import output_option, print_data, print_rows, say
-from quorumlog.cli.progress import TERMINAL
+from quorumlog.cli.progress import TERMINAL, notify
 from quorumlog.cli.stopping import patience
 
 SHOWN_MAX = 20  # moves in the table
@@ -95,6 +95,7 @@ def run(continuous: bool, speed: int | None, wait: bool, dry_run: bool, yes: boo
         if topics:
             admin.moves.throttle(topics, None)
         say("the balance has ended")
+        notify("`quorumlog balance status` shows the load of each node")
     elif state.waits_for:
         say(f"the balance begins later: {state.waits_for}")
     else:

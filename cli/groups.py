@@ -9,11 +9,11 @@ import click
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.diagnosis.groups import describe_group, summaries
 from quorumlog.admin.json_values import plain
-from quorumlog.admin.records.positions import Goal, goal
+from quorumlog.admin.records.positions import Exactly, Goal, goal
 from quorumlog.admin.resets import offsets_of, places_to_reset, plan_reset, set_offsets
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.units import age
-from quorumlog.admin.wording import counted, with_hyphen
+from quorumlog.admin.wording import counted, some_of, with_hyphen
 from quorumlog.cli.aliases import Group, Option
 from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.options import (
@@ -46,7 +46,7 @@ target_option = click.option(
 )
 
 
-@click.group(cls=Group)
+@click.group(cls=Group, aliases={"reset-offsets": "reset"})
 def groups() -> None:
     """List, describe and delete consumer groups and share groups, and reset their offsets."""
 
@@ -156,7 +156,7 @@ def reset(
     1234               this offset
     +100, -100         this number of records after or before the committed offset
     90s, 15m, 2h, 1d   the first record that is not older than this age
-    2025-01-31T12:00Z  the first record that is not older than this time
+    2025-01-31T12:00Z  the first record that is not older than this time; without a zone, it is local time
 
     \b
     quorumlog groups reset billing --topic orders --to 2h --dry-run     # shows the new offsets ...
@@ -170,6 +170,8 @@ def reset(
     committed = offsets_of(admin, group)
     places = places_to_reset(admin, [resolved(admin, one, yes=execute) for one in targets], committed)
     new = plan_reset(admin, wanted, places, committed, round(time.time() * 1000))
+    if isinstance(wanted, Exactly) and (outside := [place for place in places if new[place] != wanted.offset]):
+        notify(f"warning: offset {wanted.offset} is outside the log of {some_of(outside)}, so the nearest offset is used")
     rows = [place._asdict() | {"committed": committed.get(place), "new": new[place]} for place in places]
     show = partial(print_rows, rows, output, columns=("topic", "partition", "committed", "new"))
     is_asked = bool(new) and not dry_run and will_ask(yes=execute)

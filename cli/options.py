@@ -286,7 +286,7 @@ def wait_option(**how: Any) -> Callable[[Command], Command]:
 # For a command that deletes, moves or revokes something. It calls `may`, or `confirm`.
 removal_options = together(
     click.option("--dry-run", is_flag=True, help="Check and show what would happen, and change nothing."),
-    click.option("--yes", is_flag=True, help="Do not ask for confirmation."),
+    click.option("--yes", is_flag=True, help="Do not ask for confirmation. Without a terminal, most commands never ask."),
 )
 
 

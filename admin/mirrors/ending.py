@@ -27,7 +27,10 @@ POLL_S = 0.2
 REPORT_S = 5.0
 STALE_S = 5.0  # after a longer verification, the nodes check the source again
 PAUSING_S = 2.0
-UNSELECT = "if the source cannot provide something, `quorumlog mirror alter` removes it from the mirror"
+UNSELECT = (
+    "if the source is lost, use `quorumlog mirror failover`; "
+    "if the source cannot provide something, `quorumlog mirror alter` removes it from the mirror"
+)
 STILL_WRITTEN = "the source still receives records: stop its producers"
 
 

@@ -1,6 +1,6 @@
 """Names what a new mirror leaves at the source although an operator may expect it here: the old cluster is turned off next."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import ALL_BROKERS, Resource
@@ -17,10 +17,13 @@ from quorumlog.wire.regex import compiled
 KAFKAS_SHARE_STATE = "__share_group_state"
 
 
-def omitted_topics(unselected: Iterable[str], pattern: str | None) -> Iterator[str]:
+def omitted_topics(unselected: Collection[str], pattern: str | None) -> Iterator[str]:
     """A pattern selects no name that begins with `_`, where Kafka Connect and Debezium often keep their positions."""
     matching = filter(compiled(pattern, "the pattern").fullmatch, unselected) if pattern else ()
-    for name in sorted(name for name in matching if not is_internal(name) and name != KAFKAS_SHARE_STATE):
+    names = sorted(name for name in matching if not is_internal(name) and name != KAFKAS_SHARE_STATE)
+    if SCHEMAS_TOPIC in unselected and SCHEMAS_TOPIC not in names:
+        yield "the schemas of the registry; --schemas copies them"
+    for name in names:
         yield f"topic {name}, because its name begins with _; {'--schemas' if name == SCHEMAS_TOPIC else '--topic'} copies it"
 
 

@@ -8,6 +8,7 @@ import click
 from quorumlog.admin.settings.choice import read_file
 from quorumlog.admin.settings.profiles import Profiles
 from quorumlog.admin.settings.servers import ADDRESSES, canonical, protocol_of, read_security, without_secrets
+from quorumlog.cli.access.passwords import read_password
 from quorumlog.cli.aliases import Group, Option
 from quorumlog.cli.options import assignment, may_remove, removal_options
 from quorumlog.cli.output import output_option, print_rows
@@ -81,7 +82,7 @@ def set_profile(name: str, properties: tuple[tuple[str, str], ...], file: Path |
     quorumlog profile alter prod sasl.username=alice --password
     """
     profiles = Profiles.load()
-    password = {"sasl.password": click.prompt("Password", hide_input=True)} if prompts else {}
+    password = {"sasl.password": read_password()} if prompts else {}
     held = {**profiles.by_name.get(name, {}), **(read_file(file) if file else {}), **canonical(dict(properties)), **password}
     held = {key: _absolute(value) if key.endswith(".location") else value for key, value in held.items() if value}
     read_security(held)
@@ -98,7 +99,7 @@ def create(name: str, **given: Any) -> None:
     A password on the command line would stay in the history of the shell: use --password.
 
     \b
-    quorumlog profile create prod bootstrap.servers=node1.example:9094 sasl.username=admin --password
+    quorumlog profile create prod bootstrap.servers=node1.example:9094 ssl.ca.location=ca.pem sasl.username=admin --password
     """
     if name in Profiles.load().by_name:
         raise click.ClickException(f"profile {name!r} exists already; `quorumlog profile alter` changes it")

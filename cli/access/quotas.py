@@ -84,7 +84,7 @@ def set_quotas(limits: tuple[tuple[str, float], ...], as_written: bool, admin: A
         entity = as_node_knows(entity)
         refuse(misspelling(entity))
     admin.quotas.alter(entity, dict(limits))
-    click.echo(f"{_title(entity)}: {', '.join(f'{key} {value:g}' for key, value in limits)}")
+    click.echo(f"{_title(entity)}: {', '.join(f'{key} {value:.15g}' for key, value in limits)}")
 
 
 @quotas.command("delete")

@@ -1,6 +1,5 @@
 """`quorumlog users`: who can log in with a password."""
 
-import sys
 from collections.abc import Sequence
 from functools import partial
 from typing import BinaryIO
@@ -8,15 +7,13 @@ from typing import BinaryIO
 import click
 
 from quorumlog.admin import Admin
-from quorumlog.admin.text import lines
 from quorumlog.admin.users import MECHANISMS
+from quorumlog.cli.access.passwords import read_password
 from quorumlog.cli.aliases import Group
 from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.options import admin_option, may, may_remove, removal_options
 from quorumlog.cli.output import output_option, print_rows, say
 from quorumlog.cli.paths import UserFile
-
-PASSWORD_BYTES_MAX = 1 << 16
 
 
 @click.group(cls=Group)
@@ -76,7 +73,7 @@ def create(
         warn_of_dependents(admin, logins=[name])
     if not may(f"{action} user {name!r}", dry_run=dry_run, yes=yes or not replace, check=check):
         return
-    client.create(name, _password(password_file), mechanisms=mechanisms, replace=replace)
+    client.create(name, read_password(password_file, twice=True), mechanisms=mechanisms, replace=replace)
     say(f"user {name}: {'changed' if replace else 'created'}")
 
 
@@ -95,16 +92,3 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin) -> None:
     if may_remove(f"user {name!r}", dry_run=dry_run, yes=yes, check=partial(client.delete, name, validate_only=True)):
         client.delete(name)
         say(f"user {name}: deleted")
-
-
-def _password(file: BinaryIO | None) -> str:
-    """Never from the command line, which other users of the machine can read."""
-    if file is None and sys.stdin.isatty():
-        password = click.prompt("Password", hide_input=True, confirmation_prompt=True)
-    else:
-        password = next(
-            lines(file or sys.stdin.buffer, getattr(file, "name", "the standard input"), bytes_max=PASSWORD_BYTES_MAX), ""
-        )
-    if not password:
-        raise click.UsageError("the password is empty")
-    return str(password)

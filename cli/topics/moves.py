@@ -66,6 +66,9 @@ def move(
     wanted = spread(nodes, topic.places(target[1]))
     lines = [f"{place}: {_ids(topic.partitions[place.partition].replicas)} -> {_ids(new)}" for place, new in wanted.items()]
     action = f"reassign {counted(len(wanted), 'partition')} of {topic.name} to {_ids(nodes)}"
+    if other := {len(topic.partitions[place.partition].replicas) for place in wanted} - {len(nodes)}:
+        change = f"the replication factor changes from {_ids(sorted(other))} to {len(nodes)}"
+        notify(f"{change}, because each node of --to gets a replica. `quorumlog balance run` only spreads the replicas")
     _warn_of_shared_hosts(admin, nodes)
     if may(action, dry_run=dry_run, yes=yes, check=partial(admin.moves.start, wanted, validate_only=True)):
         admin.moves.start(wanted, bytes_per_s=throttle)

@@ -55,6 +55,7 @@ IMPOSSIBLE = {
     "configs alter topic orders --set retention.ms=soon": "retention.ms",
     "delays cancel later nothing": "no record with the id",
     "groups delete-offsets billing --topic orders:9": "partition",
+    "groups reset billing --topic orders --to 1700000000000": "write it as 2023-11-14T22:13:20.000+00:00",
     "nodes delete 1": "move them first",
     "nodes drain 9": "9",
     "quorum add 9": "does not keep the metadata log",
@@ -184,3 +185,15 @@ def test_settings_and_times_take_units(run: Run, cluster: Cluster) -> None:
 def test_new_spellings_run(run: Run, cluster: Cluster, words: str) -> None:
     result = run(*words.split(), "-b", cluster.bootstrap_servers, "--timeout", "1m")
     assert result.exit_code == 0, result.output
+
+
+@pytest.mark.parametrize(
+    ("words", "warning"),
+    [
+        ("groups reset billing --topic orders --to 99", "offset 99 is outside the log of orders-0"),
+        ("topics reassign orders --to 1,2,3,4", "replication factor changes from 2 to 4"),
+    ],
+)
+def test_a_surprising_effect_is_named(run, cluster, words, warning):
+    result = run(*words.split(), "--dry-run", "-b", cluster.bootstrap_servers)
+    assert result.exit_code == 0 and warning in result.stderr, result.output

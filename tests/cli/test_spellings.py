@@ -95,3 +95,16 @@ def test_singular_plural_and_old_names_lead_to_the_main_spelling(run: Run, typed
 def test_a_typo_gets_a_suggestion(run: Run, typed: str, meant: str) -> None:
     result = run(*typed.split())
     assert result.exit_code == 2 and f"Did you mean '{meant}'?" in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("typed", "ours"),
+    [
+        ("configs alter topic t --add-config a=1", "Use --set"),
+        ("topics alter t --partitions 6", "topics grow"),
+        ("groups reset-offsets g --to-datetime 2026-01-01", "Use --to"),
+    ],
+)
+def test_an_option_of_kafka_leads_to_ours(run, typed, ours):
+    result = run(*typed.split())
+    assert result.exit_code == 2 and ours in result.stderr, result.output

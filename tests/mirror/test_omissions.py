@@ -1,0 +1,11 @@
+"""What the plan of a mirror names as left at the source."""
+
+import pytest
+
+from quorumlog.admin.mirrors.omissions import omitted_topics
+
+
+@pytest.mark.parametrize("pattern", [None, "orders", ".*"])
+def test_schemas_that_stay_behind_are_named_once(pattern):
+    (line,) = omitted_topics({"_schemas", "__consumer_offsets"}, pattern)
+    assert "--schemas copies" in line
