@@ -9,6 +9,7 @@ import click
 
 from quorumlog.admin import Admin, NotFound
 from quorumlog.admin.records.filters import Accepts, expression
+from quorumlog.admin.records.letter_guard import LetterGuard
 from quorumlog.admin.records.letters import (
     ATTEMPTS,
     SHARE_ID,
@@ -85,8 +86,10 @@ def list_causes(topics: Sequence[str], start: Goal, bootstrap_servers: Servers, 
     Records that were replayed or discarded are not counted.
     """
     admin = admin_of(bootstrap_servers)
-    known = topics or topics_of_letters(admin)
-    rows = [row for topic in known for row in cause_rows(topic, read_letters(admin, topic, start))]
+    rows = []
+    for topic in topics or topics_of_letters(admin):
+        letters = read_letters(admin, topic, start)
+        rows += cause_rows(topic, LetterGuard(admin, topic, notify).checked(letters) if topics else letters)
     print_rows(rows, output, CAUSE_COLUMNS)
 
 
@@ -122,7 +125,7 @@ def show(topic: str, full: bool, count_max: int, bootstrap_servers: Servers, out
 
     JSON: one object per line, with the record, its position in the source topic, and the cause.
     """
-    with closing(_selected(admin_of(bootstrap_servers), topic, **selection)) as letters:
+    with closing(_selected(admin_of(bootstrap_servers), topic, **selection, warn=notify)) as letters:
         found = list(islice(letters, count_max))
     if len(found) == count_max:
         click.echo(f"only the first {count_max}; see --max", err=True)
@@ -229,13 +232,13 @@ def _selected(
     ids: Sequence[str],
     accepts: Accepts,
     on_missing: Callable[[str], None] = notify,
+    warn: Callable[[str], None] | None = None,
 ) -> Generator[Letter, None, None]:
     wanted, missing = wants(places, cause, group, ids), {*ids, *("{}:{}".format(*one) for one in places)}
     with closing(read_letters(admin, topic, start)) as letters:
-        for letter in letters:
-            if accepts(letter.message) and wanted(letter):
-                missing -= {letter.causes.get(SHARE_ID, ""), "{}:{}".format(*letter.place)}
-                yield letter
+        for letter in LetterGuard(admin, topic, warn).checked(one for one in letters if accepts(one.message) and wanted(one)):
+            missing -= {letter.causes.get(SHARE_ID, ""), "{}:{}".format(*letter.place)}
+            yield letter
     if missing:
         on_missing(f"{topic}: {', '.join(sorted(missing))}: not found, already replayed or discarded, or excluded by a filter")
 

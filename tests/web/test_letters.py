@@ -74,3 +74,11 @@ def test_letters_of_a_queue_are_discarded_and_redelivered(api, cluster):
         ]
         assert api.post("letters/replay", {"topic": topic})[-1]["count"] == "1"
         assert finish(consumer, AcknowledgeType.ACCEPT)[0].offset() == 1
+
+
+def test_a_live_topic_gets_no_note(api, cluster):
+    send(cluster, topic := cluster.create_topic(), "live")
+    assert "not look like a dead-letter topic" in read(api, topic)["notes"][0]
+    for action in ("preview", "replay", "discard"):
+        assert "not look like a dead-letter topic" in api.post(f"letters/{action}", {"topic": topic})[-1]["error"]["message"]
+    assert len(cluster.records(topic)) == 1

@@ -13,6 +13,7 @@ from starlette.responses import StreamingResponse
 
 from quorumlog.admin.records.decoding import LenientDecoder
 from quorumlog.admin.records.filters import expression
+from quorumlog.admin.records.letter_guard import LetterGuard
 from quorumlog.admin.records.letters import (
     ATTEMPTS,
     CONNECTOR,
@@ -177,19 +178,21 @@ def letter_topics(viewer: Viewing) -> LetterTopics:
 def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
     """The letters that were not replayed, and their causes, as lines of JSON with the progress."""
     wanted, decoder = request.spans(viewer), decoder_of(viewer)
+    warnings: list[str] = []
+    guard = LetterGuard(viewer.admin, request.topic, warnings.append)
 
     def lines() -> Generator[LettersProgress, None, None]:
         causes, shown, count, last_s = list[Cause](), list[ShownLetter](), 0, time.monotonic()
         with closing(request.batches(viewer, wanted)) as batches:
             for letters, share in batches:
-                causes, chosen = causes_of(letters, causes) if letters else causes, request.of_error(letters)
+                causes, chosen = causes_of(guard.checked(letters), causes) if letters else causes, request.of_error(letters)
                 shown += [_shown(one, decoder) for one in chosen[max(0, request.skip - count) :][: request.count - len(shown)]]
                 count += len(chosen)
                 if time.monotonic() - last_s >= LINE_S:
                     yield LettersProgress(share, count, _causes(causes), [], False, [])
                     last_s = time.monotonic()
         more = [f"only the {CAUSES_MAX} most frequent of {len(causes)} errors are listed"] if causes[CAUSES_MAX:] else []
-        yield LettersProgress(1, count, _causes(causes), shown, True, more + notes_of(decoder), ends_of(wanted))
+        yield LettersProgress(1, count, _causes(causes), shown, True, warnings + more + notes_of(decoder), ends_of(wanted))
 
     return streamed(viewer, lines())
 
@@ -199,12 +202,13 @@ def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
 def preview_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse:
     """How many letters a replay would send to which topics, as lines of JSON with the progress."""
     wanted, routing = request.spans(viewer), request.router(viewer)
+    guard = LetterGuard(viewer.admin, request.topic)
 
     def lines() -> Generator[LetterPlan, None, None]:
         counts, last_s = Counter[tuple[str, str]](), time.monotonic()
         with closing(request.batches(viewer, wanted)) as batches:
             for letters, share in batches:
-                counts.update(routing.preview(request.of_error(letters)))
+                counts.update(routing.preview(guard.checked(request.of_error(letters))))
                 if time.monotonic() - last_s >= LINE_S:
                     yield LetterPlan(share, [], "", False)
                     last_s = time.monotonic()
@@ -239,6 +243,7 @@ def _in_steps(
     check: Callable[[int], None] = lambda _: None,
 ) -> StreamingResponse:
     def lines() -> Generator[LettersReplayed, None, None]:
+        guard = LetterGuard(viewer.admin, request.topic)
         replay = Replay(viewer.admin, request.topic)  # before the ends are requested: it stops any other replay
         wanted, held, count, last_s = request.spans(viewer), list[Letter](), 0, time.monotonic()
         yield LettersReplayed(0, 0, False)
@@ -246,7 +251,7 @@ def _in_steps(
         ends = {place.partition: span.end for place, span in (before(wanted, request.until) if request.until else wanted).items()}
         with closing(request.batches(viewer, wanted)) as batches:
             for letters, share in batches:
-                held += [one for one in request.of_error(letters) if one.place[1] < ends[one.place[0]]]
+                held += guard.checked(one for one in request.of_error(letters) if one.place[1] < ends[one.place[0]])
                 if len(held) >= COUNT_MAX or sum(len(one.message) for one in held) >= TRANSACTION_BYTES:
                     count, held = count + step(replay, held), []
                 if time.monotonic() - last_s >= LINE_S:

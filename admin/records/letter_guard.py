@@ -1,0 +1,53 @@
+"""Recognizes a topic that was mistaken for a dead-letter topic. Its consumers would receive the notes of a replay or discard."""
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+
+from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import AdminError, InvalidInput, if_offered
+from quorumlog.admin.queues import is_queue
+from quorumlog.admin.shares import SHARE
+from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS
+from quorumlog.wire.ids import TopicPartition
+
+from .letters import ERROR, TOPIC_NAME, Letter, topics_of_letters
+
+RETRY_SUFFIX = re.compile(r"\.retry\.\d+$")
+
+
+class LetterGuard:
+    """A dead-letter topic is known by its setting, by its name, or by the headers of its records."""
+
+    def __init__(self, admin: Admin, topic: str, warn: Callable[[str], None] | None = None) -> None:
+        """Raises InvalidInput for a queue. Readers pass `warn`, because other programs write dead letters without headers."""
+        self._admin, self._topic, self._warn = admin, topic, warn
+        admin.topics.describe(topic)
+        is_declared = (if_offered(lambda: admin.configs.of_topic(topic)) or {}).get(TAKES_DEAD_LETTERS) == "true"
+        if not is_declared and is_queue(group := (if_offered(lambda: admin.shares.settings([topic])) or {}).get(topic, {})):
+            raise InvalidInput(f"{topic!r} is a queue; its dead-letter topic is {group.get(DEAD_LETTER_TOPIC) or 'not set'}")
+        self._stem = RETRY_SUFFIX.sub("", topic)
+        self._is_for_retries = self._stem != topic and f"{self._stem}.dlq" in topics_of_letters(admin)
+        self._accepts_all = is_declared or (bool(TOPIC_NAME.search(topic)) and not self._is_for_retries)
+
+    def checked(self, letters: Iterable[Letter]) -> Iterator[Letter]:
+        """Raises InvalidInput, or warns, at the first record that is not a dead letter."""
+        for letter in letters:
+            if not self._accepts_all and (self._is_for_retries or not (letter.origin or ERROR in letter.causes)):
+                why = "it is a retry topic" if self._is_for_retries else "record {}:{} names no cause".format(*letter.place)
+                problem = f"{self._topic!r} does not look like a dead-letter topic: {why}; {self._advice()}"
+                if self._warn is None:
+                    raise InvalidInput(problem)
+                self._warn(problem)
+                self._accepts_all = True
+            yield letter
+
+    def _advice(self) -> str:
+        admin, similar = self._admin, re.compile(rf"(^|[._-]){re.escape(self._stem)}($|[._-])")
+        names = {name for name in topics_of_letters(admin) if similar.search(name)}
+        with suppress(AdminError):  # the user may lack permissions on the groups
+            starts = admin.shares.starts([one.id for one in admin.groups.all().values() if one.type == SHARE])
+            readers = [group for group, places in starts.items() if TopicPartition(self._topic, 0) in places]
+            names |= {one.get(DEAD_LETTER_TOPIC, "") for one in admin.shares.settings(readers).values()}
+        known = " or ".join(sorted(names - {"", self._topic}))
+        return f"did you mean {known}?" if known else "see `quorumlog dlq list`"
