@@ -9,12 +9,13 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 import click
+from click.core import ParameterSource
 
 from quorumlog.admin import Servers
 from quorumlog.admin.observer import Advance
 from quorumlog.admin.records import sources
 from quorumlog.admin.records.delivery import Receipt
-from quorumlog.admin.records.files import Input
+from quorumlog.admin.records.files import UNDECODABLE, Input
 from quorumlog.admin.records.partitioners import PARTITIONERS
 from quorumlog.admin.records.producing import Sending, send
 from quorumlog.admin.wording import counted
@@ -150,7 +151,16 @@ def produce(
     else:
         print_data(output, {"topic": topic, "acknowledged": outcome.acknowledged, "failed": outcome.failed})
     if outcome.problems:
-        raise click.ClickException(printable("; ".join(outcome.problems)))
+        remedy = f"{UNDECODABLE}, or name its encoding, such as --encoding cp1252 for Excel's CSV"
+        raise click.ClickException(printable("; ".join(outcome.problems).replace(UNDECODABLE, remedy)))
+
+
+def _check_text(source: Input, *, input_format: str, **more: Any) -> None:
+    is_default = click.get_current_context().get_parameter_source("input_format") is ParameterSource.DEFAULT
+    if is_default and str(source.name).lower().removesuffix(".gz").endswith((".csv", ".tsv")):
+        notify(f"{source.name} is read as plain lines, including its header; --input csv sends each row as a JSON object")
+    is_json = more["key_field"] is not None or (more["has_schema"] and more["key_separator"] is None)
+    source.check_encoding(needs_text=is_json or input_format != "lines")
 
 
 def _reader(
@@ -196,11 +206,15 @@ def _reader(
 
 def _pieces(source: Input, *, input_format: str, value_files: tuple[Path, ...], **more: Any) -> Iterator[sources.Piece]:
     if value_files:
-        return sources.files_of(value_files)
+        yield from sources.files_of(value_files)
+        return
+    if input_format != "raw":
+        _check_text(source, input_format=input_format, **more)
     if input_format == "csv":
-        return sources.rows_of(source, more["key_field"], more["csv_separator"])
+        yield from sources.rows_of(source, more["key_field"], more["csv_separator"])
+        return
     is_blank_a_tombstone = more["tombstones"] and more["key_separator"] is None and more["key_field"] is None
-    return sources.lines_of(source, is_raw=input_format == "raw", keeps_blank=is_blank_a_tombstone)
+    yield from sources.lines_of(source, is_raw=input_format == "raw", keeps_blank=is_blank_a_tombstone)
 
 
 def _counted(pieces: Iterable[sources.Piece], source: Input, advance: Advance) -> Iterator[sources.Piece]:

@@ -10,11 +10,13 @@ from typing import NamedTuple
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from quorumlog.admin.wording import counted
+from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL
 
 from .lines import Record
 
 NOTICE_S = 5.0
 POLL_S = 0.1
+DELAY_HEADERS = frozenset({DELIVER_AT, DELIVER_AFTER, DELIVER_CANCEL})
 
 
 class Receipt(NamedTuple):
@@ -55,6 +57,7 @@ class Delivery:
         self.sent = 0
         self.acknowledged = 0
         self.failed = 0
+        self.delay_headers: set[str] = set()  # of all records that were sent
         self.first_error: KafkaError | None = None
         self.first_failed: Message | None = None
         self.first_failed_at = ""  # its input and line, if they are known
@@ -90,6 +93,8 @@ class Delivery:
                 time.sleep(POLL_S)
                 continue
             self.sent += 1
+            if record.headers:
+                self.delay_headers |= DELAY_HEADERS.intersection(name.lower() for name, _ in record.headers)
             return
 
     def check(self) -> None:

@@ -20,6 +20,7 @@ OTHERS = {
     b"\xfd7zX": "compressed with xz",
 }
 CHUNK_BYTES = 1 << 16
+UNDECODABLE = "save the file as UTF-8"  # the end of each message about a wrong encoding
 
 
 class Input:
@@ -45,6 +46,20 @@ class Input:
             return wait_readable(self._file, timeout_s)
         except (OSError, ValueError):  # it is in memory
             return True
+
+    def check_encoding(self, *, needs_text: bool) -> None:
+        """Read a regular file in advance, and rewind it. Other errors are left to the pass that sends the earlier lines."""
+        if not self.size:
+            return
+        start, trial = self._file.tell(), Input(self._file, self.name, self._encoding)
+        try:
+            for _ in trial.lines() if needs_text else trial.byte_lines():
+                pass
+        except InvalidInput as error:
+            if str(error).endswith(UNDECODABLE):
+                raise
+        finally:
+            self._file.seek(start)
 
     def lines(self) -> Iterator[str]:
         return text.lines(self._unpacked(), self.name, encoding=self._encoding)
@@ -85,7 +100,8 @@ class Input:
         while len(self._head) < 4 and b"\n" not in self._head and (more := self._take(CHUNK_BYTES)):
             self._head += more
         if kind := OTHERS.get(self._head[:4]):
-            raise InvalidInput(f"{self.name} is {kind}; expected is text, which may be compressed with gzip")
+            remedy = "; if it is from Excel, save it as CSV" if "workbook" in kind else ""
+            raise InvalidInput(f"{self.name} is {kind}; expected is text, which may be compressed with gzip{remedy}")
         return cast(BinaryIO, _Unzipped(self) if self._head.startswith(GZIP) else self)
 
 

@@ -1,7 +1,7 @@
 """Sends an input to a topic: lines -> pieces (sources.py) -> records (lines.py) -> partitions (placement.py) -> delivery.py."""
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from typing import Any
@@ -11,7 +11,10 @@ from confluent_kafka import KafkaError, KafkaException
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, InvalidInput, Refused, Unavailable
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.suggest import unknown
 from quorumlog.admin.wording import counted
+from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
+from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL, ID_BYTES_MAX
 
 from . import clients
 from .delivery import Delivery, Receipt
@@ -25,6 +28,11 @@ MESSAGE_BYTES_MAX = 1_000_000_000  # librdkafka's highest: the topic says how la
 ANSWER_TIMEOUT_S = MESSAGE_TIMEOUT_S + 10
 INTERRUPTED_TIMEOUT_S = 3.0
 AHEAD_RECORDS, AHEAD_BYTES = 1_000, 8 << 20  # of an export: they show how many partitions its topic had
+DELAY_RULES = {  # librdkafka drops the leader's explanation
+    DELIVER_AT: "milliseconds since 1970, or a time with a time zone, such as 2030-01-31T12:00:00Z",
+    DELIVER_AFTER: "a number of milliseconds, such as 60000",
+    DELIVER_CANCEL: f"an id of 1 to {ID_BYTES_MAX} bytes, or @OFFSET",
+}
 
 Item = tuple[Piece, Record]
 Place = Callable[[Record], Iterable[int]]
@@ -70,9 +78,14 @@ def send(
     if topic is not None and sending.partition is not None:
         topic.places([sending.partition])
     first, items = _looked_ahead(_items(pieces, read), has_more)
+    if topic is None and first:
+        notify(unknown("topic", sending.topic, admin.topics.all()))
+        notify(f"creating topic {sending.topic!r} with default settings, if the cluster allows that")
     delivery, place = prepare(admin, sending, topic, first, notify=notify, on_stored=on_stored)
     bad = send_all(_paced(items, sending.rate), place, delivery, notify)
-    problems = [f"{bad}; the {counted(delivery.sent, 'record before it was', 'records before it were')} sent"] if bad else []
+    _warn_of_ignored_delays(admin, sending.topic, delivery, notify)
+    before = f"the {counted(delivery.sent, 'record before it was', 'records before it were')}" if delivery.sent else "nothing was"
+    problems = [f"{bad}; {before} sent"] if bad else []
     if delivery.failed:
         first_at = f"; the first is {delivery.first_failed_at}" if delivery.first_failed_at else ""
         problems.append(
@@ -91,6 +104,7 @@ def send_one(admin: Admin, sending: Sending, record: Record, notify: Callable[[s
         raise InvalidInput(problem)
     if delivery.failed:
         raise failure_of(admin, sending.topic, delivery, "the record was not acknowledged")
+    _warn_of_ignored_delays(admin, sending.topic, delivery, notify)
     return receipts
 
 
@@ -212,11 +226,24 @@ def _settings(admin: Admin, sending: Sending, placement: Placement) -> dict[str,
     }
 
 
-def _size_max(admin: Admin, topic: str) -> int | None:
+def _topic_settings(admin: Admin, topic: str) -> Mapping[str, str]:
     try:
-        return int(admin.configs.of_topic(topic)["max.message.bytes"])
-    except (AdminError, KeyError):  # the user may write without seeing the settings
-        return None
+        return admin.configs.of_topic(topic)
+    except AdminError:  # the user may write without seeing the settings
+        return {}
+
+
+def _size_max(admin: Admin, topic: str) -> int | None:
+    size = _topic_settings(admin, topic).get("max.message.bytes")
+    return None if size is None else int(size)
+
+
+def _warn_of_ignored_delays(admin: Admin, topic: str, delivery: Delivery, notify: Callable[[str], None]) -> None:
+    if delivery.acknowledged and delivery.delay_headers and _topic_settings(admin, topic).get(DELAY_ENABLE) == "false":
+        notify(
+            f"topic {topic!r} ignores {' and '.join(sorted(delivery.delay_headers))}, so consumers get these records at once; "
+            f"to enable delays, run `quorumlog configs alter topic {topic} --set {DELAY_ENABLE}=true`"
+        )
 
 
 def _hindrance(admin: Admin, topic: str) -> str | None:
@@ -242,9 +269,12 @@ def _reason(admin: Admin, topic: str, delivery: Delivery) -> str:
         limit = f"max.message.bytes={size_max}" if (size_max := _size_max(admin, topic)) else "a lower max.message.bytes"
         size = len(delivery.first_failed.value() or b"")
         return f"{clients.failure(error, admin.servers)}; a value has {size} bytes, and topic {topic!r} has {limit}"
-    try:
-        if error.code() == KafkaError.INVALID_RECORD and "compact" in admin.configs.of_topic(topic)["cleanup.policy"]:
-            return f"topic {topic!r} is compacted, so each record needs a key; see --key and --key-separator"
-    except AdminError:  # the user may write without seeing the settings
-        pass
-    return str(clients.failure(error, admin.servers))
+    reason = str(clients.failure(error, admin.servers))
+    if error.code() == KafkaError.INVALID_RECORD:
+        settings = _topic_settings(admin, topic)
+        if "compact" in settings.get("cleanup.policy", ""):
+            reason = f"topic {topic!r} is compacted, so each record needs a key; see --key and --key-separator"
+        if delivery.delay_headers and settings.get(DELAY_ENABLE) != "false":
+            reason += "".join(f"; {name} must be {DELAY_RULES[name]}" for name in sorted(delivery.delay_headers))
+            reason += f"; a record can have one delay header, and a delay of at most {DELAY_MAX}"
+    return reason
