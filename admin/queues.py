@@ -67,6 +67,16 @@ def is_queue(settings: Mapping[str, str]) -> bool:
     return settings.get("share.assignor") == "all" and settings.get(MEMBER_LOCKS_MAX, "-1") != "-1"
 
 
+def check_group_settings(configs: Configs, group: str, settings: Mapping[str, str | float | None]) -> None:
+    """Raises Refused, which names the nodes' setting if that limits the attempts."""
+    try:
+        configs.alter(Resource.group(group), settings, validate_only=True)
+    except Refused as error:
+        if "share.delivery.count.limit is" in error.message:
+            error.args = (f"{error}; for more attempts, raise group_share_max_delivery_count_limit on the nodes",)
+        raise
+
+
 class Queues:
     """Each method raises AdminError."""
 
@@ -120,7 +130,7 @@ class Queues:
         }
 
         self._check_topic(name, partitions, of_jobs)
-        self._configs.alter(Resource.group(name), of_group, validate_only=True)
+        check_group_settings(self._configs, name, of_group)
         letters = self._dead_letter_topic(name, tenant.prefix if tenant else "")
         of_group = {**of_group, DEAD_LETTER_TOPIC: letters}
         self._check_topic(letters, 1, of_letters)
@@ -254,5 +264,9 @@ class Queues:
 
 def _check_same(resource: Resource, held: Mapping[str, str], wanted: Values) -> None:
     texts = {key: as_text(value) for key, value in wanted.items()}
-    if others := [f"{key} is {held.get(key) or 'empty'}, not {text}" for key, text in texts.items() if held.get(key) != text]:
-        raise InvalidInput(f"{resource} exists with other settings than this queue needs: {'; '.join(others)}")
+    if others := {key: text for key, text in texts.items() if held.get(key) != text}:
+        differences = "; ".join(f"{key} is {held.get(key) or 'empty'}, not {text}" for key, text in others.items())
+        changes = " ".join(f"--set {key}={text}" for key, text in others.items())
+        command = f"quorumlog configs alter {resource.kind.name.lower()} {resource.name} {changes}"
+        remedy = "Choose another name or other options" + ("" if "partitions" in others else f", or run `{command}`")
+        raise InvalidInput(f"{resource} exists with other settings than this queue needs: {differences}. {remedy}")

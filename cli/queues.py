@@ -1,11 +1,14 @@
 """`quorumlog queues`: job queues, and the locks of share groups."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 import click
 
 from quorumlog.admin import Admin, Servers, TopicPartition
+from quorumlog.admin.delays import ENABLE
+from quorumlog.admin.errors import AdminError
 from quorumlog.admin.json_values import plain
 from quorumlog.admin.queues import Queue
 from quorumlog.admin.units import age, duration_ms
@@ -79,8 +82,12 @@ def create(name: str, admin: Admin, output: str, **options: Any) -> None:
 @watch_option
 def list_(bootstrap_servers: Servers, output: str) -> None:
     """List the queues, with their workers and jobs. Example: quorumlog queues list"""
-    rows = plain(admin_of(bootstrap_servers).queues.all())
-    print_rows(rows, output, ("name", "workers", "waiting", "running", "backing_off", "accepted", "dead"))
+    admin = admin_of(bootstrap_servers)
+    found = plain(admin.queues.all())
+    rows = [one | {"total_accepted": one["accepted"], "total_dead": one["dead"]} for one in found]
+    print_rows(rows, output, ("name", "workers", "waiting", "running", "backing_off", "total_accepted", "total_dead"), data=found)
+    for one in found:
+        _mention_delays(admin, one["name"], output)
 
 
 @queues.command()
@@ -90,9 +97,17 @@ def list_(bootstrap_servers: Servers, output: str) -> None:
 @watch_option
 def describe(name: str, bootstrap_servers: Servers, output: str) -> None:
     """Count the jobs by their state, and list the running ones. Example: quorumlog queues describe images"""
-    queue = admin_of(bootstrap_servers).queues.describe(name)
+    admin = admin_of(bootstrap_servers)
+    queue = admin.queues.describe(name)
     locks = [f"job {one.partition}:{one.offset} has run for {age(one.age_s)} on member {one.member}" for one in queue.locks]
     print_result(output, plain(queue), *(f"{title + ':':<13}{text}" for title, text in _lines(queue).items()), *locks)
+    _mention_delays(admin, name, output)
+
+
+def _mention_delays(admin: Admin, name: str, output: str) -> None:
+    with suppress(AdminError):  # the user may not see the topic's settings
+        if output == "table" and admin.configs.of_topic(name).get(ENABLE) == "true":
+            notify(f"for jobs that are scheduled for later, run `quorumlog delays list {name}`")
 
 
 @queues.command()
@@ -191,8 +206,8 @@ def _lines(queue: Queue) -> dict[str, str]:
         "waiting": "unknown" if queue.waiting is None else f"{queue.waiting:,}",
         "running": f"{queue.running:,}",
         "backing off": f"{queue.backing_off:,}",
-        "accepted": f"{queue.accepted:,}",
-        "dead": f"{queue.dead:,}, sent to {queue.dead_letters or 'no topic'}",
+        "accepted": f"{queue.accepted:,} in total",
+        "dead": f"{queue.dead:,} in total (including replayed and discarded jobs), sent to {queue.dead_letters or 'no topic'}",
         "expired": f"{queue.expired:,}",
         "deleted": f"{'up to ' if queue.deleted else ''}{queue.deleted:,} by retention",
     }

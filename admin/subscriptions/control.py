@@ -14,6 +14,7 @@ from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError, InvalidInput, NotFound, Refused, if_permitted
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.needed import KEEPING_ALL
+from quorumlog.admin.queues import check_group_settings
 from quorumlog.admin.records.positions import LATEST, Goal
 from quorumlog.admin.resets import offsets_of, plan_reset
 from quorumlog.admin.shares import SHARE
@@ -106,7 +107,7 @@ def create(admin: Admin, spec: SubscriptionSpec) -> str:
     """Returns the secret. The subscription is stored first, and paused: that takes its name, and checks the permissions."""
     _check_name_is_free(admin, spec.name)
     topic, secret = admin.topics.describe(spec.topic), spec.secret or _new_secret()
-    admin.configs.alter(Resource.group(spec.name), spec.group_settings(), validate_only=True)
+    check_group_settings(admin.configs, spec.name, spec.group_settings())
     settings = {"id": secrets.token_hex(16), **_bound_to(topic), **spec.endpoint.settings(), SECRET: secret, "state": PAUSED}
     admin.configs.alter(resource_of(spec.name), settings)
     try:
@@ -198,9 +199,9 @@ def _delete_group(admin: Admin, name: str) -> None:
 def _check_name_is_free(admin: Admin, name: str) -> None:
     if_permitted(lambda: subscription_names(admin))  # it explains a cluster without subscriptions
     if find_subscription(admin, name) is not None:
-        raise InvalidInput(f"subscription {name!r} exists already")
+        raise InvalidInput(f"subscription {name!r} exists already; for a new secret, run `quorumlog subscriptions rotate {name}`")
     if (group := admin.groups.find(name)) is not None and (group.type != SHARE or group.members):
-        raise InvalidInput(f"a subscription has the name of its share group, and group {name!r} is used by others")
+        raise InvalidInput(f"the subscription needs the group {name!r}, which is used by others; choose another name")
 
 
 def _prepare_group(admin: Admin, spec: SubscriptionSpec, topic: Topic) -> None:
