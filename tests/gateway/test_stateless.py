@@ -205,3 +205,36 @@ def test_an_event_without_data_is_a_tombstone_with_one_content_type(rest, topic,
 def test_an_event_with_too_many_attributes(rest, topic):
     headers = {"Content-Type": "application/cloudevents+json"}
     assert "201 attributes" in rest.post(f"/topics/{topic}/records", dict.fromkeys(range(201), 1), headers=headers, fails=400)
+
+
+def test_a_json_value_can_have_a_text_key(rest, topic):
+    for key in ("ann", "Zoë\n", "", "007", "7", '{"a": 1}'):
+        rest.post(f"/topics/{topic}/records", {"n": 1}, key=key)
+    rest.http.post(f"/topics/{topic}/records?key=%FF", content="1")
+    path = f"/topics/{topic}/partitions/0/records"
+    records = rest.get(path, format="json")["records"]
+    assert [one["key"] for one in records] == ["ann", "Zoë\n", "", "007", 7, {"a": 1}]
+    assert rest.values(topic, undecodable="binary") == [*[{"n": 1}] * 6, "MQ=="]
+    rest.get(path, format="json", offset=6, fails=42203)
+    with rest.http.stream("GET", f"/topics/{topic}/events?format=json&offset=0") as response:
+        assert [json.loads(one["data"]) for one in events(response) if "data" in one][:-1] == records
+    instance = rest.instance()
+    rest.post(f"{instance}/assignments", {"partitions": [{"topic": topic, "partition": 0}]})
+    assert "offset 0" in rest.get(f"{instance}/records", timeout=30_000, fails=42203)  # as in REST Proxy v2
+
+
+def test_an_avro_value_has_its_text_key_in_base64(rest, topic):
+    rest.produce(topic, [5], "avro", value_schema='"int"')
+    rest.post(f"/topics/{topic}/records", base64.b64decode(rest.values(topic, "binary")[0]), key="ann")
+    (one,) = rest.get(f"/topics/{topic}/partitions/0/records", format="avro", offset=1)["records"]
+    assert (one["key"], one["value"]) == ("YW5u", 5)
+
+
+def test_a_request_for_the_wrong_route_gets_the_right_one(rest, topic):
+    path = f"/topics/{topic}"
+    assert f"GET {path}/partitions/0/records" in rest.get(f"{path}/records", fails=405)
+    assert rest.http.get(f"{path}/records").headers["allow"] == "POST"
+    for wrong, code in {"/events": 405, "/partitions/0/records": 405, "": 422, "/partitions/0": 422}.items():
+        for body in ({"id": 1}, [{"id": 1}], {}):
+            assert f"POST {path}/records" in rest.post(path + wrong, body, fails=code)
+    assert "POST" not in rest.post(path, {"records": [{"partition": -1}]}, fails=422)

@@ -65,6 +65,10 @@ class Rejected(HttpError):
 async def response_to(request: Request, error: Exception) -> Response:
     """A browser that reconnects to a stream gives up for good at any status but 200."""
     rejected = rejection(error)
+    if rejected.status == 405 and (topic := request.path_params.get("topic")):
+        path = f"/topics/{topic}"
+        advice = f"read with GET {path}/partitions/0/records or GET {path}/events, and produce with POST {path}/records"
+        rejected = Rejected(405, f"{rejected}; {advice}", rejected.headers)
     if rejected.status in (429, 503) and "last-event-id" in request.headers and request.scope["path"].endswith("/events"):
         last_id = request.headers["last-event-id"].encode("latin-1")  # by the HTML standard, a first event without it clears it
         return Response(b"retry: 3000\nid: %s\n" % last_id + rejected.event(), media_type=EVENTS)

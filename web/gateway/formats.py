@@ -3,6 +3,7 @@
 import codecs
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Literal
 
 import msgspec
@@ -46,22 +47,25 @@ Show = Callable[[Message], Record]
 
 
 def shown(
-    message: Message, form: Format, schemas: Schemas, undecodable: Undecodable | None = None, *, can_seek: bool = False
+    message: Message, form: Format, schemas: Schemas, undecodable: Undecodable | None = None, *, of_instance: bool = False
 ) -> Record:
-    """Raises Rejected for a record that does not have this format, unless it may be shown as binary."""
+    """Raises Rejected for a record that does not have this format, unless it may be shown as binary.
+
+    The format json shows a text key as a string, except for an instance: REST Proxy v2 requires JSON.
+    """
     try:
-        return _converted(message, form, schemas)
+        return _converted(message, form, schemas, text_keys=not of_instance)
     except Rejected as error:
         if undecodable == "binary":
             return msgspec.structs.replace(_converted(message, "binary", schemas), error=error.failure.message)
         following = {"topic": message.topic(), "partition": message.partition(), "offset": (message.offset() or 0) + 1}
         advice = f"read it with undecodable=binary, or continue at offset {following['offset']}"
-        if can_seek:
+        if of_instance:
             advice += f": POST to this instance's /positions {msgspec.json.encode({'offsets': [following]}).decode()}"
         raise Rejected(error.failure.error_code, f"{error}; {advice}") from error
 
 
-def _converted(message: Message, form: Format, schemas: Schemas) -> Record:
+def _converted(message: Message, form: Format, schemas: Schemas, *, text_keys: bool = False) -> Record:
     topic, partition, offset = message.topic() or "", message.partition() or 0, message.offset() or 0
     headers = headers_or_mark(message) or ()
 
@@ -73,6 +77,9 @@ def _converted(message: Message, form: Format, schemas: Schemas) -> Record:
                 return msgspec.Raw(compact(in_utf8(content)))
             return msgspec.Raw(compact(schemas.decoded(content, schema_header(headers, name), subject_of(topic, name))))
         except ValueError as error:
+            if name == KEY and form == "json" and text_keys:
+                with suppress(UnicodeDecodeError):
+                    return content.decode()
             # Many topics have schemas only for values, and a binary key can begin like any id.
             if name == KEY and form != "json" and (isinstance(error, UnknownSchema) or not schema_header(headers, KEY)):
                 return content

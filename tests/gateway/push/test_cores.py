@@ -66,6 +66,12 @@ def test_a_wrong_entry_is_refused(entry):
         AllowList([entry])
 
 
+@pytest.mark.parametrize("port", ["", ":24088"])
+def test_the_refusal_of_localhost_names_its_address(port):
+    with pytest.raises(InvalidInput, match=f"write 127.0.0.1{port} "):
+        AllowList([f"localhost{port}"])
+
+
 def test_the_limit_doubles_until_an_overload_and_then_grows_slowly():
     flow = Flow(32)
     for _ in range(100):

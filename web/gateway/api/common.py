@@ -89,8 +89,11 @@ def format_of(request: Request) -> Format:
     return form  # type: ignore[no-any-return]  # the pattern has the names of the formats
 
 
-def body_of(request: Request, kind: type[Body], code: int = 422) -> Body:
-    """No body is an empty object. Numbers and booleans may be written as texts. Each `Raw` is still masked."""
+def body_of(request: Request, kind: type[Body], code: int = 422, *, usage: str = "") -> Body:
+    """No body is an empty object. Numbers and booleans may be written as texts. Each `Raw` is still masked.
+
+    `usage` is added to an error at the top level of the body.
+    """
     if body := request.state.body:
         format_of(request)
     try:
@@ -104,6 +107,8 @@ def body_of(request: Request, kind: type[Body], code: int = 422) -> Body:
             raise Rejected(code, "a string has an unpaired surrogate; only keys and values in JSON may have one") from None
         is_binary = re.search("`bytes|base64", str(error)) and "headers" not in str(error)
         advice = f"; for keys and values in JSON, send the Content-Type {type_of('json')}" if is_binary else ""
+        if usage and " - at `$" not in str(error):
+            advice = f"; {usage}"
         raise Rejected(code, f"{error}{advice}") from None
 
 

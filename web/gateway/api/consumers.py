@@ -220,7 +220,9 @@ def read_records(
         if from_thread.run(request.is_disconnected):  # the records stay for the next request
             return respond(request, [], media_type)
         if is_over:
-            records = found.deliver(bytes_max, lambda one: shown(one, options.form, caller.schemas, undecodable, can_seek=True))
+            records = found.deliver(
+                bytes_max, lambda one: shown(one, options.form, caller.schemas, undecodable, of_instance=True)
+            )
             return respond(request, records, media_type)
 
 

@@ -101,7 +101,8 @@ async def _produce(request: Request, topic: str, partition: int | None) -> Respo
     await negotiate(request)
     caller, form = caller_of(request), format_of(request)
     kind: type[Batch[Any]] = Batch[BinaryRecord] if form == "binary" else Batch[JsonRecord]
-    batch = await worked(request, lambda: body_of(request, kind))
+    usage = f'this route takes {{"records": [{{"value": ...}}]}}. To send a body as one record, use POST /topics/{topic}/records'
+    batch = await worked(request, lambda: body_of(request, kind, usage=usage))
     named = {one for one in {partition, *(record.partition for record in batch.records)} if one is not None}
     target = await target_of(caller, topic, named)
     if partition is not None and len(named) > 1:

@@ -42,7 +42,7 @@ SETTINGS = {
 }  # `low_memory_settings` would poll more often
 
 Start = Annotated[str, Query(description="An offset, earliest, latest, -N from the end, an age like 2h, or a time in ISO 8601")]
-Form = Annotated[Format, Query(alias="format")]
+Form = Annotated[Format, Query(alias="format", description="With json, a key that is UTF-8 but not JSON is a string")]
 Batches = Iterator[list[Message]]
 
 

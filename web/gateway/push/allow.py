@@ -83,6 +83,9 @@ def _entry(text: str) -> Entry:
     place, port = match["six"] or match["four"] or match["bare"], match["port6"] or match["port4"]
     if port is not None and not 0 < int(port) < 65_536:
         raise InvalidInput(f"the port of {text!r} is not between 1 and 65535")
+    if place.lower() == "localhost":
+        address = f"127.0.0.1:{port}" if port else "127.0.0.1"
+        raise InvalidInput(f"the allow-list takes addresses, not host names: write {address} instead of {text}")
     try:
         return Entry(None if place == PUBLIC else ip_network(place), None if port is None else int(port))
     except ValueError as error:
