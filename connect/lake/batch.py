@@ -17,7 +17,7 @@ from .connect_json import has_schema, is_stored_plain
 from .declared import overridden
 from .decoding import Decoded, FieldDecoder
 from .errors import Mismatch, TooLarge
-from .fitting import grown, spread
+from .fitting import grown, spread, with_numbers
 from .flat_json import flat_columns
 from .json_values import all_objects
 from .kinds import KEY_FIELDS, KEY_JSON, KEY_SCHEMA, MESSAGE, OF_KEY, REST, Kind, check_width, fields_of, merged, of_fields
@@ -52,11 +52,17 @@ class Prepared(NamedTuple):
 
 
 class Batch:
-    """`kind` is that of the table with these rows, and `size` their bytes in memory. `wanted` has the declared columns."""
+    """`kind` is that of the table with these rows, and `size` their bytes in memory. `wanted` has the declared columns.
 
-    def __init__(self, kind: Kind, decoder: FieldDecoder, layout: Layout = PLAIN, wanted: Kind = None) -> None:
+    `declared` also has those of `earlier` runs, which still take numbers as text.
+    """
+
+    def __init__(
+        self, kind: Kind, decoder: FieldDecoder, layout: Layout = PLAIN, wanted: Kind = None, earlier: Kind = None
+    ) -> None:
         self._decoder, self._layout, self._wanted = decoder, layout, layout.storable(wanted)
         self.kind = self._fixed = merged(kind, overridden(kind, self._wanted))
+        self.declared = merged(self._wanted, earlier)
         self.size = 0
         self._parts: list[_Part] = []
         self._rejected: list[pa.RecordBatch] = []
@@ -179,11 +185,11 @@ class Batch:
 
     def _columns(self, kind: Kind, values: Sequence[dict[str, Any]]) -> list[pa.Array]:
         """The table gains columns only if all values fit. Raises Mismatch."""
-        wider, columns = _fitted(kind, values, fixed=self._fixed, wanted=self._wanted)
+        wider, columns = _fitted(kind, values, fixed=self._fixed, wanted=self._wanted, declared=self.declared)
         try:
             self._widen(wider)
         except ValueError:  # earlier rows have numbers that the wider type would round
-            wider, columns = _fitted(kind, values, fixed=self.kind, wanted=self._wanted)
+            wider, columns = _fitted(kind, values, fixed=self.kind, wanted=self._wanted, declared=self.declared)
             self._widen(wider)
         return columns
 
@@ -227,7 +233,9 @@ class Batch:
         fields: dict[str, Any] = {REST: {}}
         for name, value in record.value.fields.items():
             try:
-                columns_of(of_fields({name: fields_of(self.kind).get(name)}), [{name: value}])
+                columns_of(
+                    of_fields({name: fields_of(self.kind).get(name)}), [with_numbers(self.kind, {name: value}, self.declared)]
+                )
                 fields[name] = value
             except (Mismatch, RecursionError):
                 fields[REST][name] = value
@@ -248,13 +256,17 @@ class Batch:
         self._mismatches.clear()
 
 
-def _fitted(kind: Kind, values: Sequence[dict[str, Any]], *, fixed: Kind, wanted: Kind) -> tuple[Kind, list[pa.Array]]:
+def _fitted(
+    kind: Kind, values: Sequence[dict[str, Any]], *, fixed: Kind, wanted: Kind, declared: Kind
+) -> tuple[Kind, list[pa.Array]]:
     """The arrays, with as few new columns as possible. Raises Mismatch."""
     try:
         check_width(kind)
         with suppress(Mismatch):
             return kind, columns_of(kind, values)
         check_width(kind := grown(kind, values, fixed=fixed, wanted=wanted))
+        if declared:
+            values = [with_numbers(kind, one, declared) for one in values]
         with suppress(Mismatch):
             return kind, columns_of(kind, values)
         values = [spread(kind, one, wanted) for one in values]

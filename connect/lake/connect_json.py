@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from .arrays import fits
-from .kinds import DIGITS, FRACTION, Kind, fields_of, of_fields, of_items
+from .kinds import DIGITS, FRACTION, Kind, fields_of, is_numeric, of_fields, of_items
 
 EPOCH, DAY, MILLISECOND, MICROSECOND = datetime(1970, 1, 1), timedelta(1), timedelta(milliseconds=1), timedelta(microseconds=1)
 CONNECT, DEBEZIUM = "org.apache.kafka.connect.data", "io.debezium"
@@ -47,7 +47,8 @@ def as_declared(wanted: Kind, *, typed: Any, given: Any) -> Any:
     if wanted is None or typed is given:
         return typed
     if isinstance(wanted, str):
-        return typed if fits(wanted, typed) else given
+        may_be_misread = is_numeric(wanted) and type(given) is str  # base64 can consist of digits
+        return typed if may_be_misread or fits(wanted, typed) else given
     if type(typed) is list:
         return [as_declared(wanted.get("list", wanted), typed=one, given=raw) for one, raw in zip(typed, given, strict=True)]
     if type(typed) is dict:

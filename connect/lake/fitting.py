@@ -25,6 +25,7 @@ from .kinds import (
     Kind,
     check_cells,
     fields_of,
+    is_numeric,
     leaves,
     of_fields,
     of_items,
@@ -43,6 +44,7 @@ CHOICES: dict[type, tuple[str, ...]] = {
 }
 SIBLINGS = {name: name for name in SCALARS if name != "time"} | {"decimal": FRACTION}  # by the end of their names
 MOMENTS = ("timestamp", "timestamptz")
+NUMBER = re.compile(r"-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,4})?", re.ASCII)  # as in JSON: 007 would lose its zeros
 NANOSECONDS = re.compile(r"(.*[.,]\d{6})(\d{1,3})(\D.*)?")
 
 
@@ -84,6 +86,21 @@ def grown(kind: Kind, values: Sequence[Any], *, fixed: Kind, wanted: Kind, depth
             depth=depth + 1,
         )
     return of_fields(fields)
+
+
+def with_numbers(kind: Kind, value: Any, declared: Kind) -> Any:
+    """A copy in which a text becomes a number if its column is declared as numeric, and holds that number exactly."""
+    match kind, value:
+        case str(), str() if kind == declared and is_numeric(kind) and NUMBER.fullmatch(value):
+            return number if fits(kind, number := Decimal(value)) else value
+        case {"fields": dict(fields)}, dict():
+            pairs = fields_of(declared).items()
+            return value | {name: with_numbers(fields.get(name), value[name], one) for name, one in pairs if name in value}
+        case {"list": item}, list() if isinstance(declared, dict):
+            return [with_numbers(item, one, declared.get("list", declared)) for one in value]
+        case {"map": item}, dict():
+            return {key: with_numbers(item, one, declared) for key, one in value.items()}
+    return value
 
 
 def spread(kind: Kind, record: dict[str, Any], wanted: Kind) -> dict[str, Any]:

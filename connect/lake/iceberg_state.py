@@ -21,7 +21,7 @@ def properties_of(state: State, table: Table) -> dict[str, str]:
 
 
 def summary_of(state: State) -> dict[str, str]:
-    return {STATE: replace(state, kind=None, staged={}).text()}
+    return {STATE: replace(state, kind=None, declared=None, staged={}).text()}
 
 
 def state_of(table: Table) -> State | None:
@@ -39,6 +39,8 @@ def state_of(table: Table) -> State | None:
                 return last
             if any(one.summary and one.summary.operation == Operation.APPEND for one in foreign):
                 return replace(last, is_in_doubt=True)  # a cherry-pick may have brought some of the rows back
-            return replace(found, number=last.number, kind=last.kind, staged=last.staged, layout=last.layout)
+            return replace(
+                found, number=last.number, kind=last.kind, declared=last.declared, staged=last.staged, layout=last.layout
+            )
         foreign.append(snapshot)
     return replace(last, is_in_doubt=not foreign or (foreign[-1].sequence_number or 0) < sequence)

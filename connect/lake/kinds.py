@@ -26,6 +26,10 @@ KEY_JSON = f"{KEY_FIELDS}{OWN}json"
 OF_KEY = (KEY_FIELDS, KEY_JSON, KEY_SCHEMA)
 
 
+def is_numeric(kind: str) -> bool:
+    return kind.startswith(("long", "double", "decimal"))
+
+
 def fields_of(kind: Kind) -> dict[str, Kind]:
     return kind.get("fields", {}) if isinstance(kind, dict) else {}
 

@@ -117,7 +117,8 @@ class Sink:
         self._failures = 0
         self._has_begun = False
         self._undecoded: set[str] = set()  # topics whose undecoded keys were reported
-        self._attempts: dict[str, tuple[State, State]] = {}  # the states around each commit whose outcome is unknown
+        # The states around each commit whose outcome is unknown, and its first reason for a rejection.
+        self._attempts: dict[str, tuple[State, State, str]] = {}
 
     def run(self, topics: Sequence[str]) -> Progress:
         """Until it is stopped, or is current if the options say so. Raises AdminError."""
@@ -208,7 +209,7 @@ class Sink:
         return work
 
     def _batch(self, state: State) -> Batch:
-        return Batch(state.kind, self._decoder, state.layout, self._options.columns)
+        return Batch(state.kind, self._decoder, state.layout, self._options.columns, state.declared)
 
     def _follow(self, works: dict[str, _Work]) -> bool:
         """True at the end of the run, and false if the topics have changed."""
@@ -326,6 +327,7 @@ class Sink:
             old.at(work.positions),
             number=old.number + 1,
             kind=work.batch.kind,
+            declared=work.batch.declared,
             rows=old.rows + len(rows),
             rejected=old.rejected + len(rejected),
             committed_ms=int(time.time() * 1000),
@@ -333,7 +335,7 @@ class Sink:
             fingerprints=work.fingerprints(),
             is_in_doubt=False,
         )
-        self._attempts[old.topic] = old, state
+        self._attempts[old.topic] = old, state, rejected["_reason"][0].as_py() if len(rejected) else ""
         work.table.commit(state, rows, rejected)
         work.state, work.batch, work.firsts, work.lasts = state, self._batch(state), {}, {}
         self._count(state)
@@ -348,7 +350,7 @@ class Sink:
 
     def _count(self, stored: State) -> None:
         """Report the last attempt at a commit if it has made this state, also if its response was lost."""
-        old, new = self._attempts.pop(stored.topic, (stored, None))
+        old, new, reason = self._attempts.pop(stored.topic, (stored, None, ""))
         if new != replace(stored, staged={}):
             return
         self._progress.rows += stored.rows - old.rows
@@ -356,6 +358,7 @@ class Sink:
         self._progress.commits += 1
         if rejected:
             self._notify(f"{old.topic}: {rejected} records were rejected; the table that ends with {REJECTED} says why")
+            self._notify(f"{old.topic}: the first reason: {reason}")
         for path, ending in sorted(siblings(stored.kind) - siblings(old.kind)):
             self._notify(f"{old.topic}: values of {path!r} that do not fit its column are in a new one that ends with _{ending}")
 

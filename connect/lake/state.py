@@ -28,6 +28,7 @@ class State:
 
     `number` counts the commits from one. `staged` names the files that this commit has yet to publish, by table.
     `lasts` has a leader epoch and an offset for each partition whose last record is followed by markers, and else nothing.
+    `declared` has the types that `--column` has given in all runs.
     `is_in_doubt` is not stored: the table was rolled back, and the offsets are those from before that.
     """
 
@@ -46,6 +47,7 @@ class State:
     fingerprints: dict[int, Fingerprint] = field(default_factory=dict)
     layout: Layout = PLAIN
     is_in_doubt: bool = False
+    declared: Kind = None
 
     def check_offsets(self) -> None:
         """Raises LakeError."""
@@ -77,7 +79,8 @@ class State:
     def text(self) -> str:
         """Earlier versions refuse a state with more fields, but ignore those beside it."""
         content = {name: getattr(self, name) for name in FIELDS}
-        beside = {"lasts": self.lasts, "fingerprints": [[number, *one] for number, one in self.fingerprints.items()]}
+        prints = [[number, *one] for number, one in self.fingerprints.items()]
+        beside = {"lasts": self.lasts, "fingerprints": prints, "declared": self.declared}
         checksums = {f"{name}_crc": _crc(one) for name, one in beside.items()}
         return json.dumps({"format": FORMATS[self.layout], "crc": _crc(content), "state": content, **beside, **checksums})
 
@@ -90,7 +93,9 @@ def read_state(text: str | bytes, place: str) -> State:
             raise LakeError(f"{place} was written by a newer version of quorumlog")
         lasts, prints = (_checked(found.get(one, []), found.get(f"{one}_crc", _crc([]))) for one in ("lasts", "fingerprints"))
         fingerprints = {number: (offset, crc) for number, offset, crc in prints}
-        return State(**_checked(found["state"], found["crc"]), lasts=lasts, fingerprints=fingerprints, layout=layout)
+        declared = _checked(found.get("declared"), found.get("declared_crc", _crc(None)))
+        content = _checked(found["state"], found["crc"])
+        return State(**content, lasts=lasts, fingerprints=fingerprints, layout=layout, declared=declared)
     except (ValueError, KeyError, TypeError) as error:
         raise LakeError(f"the offsets in {place} are damaged: {error}") from None
 

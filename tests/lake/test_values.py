@@ -61,13 +61,13 @@ def test_what_does_not_fit_is_rejected_with_its_bytes(scene):
     scene.capture()
     mismatches = {
         b'{"n": 1.5, "never": 1}': "'n' has 1.5, which does not fit the type long",
-        b'{"n": "1"}': "type long",
+        b'{"n": "1.5"}': "type long",
         b'{"n": true}': "type long",
         b'{"n": 9223372036854775808}': "type long",
         b'{"price": 1e30}': "decimal",
         b'{"price": 1e-19}': "decimal",
         b'{"price": 1e999999999}': "decimal",
-        b'{"price": "1.5"}': "decimal",
+        b'{"price": "1,5"}': "decimal",
         b'{"price": NaN}': "not JSON",
         b'{"name": 7}': "type string",
         b'{"name": {"a": 1}}': "type string",
@@ -377,3 +377,28 @@ def test_filters_find_nan(scene):
     scene.send(*avro(scene, {"f": "double"}, {"f": 1.0}, {"f": float("nan")}))
     scene.capture()
     assert duckdb.sql(f"SELECT _offset FROM '{scene.directory}/**/*.parquet' WHERE f > 5").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize("key", [None, b'{"id": 1}'], ids=["plain", "decoded"])
+def test_a_declared_column_takes_numbers_as_text_also_in_later_runs(scene, key):
+    for options in (["--column=total=decimal(2)", "--column=n=long"], []):
+        scene.send({"total": "12.50", "n": "11", "other": 1}, {"total": 12.5, "n": 11}, key=key)
+        assert scene.capture(*options)["rejected"] == 0
+    assert scene.rows("total, n") == [{"total": Decimal("12.50"), "n": 11}] * 4
+    scene.send({"total": "12.505", "other": "2"}, key=key)
+    scene.capture()
+    assert scene.rows("total_string, other_string")[-1] == {"total_string": "12.505", "other_string": "2"}
+
+
+def test_text_must_be_an_exact_number_and_the_first_reason_is_printed(parquet):
+    wrong = ["1.5", "", " 1", "1\n", "007", "1_0", "1\u0661", "NaN", str(2**63), "1e" + "9" * 30]
+    parquet.send(*({"n": one} for one in wrong), {"x": [str(2**53 + 1)]}, {"x": ["-1e-3", None], "lines": [{"n": "2"}]})
+    result = parquet.call("run", "--until-end", "--column=n=long", "--column=x[]=double", "--column=lines[].n=long")
+    assert result.exit_code == 3 and """the field 'n' has "1.5", which does not fit the type long""" in result.stderr
+    assert parquet.rows("x, lines") == [{"x": [-0.001, None], "lines": [{"n": 2}]}]
+
+
+def test_the_base64_of_a_connect_decimal_is_not_read_as_digits(parquet):
+    net = {"field": "net", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}
+    parquet.send({"schema": {"type": "struct", "fields": [net]}, "payload": {"net": "1234"}})
+    assert parquet.capture("--column=payload.net=long")["rejected"] == 1
