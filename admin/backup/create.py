@@ -98,6 +98,7 @@ class Creation:
         self.names = chosen(list(self._replicas), patterns)
         self.problems: list[str] = []
         self.left_out: dict[str, list[Omission]] = {CLUSTER: []}
+        self._has_advised = False
         self._keep_earlier_ms = keep_earlier_ms
         self._wants_all = not patterns or any(set(pattern) & set("*?[") for pattern in patterns)
 
@@ -123,6 +124,9 @@ class Creation:
         for cargo in cargoes(Way.FILES, Outcome.LEFT):
             if (cargo in RECORDS) == (subject != CLUSTER):
                 for one in find(self._admin, Way.FILES, cargo, topics):
+                    if not self._has_advised:
+                        self._has_advised = True
+                        self._notify("the advice below on what is left out applies after a restore, not now")
                     self._note(replace(one, message=f"left out: {one.message}"), known)
 
     def _note_unreadable(self, message: str) -> None:
@@ -203,7 +207,10 @@ class Creation:
         values, settings = values_of(described), targets.own(described)
         old = self._catalogue.load_topic(name) if name in self.backup.topics else None
         if old is not None and old.id != topic_id:
-            raise AdminError("the topic was deleted and created again since the last run; use another directory for the new one")
+            raise AdminError(
+                "the topic was deleted and created again, or restored, since the last run, so its offsets do not continue those "
+                "in this backup. Keep this directory for the old records, and use another directory from now on"
+            )
         self._find_left_out(name, [name])
         self._settings.inherited[name] = {key: values[key] for key in CLUSTER_NAMES if key in described and key not in settings}
         is_compacted = "compact" in values["cleanup.policy"]

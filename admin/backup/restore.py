@@ -264,11 +264,23 @@ class Restoration:
         """Raises AdminError for a topic with other partitions, or with records."""
         name = target.topic.name
         if partitions != len(target.counts):
-            raise AdminError(f"topic {name!r} exists with {counted(partitions, 'partition')} instead of {len(target.counts)}")
+            found = f"{counted(partitions, 'partition')} instead of {len(target.counts)}"
+            raise AdminError(f"topic {name!r} exists with {found}. {self._advice(target)}")
         if any(targets.ends(self._admin, name, partitions).values()):
-            raise AdminError(
-                f"topic {name!r} exists and is not empty; give the restored one another name with --rename or --prefix"
+            raise AdminError(f"topic {name!r} exists and is not empty. {self._advice(target)}")
+
+    def _advice(self, target: Target) -> str:
+        """What to do about a topic that exists. Deletion is suggested only for one that has replaced the original."""
+        name, advice = target.topic.name, []
+        if not self._choice.patterns and len(self.backup.topics) > 1:
+            advice.append("To restore only some topics of the backup, name them with --topic")
+        is_same_place = name == target.source.name and self.backup.cluster_id == self._cluster.cluster_id
+        if is_same_place and targets.topic_id(self._admin, name) != target.source.id:
+            advice.append(
+                "The topic was created again after the backup, perhaps by a running producer. To replace it, stop its clients, "
+                "save its records with `quorumlog copy`, delete it, and restore again"
             )
+        return ". ".join([*advice, "To keep both topics, give the restored one another name with --rename or --prefix"])
 
     def run(self, planned: Sequence[Target]) -> None:
         """Raises AdminError; the same command then continues."""

@@ -186,3 +186,29 @@ def test_a_compacted_topic_keeps_its_earlier_values(cluster: Cluster, admin: Adm
     assert sum(path.stat().st_size for path in tmp_path.rglob("*.records")) == catalogue.load_topic("prices").size
     assert "reaches back only to" in ask(cluster, f"backup restore {tmp_path} --prefix x --until {first}", status=1).stderr
     assert restored("part", f"--until {first} --allow-loss") == "b1"
+
+
+def test_the_messages_lead_through_the_restore_of_a_deleted_topic(cluster: Cluster, tmp_path: Path) -> None:
+    for name in ("kept", "orders"):
+        send(cluster, cluster.create_topic(name, partitions=3), "a")
+    ask(cluster, f"backup create {tmp_path}/old")
+    cluster.delete_topic("orders")
+    assert "--topic" in ask(cluster, f"backup restore {tmp_path}/old", status=1).stderr
+    restore = f"backup restore {tmp_path}/old --topic orders"
+    for partitions in (1, 3):
+        send(cluster, cluster.create_topic("orders", partitions=partitions), "b")
+        assert "stop its clients" in ask(cluster, restore, status=1).stderr
+        cluster.delete_topic("orders")
+    assert "delete" not in ask(cluster, f"{restore} --rename orders=kept", status=1).stderr
+    assert "delete" not in ask(cluster, f"backup restore {tmp_path}/old --topic kept", status=1).stderr
+    ask(cluster, restore)
+    assert "or restored" in ask(cluster, f"backup create {tmp_path}/old", status=1).stderr
+    ask(cluster, f"backup create {tmp_path}/new")
+
+
+def test_a_backup_says_when_its_advice_applies(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.create_topic("orders")
+    assert "after a restore" not in ask(cluster, f"backup create {tmp_path} --dry-run").stderr
+    ask(cluster, "subscriptions create billing --topic orders --url http://127.0.0.1:1/never-pushed")
+    done = ask(cluster, f"backup create {tmp_path} --dry-run --output json")
+    assert "after a restore" in done.stderr and "after a restore" not in done.stdout

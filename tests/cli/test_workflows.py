@@ -338,8 +338,8 @@ def test_the_recipes_of_the_page_about_backups(run: Run, cluster: Cluster) -> No
             if words[:2] == ["backup", "restore"]:
                 delete_topics(run, at)
             own = [] if words[1] == "verify" else at
-            succeed(run, *(word.replace("/backups/prod", directory) for word in words), *own)
-    assert len(commands) == 8
+            succeed(run, *(word.replace("/backups", directory) for word in words), *own)
+    assert len(commands) == 11
     delete_topics(run, at)
 
 
