@@ -88,7 +88,7 @@ def test_what_does_not_fit_is_refused(run: Run, tmp_path: Path) -> None:
     """Another cluster's authority, half a pair, a stranger's certificate: an error that names the file."""
     make(run, tmp_path, nodes="1")
     other = run("certs", "--dir", tmp_path, "--cluster-id", "cluster-b", "--nodes", "1")
-    assert other.exit_code == 1 and "authority of cluster 'cluster-a'" in other.output
+    assert other.exit_code == 1 and "CA of cluster 'cluster-a'" in other.output
     (tmp_path / "ca.key").rename(tmp_path / "moved")
     half = run("certs", "--dir", tmp_path, "--cluster-id", "cluster-a", "--nodes", "1")
     assert half.exit_code == 1 and "ca.key" in half.output
