@@ -129,7 +129,7 @@ def test_refusals_name_the_thing(processes: LocalProcesses, base_port: int) -> N
     processes.signal(1, signal.SIGTERM)
     with pytest.raises(LocalClusterError, match="does not run"):
         processes.signal(1, signal.SIGTERM)
-    with pytest.raises(LocalClusterError, match="cluster of 1 nodes, not of 3"):
+    with pytest.raises(LocalClusterError, match="cluster of 1 node, not of 3"):
         processes.up(node_count=3)
 
 
