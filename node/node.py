@@ -310,6 +310,7 @@ class Node:
             is_ready=lambda: not (self.replicas.is_opening or self.isr_updates.has_damage_to_report),
             was_busy=Intake(self.replicas, self.host.clock).was_high,
             on_outdated=self._send_clients_away,
+            on_behind=None if self.has_quorum else self._observe_voter,
             heartbeat_interval_s=config.heartbeat_interval_ms / 1000,
             session_timeout_s=config.session_timeout_ms / 1000,
         )
@@ -573,6 +574,9 @@ class Node:
         """They would wait for a former leader that cannot name its successor. Without a connection, they ask other nodes."""
         for connection in list(self.clients.connections):
             connection.refuse(OUTDATED)
+
+    async def _observe_voter(self, voter: NodeId) -> None:
+        await self.observer.change_to(voter)
 
     async def _avoid(self, node_id: NodeId) -> None:
         if self.controller is None:

@@ -60,11 +60,14 @@ class BrokerSession:
         is_ready: Callable[[], bool] = lambda: True,
         was_busy: Callable[[], bool] = lambda: False,
         on_outdated: Callable[[], object] = lambda: None,
+        on_behind: Callable[[NodeId], Awaitable[None]] | None = None,
     ) -> None:
         """`is_ready`: whether the controller knows everything that it must know before it lets this broker lead.
 
-        `on_outdated` is called repeatedly while the broker is outdated.
+        `on_outdated` is called repeatedly while the broker is outdated. `on_behind` is called with the controller's id if the
+        metadata of its answer is late.
         """
+        self._on_behind = on_behind
         self._on_outdated = on_outdated
         self._tasks = tasks
         self._is_ready = is_ready
@@ -208,7 +211,7 @@ class BrokerSession:
                 self._note_outdated()
         self._answered_index = answer.index
         # We may have been fenced and let in again: until our image shows who leads what since, nothing is confirmed.
-        if not await self._cluster.wait_until(lambda image: image.index >= answer.index, self._timeout_s):
+        if not await self._wait_for_metadata():
             return
         self._outdated_until = float("-inf")
         if not self.is_fresh and not answer.reply.fenced:
@@ -217,6 +220,15 @@ class BrokerSession:
         self._on_fenced(answer.reply.fenced)
         if answer.reply.may_shut_down and self.want_shutdown:
             self.may_shut_down.set()
+
+    async def _wait_for_metadata(self) -> bool:
+        """No heartbeat is sent meanwhile, so a source that has failed must be replaced long before the session ends."""
+        patience_s = 0.0
+        if self._on_behind is not None:
+            patience_s = self._timeout_s / 8
+            if not await self._cluster.wait_until(lambda _: self._has_applied_answer(), patience_s):
+                await self._on_behind(self.controller)
+        return await self._cluster.wait_until(lambda _: self._has_applied_answer(), self._timeout_s - patience_s)
 
     def _note_outdated(self) -> None:
         self._outdated_until = self._clock.now() + LOST_SESSIONS * self._timeout_s

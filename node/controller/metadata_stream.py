@@ -138,6 +138,7 @@ class MetadataObserver:
         self._peers = peers
         self._task: asyncio.Task[None] | None = None
         self._stream: PeerStream | None = None
+        self._preferred: NodeId | None = None  # for the next attempt
 
     def start(self) -> None:
         self._task = self._tasks.spawn(self._run(), "metadata observer")
@@ -148,6 +149,13 @@ class MetadataObserver:
     async def avoid(self, node_id: NodeId) -> None:
         """The node is slow. If the metadata comes from it, change to another voter, or its probation would arrive late."""
         if self._stream is not None and self._stream.node_id == node_id and len(self._addresses.voters) > 1:
+            await self._stream.close()
+
+    async def change_to(self, voter: NodeId) -> None:
+        """That voter has metadata that the present one has not sent, perhaps because it is dead or cut off from the quorum."""
+        is_first_snapshot_due = self._answered_turn < 0  # it can be large
+        if self._stream is not None and self._stream.node_id != voter and not is_first_snapshot_due:
+            self._preferred = voter
             await self._stream.close()
 
     async def _run(self) -> None:
@@ -161,7 +169,8 @@ class MetadataObserver:
         voters = self._addresses.voters
         # If no voter resumes, the level may have been lowered meanwhile, and the voters may run an older version.
         resumes = self._machine.image.level >= ONLY_CHANGES and self._turn - self._answered_turn <= len(voters)
-        voter = voters[self._turn % len(voters)]
+        voter = voters[self._turn % len(voters)] if self._preferred is None else self._preferred
+        self._preferred = None
         return await self._peers.connect(voter, RESUME if resumes else SERVICE, CONNECT_TIMEOUT_S), resumes
 
     async def _follow(self, stream: PeerStream, resumes: bool) -> None:

@@ -122,7 +122,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="leads-before-its-logs-are-open",
         breaks="A broker is unfenced only when all its logs are recovered: one that waits may be damaged.",
         needs="A start whose recovery takes longer than a heartbeat, and a damaged replica that is elected meanwhile.",
-        edits=(edit("quorumlog.node.node:Node._make_session", "e3de84bcb3ff", ("self.replicas.is_opening or ", "")),),
+        edits=(edit("quorumlog.node.node:Node._make_session", "69cecaed377f", ("self.replicas.is_opening or ", "")),),
         judge="unit",
     ),
     Mutant(
@@ -171,6 +171,19 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.controller.broker_session:BrokerSession._heartbeat", "3a98bcbb7b02", (" and self._is_ready()", "")
+            ),
+        ),
+        judge="unit",
+    ),
+    Mutant(
+        name="follows-a-voter-that-is-cut-off",
+        breaks="A broker that is not a voter stays in service while it reaches the controller.",
+        needs="A change of the metadata while the broker's voter is silent, or cut off from the quorum.",
+        edits=(
+            edit(
+                "quorumlog.node.controller.metadata_stream:MetadataObserver.change_to",
+                "fbf8e9761e61",
+                ("await self._stream.close()", "pass"),
             ),
         ),
         judge="unit",

@@ -23,6 +23,7 @@ UNIT_TESTS = {
     "leads-before-it-reports-damage": (
         "node/controller/test_broker_session.py::test_it_is_kept_out_until_the_controller_knows_of_its_damage"
     ),
+    "follows-a-voter-that-is-cut-off": "sim/test_observers.py::test_an_observer_outlives_each_voter",
     "believes-a-rotten-count": "partitions/log/test_rot.py::test_every_byte_of_a_batch_heals[on the leader-in a running process]",
     "believes-a-rotten-epoch": "partitions/log/test_rot.py::test_every_byte_of_a_batch_heals[on the leader-in a running process]",
     "repairs-only-at-news": "node/replication/test_replicas.py::test_damage_of_a_replica_that_does_not_count_is_repaired_at_once",
