@@ -66,10 +66,10 @@ proto: $(INSTALLED) ## generate proto/*_pb2.py and .pyi from proto/*.proto, and 
 bench: $(INSTALLED) ## measure and print; PEER=kafka or PEER=nats beside that system, ARGS="--only throughput,latency"
 	$(BIN)/python -m tools.bench $(ARGS)
 
-figures: $(INSTALLED) ## measure beside Kafka for about 70 minutes, and publish; ARGS="--only ordinary" is a part, ARGS=--quick a smoke run
+figures: $(INSTALLED) ## measure beside Kafka for about 80 minutes, and publish; ARGS="--only ordinary" is a part, ARGS=--quick a smoke run
 	$(BIN)/python -m tools.bench figures $(ARGS)
 
-picture: $(INSTALLED) ## make the README's pictures: the demo's output, and the console (needs Chromium)
+picture: $(INSTALLED) ## make the manual's pictures: the demo's output, and the console (needs Chromium)
 	$(BIN)/python -m tools.picture
 	$(BIN)/python -m tools.console_picture
 

@@ -44,11 +44,21 @@ def elect_preferred(bootstrap: str, topic: str, partitions: Iterable[int]) -> No
     admin.elect_leaders(ElectionType.PREFERRED, wanted).result(30)
 
 
+def is_settled(address: str, topic: str, preferred: dict[int, int]) -> bool:
+    """Whether this very node says that the preferred replicas lead, and that all replicas are in sync."""
+    try:
+        with RawConnection(address, timeout_s=2) as node:
+            partitions = node.ask("metadata", 1, topics=[{"name": topic}]).topics[0].partitions
+    except OSError:
+        return False
+    return preferred == {one.partition_index: one.leader_id for one in partitions if len(one.isr_nodes) == len(one.replica_nodes)}
+
+
 def restore_leaders(bootstrap: str, topic: str, preferred: dict[int, int], timeout_s: float = 60.0) -> None:
-    """Until everybody leads what is theirs; asked again because a replica that has just fallen out of sync is not elected."""
+    """Elect the preferred replicas until all nodes agree. A node that was cut off still describes the time before that."""
     deadline = time.monotonic() + timeout_s
-    while (leaders := leaders_of(bootstrap, topic)) != preferred:
+    while not all(is_settled(address, topic, preferred) for address in bootstrap.split(",")):
         if time.monotonic() > deadline:
-            raise TimeoutError(f"led by {leaders}, not by {preferred}, after {timeout_s:g} s")
+            raise TimeoutError(f"not in sync and led by {preferred} after {timeout_s:g} s: led by {leaders_of(bootstrap, topic)}")
         elect_preferred(bootstrap, topic, preferred)
         time.sleep(ELECTION_PAUSE_S)

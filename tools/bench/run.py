@@ -55,6 +55,7 @@ WORKLOADS: dict[str, Workload] = {
     "jobs": jobs.measure,
     "many": many.measure,
     "failover": failover.measure,
+    "dead-machine": failover.measure_dead_machine,
     "moves": failover.measure_moves,
     "start": start.measure,
     "growth": growth.measure,
@@ -65,7 +66,7 @@ WORKLOADS: dict[str, Workload] = {
     "restart": publishing.restart,
 }
 ANY_PROTOCOL = ("publish", "crash", "restart")
-OF_FAULTS = ("failover", "moves", "crash")
+OF_FAULTS = ("failover", "dead-machine", "moves", "crash")
 BUSY = 0.5  # load average per core
 ONLY_OURS = ("idle", "kit")
 LONG = {"shares", "jobs", "many", "start", "growth", "restart"}

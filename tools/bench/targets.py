@@ -70,7 +70,7 @@ TARGETS = (
     Target("failover", "kill -9", ACKNOWLEDGED, 0.7),
     # A node that is silent keeps its connections: clients that were there wait for their own timeouts, whoever the cluster is.
     ratio("failover", "SIGSTOP", NEW_CLIENT, 1 / 3),
-    ratio("failover", "cable", NEW_CLIENT, 1 / 3),
+    ratio("dead-machine", "cable", NEW_CLIENT, 1 / 3),
     ratio("start", "empty cluster", "to ready", 1 / 3),
     Target("start", "empty cluster", "to ready", 1.0),
     Target("many", "*instead of 6, 500 in a row", MORE_TIME, 1.3),

@@ -27,11 +27,24 @@ Moment = tuple[float, float]  # when a record was produced, and when it was ackn
 class SteadyClients:
     """Both, in threads of their own, within the `with` block."""
 
-    def __init__(self, bootstrap: str, topic: str, partitions: int, producer_settings: Mapping[str, int]) -> None:
+    def __init__(
+        self,
+        bootstrap: str,
+        topic: str,
+        partitions: int,
+        producer_settings: Mapping[str, int],
+        consumer_settings: Mapping[str, int] | None = None,
+    ) -> None:
         self._topic = topic
         self._producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "log_level": 2, **producer_settings})
         self._consumer = Consumer(
-            {"bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False, "log_level": 2}
+            {
+                "bootstrap.servers": bootstrap,
+                "group.id": "unused",
+                "enable.auto.commit": False,
+                "log_level": 2,
+                **(consumer_settings or {}),
+            }
         )
         self._consumer.assign([TopicPartition(topic, partition, 0) for partition in range(partitions)])
         self.acknowledged: dict[int, list[Moment]] = {partition: [] for partition in range(partitions)}

@@ -91,7 +91,8 @@ BASIC = (
     Step("kit", {OURS: Turn(kit.measure)}),
     Step("start", {OURS: Turn(start.measure), KAFKA: Turn(start.measure_empty)}),
 )
-PARTS = {"ordinary": ORDINARY, "basic": BASIC}  # each is a run of its own
+DEAD_MACHINE = (Step("dead-machine", dict.fromkeys((OURS, KAFKA), Turn(failover.measure_dead_machine)), rounds=1),)
+PARTS = {"ordinary": ORDINARY, "basic": BASIC, "dead-machine": DEAD_MACHINE}  # each is a run of its own
 WORKLOADS = [step.workload for steps in PARTS.values() for step in steps]
 # What `--only` accepts. The first part has the name of its first workload, which therefore needs a second name.
 SELECTIONS = (

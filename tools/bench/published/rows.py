@@ -10,12 +10,13 @@ from tools.bench.published import plan
 from tools.bench.published.costs import PER_MB, costs_of
 from tools.bench.published.data import Data
 from tools.bench.table import number
-from tools.bench.targets import ACKNOWLEDGED, KAFKA
-from tools.bench.workloads import batches, encryption, latency, offering, ordinary, warming
+from tools.bench.targets import ACKNOWLEDGED, KAFKA, NEW_CLIENT
+from tools.bench.workloads import batches, encryption, failover, latency, offering, ordinary, warming
 
 NAMES = {OURS: "quorumlog", KAFKA: "Kafka"}
 VALUES_MIN, FEW = 3, "†"
 P50, P99 = "acknowledged, p50", "acknowledged, p99"
+READ = "to the next record read"
 
 ORDINARY_CPU = ("ordinary", "* records/s", ordinary.CPU)
 ORDINARY_LATENCY = ("ordinary", "* records/s", f"{DELIVERED}, p50")
@@ -24,6 +25,8 @@ CONSUME = ("consuming", "from the page cache", "rate")
 LATENCY = ("latency", "100 records/s", P50)
 KILL = ("failover", "kill -9 of a leader", ACKNOWLEDGED)
 KILL_CONTROLLER = ("failover", "kill -9 of the controller, which led", ACKNOWLEDGED)
+DEAD = ("dead-machine", failover.CABLE, ACKNOWLEDGED)
+DEAD_NEW = ("dead-machine", failover.CABLE, NEW_CLIENT)
 START = ("start", "empty cluster", "to ready")
 MEMORY = ("throughput", "after the start", "resident memory")
 KIT = ("kit", "three nodes in memory", "later start")
@@ -63,6 +66,11 @@ ROWS = {
     ("latency", latency.HEAVY, P99): "Latency at 20,000 records/s, p99",
     KILL: "Failover after kill -9 of a leader",
     KILL_CONTROLLER: "Failover if that leader is also the controller",
+    DEAD_NEW: "Dead machine: failover for a new producer",
+    DEAD: "Dead machine: failover for a connected producer",
+    ("dead-machine", failover.CABLE, READ): "Dead machine: failover for a connected consumer",
+    ("dead-machine", failover.CABLE_IMPATIENT, ACKNOWLEDGED): "Dead machine: failover for a connected producer, timeout 5 s",
+    ("dead-machine", failover.CABLE_IMPATIENT, READ): "Dead machine: failover for a connected consumer, timeout 5 s",
     START: "Start of an empty cluster",
     ("start", "*, after a clean stop", "to ready"): "Start with {case}",
     ("start", "*, after kill -9 of all", "to ready"): "Start with {case}",
@@ -82,6 +90,8 @@ HEADLINES = {
     CONSUME: "One consumer, records of 1 KiB",
     LATENCY: "Time to an acknowledgment at 100 records/s, p50",
     KILL: "Failover after `kill -9` of a leader",
+    DEAD_NEW: "Failover after a leader's machine dies, for a new producer",
+    DEAD: "The same for a connected librdkafka producer, with its default timeouts",
     START: "Start of three nodes",
     MEMORY: "Memory of three idle nodes (PSS)",
     KIT: "Start of a cluster in a test, after the first one",

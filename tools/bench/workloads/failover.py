@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from tests.cluster.leaders import wait_in_sync
 from tools.bench.asking import active_controller, elect_preferred, preferred_leaders, restore_leaders
-from tools.bench.contestants import Cluster, Contestant, Networked
+from tools.bench.contestants import Cluster, Contestant
 from tools.bench.figures import MS, Figure, S
 from tools.bench.load.steady import SteadyClients, first_acknowledgment
 from tools.bench.workloads import Bench
@@ -21,6 +21,8 @@ ANSWER_TIMEOUT_S = 150.0  # librdkafka gives up on a silent node after 60 s
 SYNC_TIMEOUT_S = 120.0
 CALM_S = 1.0
 SUSTAINED = {"max.in.flight": IN_FLIGHT}  # otherwise requests queue up at Kafka, and that queue counts as failover
+CABLE, CABLE_IMPATIENT = "cable of a leader pulled", "cable of a leader pulled, socket.timeout.ms=5000"
+IMPATIENT = {"socket.timeout.ms": 5000}
 MOVE_WATCHED_S = 2.0
 # librdkafka waits 80 to 120 ms before it sends again what a node no longer leads: the second case shows the cluster's own part.
 MOVES: dict[str, dict[str, int]] = {
@@ -50,10 +52,6 @@ def faults_of_processes(cluster: Cluster) -> list[Fault]:
     return [*kills(cluster), Fault("SIGSTOP of a leader", False, cluster.pause, cluster.resume)]
 
 
-def pulled_cable(cluster: Networked) -> Fault:
-    return Fault("cable of a leader pulled", False, cluster.cut, cluster.mend)
-
-
 @dataclass(frozen=True, slots=True)
 class Scene:
     """A cluster's steady clients, and who leads what while all is well."""
@@ -73,18 +71,23 @@ class Scene:
 
 
 def measure(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
-    times = range(bench.scale.faults)
     with contestant.fresh() as cluster, _scene(cluster.bootstrap_servers) as scene:
         for fault in faults_of_processes(cluster):
-            for _ in times:
+            for _ in range(bench.scale.faults):
                 yield from _measure_fault(scene, fault)
         yield from _measure_rolling_restart(scene, cluster)
+
+
+def measure_dead_machine(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
+    """All packets to and from a leader are dropped, so no connection to it is closed."""
     if contestant.networked is None:
         bench.say("no cable is pulled: this machine makes no network namespaces (that needs root)")
         return
-    with contestant.networked() as apart, _scene(apart.bootstrap_servers) as scene:
-        for _ in times:
-            yield from _measure_fault(scene, pulled_cable(apart))
+    with contestant.networked() as apart:
+        for case, timeouts in {CABLE: {}, CABLE_IMPATIENT: IMPATIENT}.items():
+            with _scene(apart.bootstrap_servers, SUSTAINED | timeouts, timeouts) as scene:
+                for _ in range(bench.scale.faults):
+                    yield from _measure_fault(scene, Fault(case, False, apart.cut, apart.mend))
 
 
 def measure_kills(contestant: Contestant, bench: Bench, *, of_controller: bool = True) -> Iterator[Figure]:
@@ -108,10 +111,12 @@ def measure_moves(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
 
 
 @contextmanager
-def _scene(bootstrap: str, producer_settings: Mapping[str, int] | None = None) -> Iterator[Scene]:
+def _scene(
+    bootstrap: str, producer_settings: Mapping[str, int] | None = None, consumer_settings: Mapping[str, int] | None = None
+) -> Iterator[Scene]:
     topic = new_topic(bootstrap, config=KEPT)
     wait_in_sync(bootstrap, topic, timeout_s=SYNC_TIMEOUT_S)
-    with SteadyClients(bootstrap, topic, PARTITIONS, producer_settings or {}) as clients:
+    with SteadyClients(bootstrap, topic, PARTITIONS, producer_settings or {}, consumer_settings) as clients:
         yield Scene(bootstrap, clients, topic, preferred_leaders(bootstrap, topic))
 
 
@@ -127,21 +132,22 @@ def _measure_fault(scene: Scene, fault: Fault) -> list[Figure]:
     others = [partition for partition, leader in scene.preferred.items() if leader != victim]
     struck_at = time.monotonic()
     fault.strike(victim)
+    in_effect_at = time.monotonic()
     case = f"{fault.case}, which led" if fault.of_controller else fault.case
     addresses = _without(scene.bootstrap_servers, victim)
     new = first_acknowledgment(addresses, scene.topic, led, ANSWER_TIMEOUT_S) - struck_at
-    figures = [Figure(case, "to a new client's acknowledgment", S, new), *_waits(scene, case, led, struck_at)]
+    figures = [Figure(case, "to a new client's acknowledgment", S, new), *_waits(scene, case, led, struck_at, in_effect_at)]
     if fault.of_controller:
-        figures += _waits(scene, f"{fault.case}, others led", others, struck_at)
+        figures += _waits(scene, f"{fault.case}, others led", others, struck_at, in_effect_at)
     fault.undo(victim)
     return figures
 
 
-def _waits(scene: Scene, case: str, partitions: list[int], since: float) -> list[Figure]:
-    return [
-        Figure(case, "to the next acknowledgment", S, scene.clients.wait_acknowledged(partitions, since, ANSWER_TIMEOUT_S)),
-        Figure(case, "to the next record read", S, scene.clients.wait_read(partitions, since, ANSWER_TIMEOUT_S)),
-    ]
+def _waits(scene: Scene, case: str, partitions: list[int], struck_at: float, in_effect_at: float) -> list[Figure]:
+    """The time counts from the start of the fault. A record that was produced before the fault had its effect does not end it."""
+    waits = {"to the next acknowledgment": scene.clients.wait_acknowledged, "to the next record read": scene.clients.wait_read}
+    striking_s = in_effect_at - struck_at
+    return [Figure(case, what, S, striking_s + wait(partitions, in_effect_at, ANSWER_TIMEOUT_S)) for what, wait in waits.items()]
 
 
 def _without(bootstrap: str, node: int) -> str:
