@@ -91,6 +91,8 @@ def grown(kind: Kind, values: Sequence[Any], *, fixed: Kind, wanted: Kind, depth
 def with_numbers(kind: Kind, value: Any, declared: Kind) -> Any:
     """A copy in which a text becomes a number if its column is declared as numeric, and holds that number exactly."""
     match kind, value:
+        case str(), "" if kind == declared and is_numeric(kind):
+            return None  # an empty cell of a CSV file
         case str(), str() if kind == declared and is_numeric(kind) and NUMBER.fullmatch(value):
             return number if fits(kind, number := Decimal(value)) else value
         case {"fields": dict(fields)}, dict():

@@ -390,8 +390,15 @@ def test_a_declared_column_takes_numbers_as_text_also_in_later_runs(scene, key):
     assert scene.rows("total_string, other_string")[-1] == {"total_string": "12.505", "other_string": "2"}
 
 
+def test_an_empty_cell_is_null_only_in_a_declared_numeric_column(scene):
+    for options in (["--column=n=long", "--column=text=string"], []):
+        scene.send({"n": "", "text": ""}, {"n": "1", "text": "a"})
+        assert scene.capture(*options)["rejected"] == 0
+    assert scene.rows("n, text") == [{"n": None, "text": ""}, {"n": 1, "text": "a"}] * 2
+
+
 def test_text_must_be_an_exact_number_and_the_first_reason_is_printed(parquet):
-    wrong = ["1.5", "", " 1", "1\n", "007", "1_0", "1\u0661", "NaN", str(2**63), "1e" + "9" * 30]
+    wrong = ["1.5", " ", " 1", "1\n", "007", "1_0", "1\u0661", "NaN", str(2**63), "1e" + "9" * 30]
     parquet.send(*({"n": one} for one in wrong), {"x": [str(2**53 + 1)]}, {"x": ["-1e-3", None], "lines": [{"n": "2"}]})
     result = parquet.call("run", "--until-end", "--column=n=long", "--column=x[]=double", "--column=lines[].n=long")
     assert result.exit_code == 3 and """the field 'n' has "1.5", which does not fit the type long""" in result.stderr
