@@ -314,8 +314,10 @@ def _source(given: str | None, config: str | None) -> Admin:
 
 
 def _row(one: Status | Copy) -> dict[str, Any]:
-    topics = {"topics": len(one.topics)} if isinstance(one, Status) else {}
-    return {**plain(one), **topics, "lag_seconds": round(max(0, one.lag_ms or 0) / 1000, 1)}
+    row = {**plain(one), "lag_seconds": round(max(0, one.lag_ms or 0) / 1000, 1)}
+    if isinstance(one, Status):
+        row |= {"topics": len(one.topics), "state": f"{one.state}, with errors" if one.stops() or one.troubles() else one.state}
+    return row
 
 
 def _print_plan(plan: Plan, output: str) -> None:

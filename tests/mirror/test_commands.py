@@ -166,6 +166,7 @@ def test_a_promotion_gives_up_while_the_mirror_is_behind(old, new):
     old.kill(1)
     try:
         assert "was not promoted" in run(new, "mirror", "promote", "slow", "--stalled", 0.5, status=1).output
+        eventually(lambda: "running, with errors" in run(new, "mirror", "describe", "slow").output, "the error", TIMEOUT_S)
     finally:
         old.start(1)
     assert data(new, "mirror", "status", "slow")["state"] == "running"
