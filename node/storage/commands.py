@@ -12,14 +12,34 @@ import click
 from quorumlog.host.clock import SystemClock
 from quorumlog.host.ports import KVStore, StorageError
 from quorumlog.raft.errors import Fatal, StorageRefused
-from quorumlog.raft.identity import RESTORE_KEY, allow_old_cluster, format_quorum, read_identity
+from quorumlog.raft.identity import FIRST_GENERATION, RESTORE_KEY, allow_old_cluster, format_quorum, read_identity
 from quorumlog.raft.recovery import admit_disks, stored_voter
 from quorumlog.wire.wording import counted, some_of
 
 from .opening import open_storage, refuse
 
 
+def _take_defaults(context: click.Context, _option: click.Parameter, file: str | None) -> None:
+    if file is None:
+        return
+    from ..config import ConfigError, load_config
+
+    try:
+        config = load_config(file=file, generation=FIRST_GENERATION)  # the node checks the risks when it starts
+    except ConfigError as error:
+        refuse(str(error))
+    context.default_map = {"data_dir": config.data_dir, "cluster_id": config.cluster_id, "node_id": config.node_id}
+
+
 @click.command("format")
+@click.option(
+    "--config",
+    type=click.Path(dir_okay=False),
+    is_eager=True,
+    expose_value=False,
+    callback=_take_defaults,
+    help="The node's TOML file. With it, you can leave out the next three options.",
+)
 @click.option("--data-dir", required=True, help="The data directory of the node.")
 @click.option("--cluster-id", required=True, help="The name of the cluster, as in the setting cluster_id.")
 @click.option("--node-id", required=True, type=click.IntRange(min=0), help="The id of the node, as in the setting node_id.")
