@@ -18,6 +18,7 @@ from .errors import AdminError, Unavailable, WrongLogin
 QUORUM = {"topics": [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]}
 QUORUM_TIMEOUT_S = 8.0  # longer than a node searches for a leader before it says that there is none
 CONTACT_TIMEOUT_S = 11.0
+LOCAL_ADDRESS = "127.0.0.1:19092"  # the default of the commands
 HEAD_START_S = 0.1  # of an address, before the next one is tried beside it (RFC 8305)
 
 
@@ -91,4 +92,6 @@ def _without_quorum(failures: Sequence[NodeUnavailable]) -> Contact:
     if all(one.finding is Finding.FOREIGN for one in failures):
         raise Unavailable(f"{details}: is this the port for Kafka clients, and does it need TLS?")
     reasons, where = {one.detail for one in failures}, ",".join(one.address for one in failures)
-    raise Unavailable(f"no node answers at {where}: {reasons.pop()}" if len(reasons) == 1 else f"no node answers: {details}")
+    error = Unavailable(f"no node answers at {where}: {reasons.pop()}" if len(reasons) == 1 else f"no node answers: {details}")
+    hint = "`quorumlog local up` starts a cluster at this address, and --bootstrap-server names another cluster."
+    raise error.with_details([hint] if where == LOCAL_ADDRESS else [])

@@ -15,6 +15,7 @@ from quorumlog.admin.records.reading import Reader, reads_committed
 from quorumlog.admin.records.selection import select
 from quorumlog.admin.records.watch import ClusterWatch
 from quorumlog.admin.wording import counted
+from quorumlog.cli.aliases import Option
 from quorumlog.cli.options import admin_of, client_connection_option, parsed
 from quorumlog.cli.progress import notify
 from quorumlog.cli.record_options import showing_options, topics_options
@@ -35,8 +36,10 @@ RESETS: dict[Goal, str] = {EARLIEST: "earliest", LATEST: "latest"}
     help="Where to start reading each partition.",
 )
 @click.option(
-    "--to",
+    "--until",
     "end",
+    cls=Option,
+    aliases=["--to"],
     type=parsed(goal),
     metavar="OFFSET|AGE|TIME",
     help="Stop before this offset, or before the first record at or after this time.",
@@ -74,12 +77,12 @@ def consume(
     JSON: one object per line, as `quorumlog produce --input json` reads it; what is not UTF-8 is in key_base64 and
     value_base64. YAML: one document per record. If --timeout comes before the end or --max, the exit status is 1.
 
-    --from and --to take an offset, -5 (the last five offsets of each partition), an age (90s, 15m, 2h, 1d) or a time
+    --from and --until take an offset, -5 (the last five offsets of each partition), an age (90s, 15m, 2h, 1d) or a time
     (2025-01-31T12:00Z).
     With --group, --from applies only if the group has no committed offset, and takes `beginning` or `end`.
     """
     if group is not None and (partitions or end or start not in RESETS):
-        raise click.UsageError("a group has no --partition or --to, and --from beginning or end only")
+        raise click.UsageError("a group has no --partition or --until, and --from beginning or end only")
     admin, end = admin_of(bootstrap_servers), end or (LATEST if until_end else None)
     places, committed = select(admin, topics, partitions, is_regex=is_regex), reads_committed(bootstrap_servers)
     if end is not None:

@@ -12,6 +12,7 @@ from click.core import ParameterSource
 
 from quorumlog.admin import Admin, InvalidInput, TopicPartition
 from quorumlog.admin.connection import split_address
+from quorumlog.admin.contact import LOCAL_ADDRESS
 from quorumlog.admin.settings.choice import PropertySource, choose
 from quorumlog.admin.settings.servers import NAMES, Servers, canonical
 from quorumlog.admin.suggest import unknown
@@ -145,7 +146,7 @@ _bootstrap_server = functools.partial(
     "bootstrap_servers",
     envvar="QUORUMLOG_BOOTSTRAP_SERVER",
     type=addresses,
-    default="127.0.0.1:19092",
+    default=LOCAL_ADDRESS,
     show_default=True,
     show_envvar=True,
     metavar="HOST:PORT[,...]",

@@ -329,3 +329,9 @@ def test_keys_of_lines() -> None:
             key_from_field("id")(line)
     with pytest.raises(LineError, match="has no separator ':'"):
         key_before(":")(b"abc")
+
+
+def test_nothing_at_the_default_address_gets_a_hint(run, monkeypatch):
+    monkeypatch.setattr("quorumlog.admin.contact.LOCAL_ADDRESS", "127.0.0.1:1")
+    result = run("topics", "list", "--bootstrap-server", "127.0.0.1:1")
+    assert result.exit_code == 1 and "`quorumlog local up` starts a cluster" in result.stderr
