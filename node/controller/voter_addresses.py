@@ -160,6 +160,7 @@ class VoterAddresses:
 
     async def _search(self, reaches: Reaches, leader: Callable[[], NodeId | None], register: Register) -> None:
         while True:
+            tried = dict(self._used)
             await sleep(SEARCH_EVERY_S)
             self._has_leader = reaches(leader())
             if self._has_leader:
@@ -172,7 +173,8 @@ class VoterAddresses:
             else:
                 await self._fetch_voters()
             for node_id in self._contacts:
-                if node_id != self._node_id and not reaches(node_id):
+                # Each address gets a whole round. An announcement can arrive just before this line, round after round.
+                if node_id != self._node_id and not reaches(node_id) and self._used.get(node_id) == tried.get(node_id):
                     self._use_another(node_id, is_lost=not self._has_leader)
 
     def _use_another(self, node_id: NodeId, *, is_lost: bool) -> None:
