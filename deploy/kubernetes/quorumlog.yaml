@@ -1,5 +1,5 @@
 # Three nodes, each on a machine and a volume of its own. Clients in the Kubernetes cluster connect to quorumlog:9092 with TLS and a
-# password. docs/operations/kubernetes.md explains the decisions. Kubernetes 1.28 or newer.
+# password. docs/operations/kubernetes.md has the steps. Kubernetes 1.28 or newer.
 apiVersion: v1
 kind: Service
 metadata:

@@ -38,6 +38,7 @@ logger = logging.getLogger(__name__)
 CONNECT_TIMEOUT_S = 1.0
 RETRY_PAUSE_S = 0.05
 LOST_SESSIONS = 2
+SOURCE_CHECKS = 8  # in one session timeout
 
 Send = Callable[[Request], Awaitable[Answer]]
 
@@ -64,7 +65,7 @@ class BrokerSession:
     ) -> None:
         """`is_ready`: whether the controller knows everything that it must know before it lets this broker lead.
 
-        `on_outdated` is called repeatedly while the broker is outdated. `on_behind` is called with the controller's id if the
+        `on_outdated` is called repeatedly while the broker is outdated. `on_behind` is called with the controller's id while the
         metadata of its answer is late.
         """
         self._on_behind = on_behind
@@ -223,12 +224,13 @@ class BrokerSession:
 
     async def _wait_for_metadata(self) -> bool:
         """No heartbeat is sent meanwhile, so a source that has failed must be replaced long before the session ends."""
-        patience_s = 0.0
-        if self._on_behind is not None:
-            patience_s = self._timeout_s / 8
-            if not await self._cluster.wait_until(lambda _: self._has_applied_answer(), patience_s):
+        parts = 1 if self._on_behind is None else SOURCE_CHECKS
+        for _ in range(parts):
+            if await self._cluster.wait_until(lambda _: self._has_applied_answer(), self._timeout_s / parts):
+                return True
+            if self._on_behind is not None:
                 await self._on_behind(self.controller)
-        return await self._cluster.wait_until(lambda _: self._has_applied_answer(), self._timeout_s - patience_s)
+        return False
 
     def _note_outdated(self) -> None:
         self._outdated_until = self._clock.now() + LOST_SESSIONS * self._timeout_s

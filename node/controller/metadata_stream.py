@@ -138,7 +138,8 @@ class MetadataObserver:
         self._peers = peers
         self._task: asyncio.Task[None] | None = None
         self._stream: PeerStream | None = None
-        self._preferred: NodeId | None = None  # for the next attempt
+        self._voter: NodeId = -1  # of the last attempt
+        self._preferred: NodeId | None = None  # for the next one
 
     def start(self) -> None:
         self._task = self._tasks.spawn(self._run(), "metadata observer")
@@ -147,7 +148,7 @@ class MetadataObserver:
         await cancelled(self._task)
 
     async def avoid(self, node_id: NodeId) -> None:
-        """The node is slow. If the metadata comes from it, change to another voter, or its probation would arrive late."""
+        """The node is slow. If the metadata comes from it, change to another voter, or all changes would arrive late."""
         if self._stream is not None and self._stream.node_id == node_id and len(self._addresses.voters) > 1:
             await self._stream.close()
 
@@ -169,9 +170,9 @@ class MetadataObserver:
         voters = self._addresses.voters
         # If no voter resumes, the level may have been lowered meanwhile, and the voters may run an older version.
         resumes = self._machine.image.level >= ONLY_CHANGES and self._turn - self._answered_turn <= len(voters)
-        voter = voters[self._turn % len(voters)] if self._preferred is None else self._preferred
-        self._preferred = None
-        return await self._peers.connect(voter, RESUME if resumes else SERVICE, CONNECT_TIMEOUT_S), resumes
+        following = next((voter for voter in voters if voter > self._voter), voters[0])
+        self._voter, self._preferred = following if self._preferred is None else self._preferred, None
+        return await self._peers.connect(self._voter, RESUME if resumes else SERVICE, CONNECT_TIMEOUT_S), resumes
 
     async def _follow(self, stream: PeerStream, resumes: bool) -> None:
         self._stream = stream
@@ -182,7 +183,10 @@ class MetadataObserver:
                 async with asyncio.timeout(SILENCE_S):
                     message = await stream.receive()
                 self._answered_turn = self._turn
+                was_slow = self._machine.image.is_on_probation(stream.node_id)
                 self._apply(message)
+                if self._machine.image.is_on_probation(stream.node_id) and not was_slow:
+                    await self.avoid(stream.node_id)
         except (PeerGone, TimeoutError) as error:
             logger.info("metadata stream from voter %d ended: %s", stream.node_id, error)
         finally:

@@ -115,6 +115,20 @@ def test_a_voter_that_dies_is_left_for_another() -> None:
     play(script)
 
 
+def test_after_a_change_to_a_named_voter_the_next_one_is_another() -> None:
+    async def script(stage: Stage) -> None:
+        stage.voters[3] = Voter(stage.network, 3)
+        stage.addresses.on_voters((1, 2, 3), {3: "h:3"})
+        stage.observer.start()
+        await turns()
+        for step, followed in ((stage.observer.change_to, 3), (stage.observer.avoid, 1)):
+            await step(3)
+            await asyncio.sleep(2.5)  # a voter notices the end of a stream at its next message
+            assert [node for node, voter in stage.voters.items() if voter.observers] == [followed]
+
+    play(script)
+
+
 def test_a_silent_voter_is_given_up() -> None:
     """A sign of life comes at least every second: without any for three, another voter is asked."""
 
