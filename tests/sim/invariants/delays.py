@@ -2,7 +2,7 @@
 
 from collections import defaultdict, deque
 
-from quorumlog.metadata.image import Image
+from quorumlog.metadata.image import Image, PartitionState
 from quorumlog.partitions.partition import Role
 
 from .sight import Sight, Violation
@@ -21,6 +21,7 @@ class DelayWatch:
         self._is_controller = False
         self._appended: defaultdict[tuple, deque[tuple[int, float]]] = defaultdict(deque)  # log end offsets, and when
         self._image: Image | None = None
+        self._left_by_fencing: dict[tuple[str, int], PartitionState] = {}  # a node is unfenced before it joins the ISRs again
         self.commits = 0  # that were held to the bound
 
     def on_sick(self, node_id: int, now: float, *, is_controller: bool) -> None:
@@ -51,7 +52,9 @@ class DelayWatch:
             for number, state in topic.partitions.items():
                 if absent := set(state.replicas) - {*state.isr, self._sick}:
                     raise Violation("healthy-nodes-stay", f"{topic.name}-{number}: {sorted(absent)} not in sync: {state}")
-                if 2 * len(state.isr) <= len(state.replicas) and image.is_live(self._sick):
+                if not image.is_live(self._sick):
+                    self._left_by_fencing[topic.name, number] = state
+                elif 2 * len(state.isr) <= len(state.replicas) and state != self._left_by_fencing.get((topic.name, number)):
                     raise Violation("probation-keeps-a-majority", f"{topic.name}-{number}: {state}")
 
     def _check_commits(self, partition, now: float) -> None:
