@@ -15,6 +15,7 @@ from .active_controller import ActiveController
 from .answers import METHOD, Answer, NotController, read_answer
 from .cluster_view import ClusterView
 from .quorum_events import COMMAND_BYTES_MAX
+from .voter_addresses import voter_after
 
 RETRY_PAUSE_S = 0.05
 CALL_TIMEOUT_S = 5.0
@@ -44,7 +45,7 @@ class ControllerClient:
 
     def on_wrong_target(self, target: NodeId, hint: int = -1) -> None:
         """The target was not the controller, or did not respond. Without a hint the next voter is tried, never the same one."""
-        self._guess = hint if hint >= 0 else next((voter for voter in self._voters if voter > target), self._voters[0])
+        self._guess = hint if hint >= 0 else voter_after(target, self._voters)
 
     async def request(self, request: Request, *, timeout_s: float) -> Reply:
         """The committed reply, when its effects are in this node's own image, too.

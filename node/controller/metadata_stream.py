@@ -25,7 +25,7 @@ from ..peers.parsing import parsed
 from ..retry import until_reached
 from ..tasks import Tasks, cancelled, wait_at_most
 from .cluster_view import ClusterView
-from .voter_addresses import VoterAddresses, addresses_message, read_addresses
+from .voter_addresses import VoterAddresses, addresses_message, read_addresses, voter_after
 
 logger = logging.getLogger(__name__)
 
@@ -170,8 +170,8 @@ class MetadataObserver:
         voters = self._addresses.voters
         # If no voter resumes, the level may have been lowered meanwhile, and the voters may run an older version.
         resumes = self._machine.image.level >= ONLY_CHANGES and self._turn - self._answered_turn <= len(voters)
-        following = next((voter for voter in voters if voter > self._voter), voters[0])
-        self._voter, self._preferred = following if self._preferred is None else self._preferred, None
+        self._voter = voter_after(self._voter, voters) if self._preferred is None else self._preferred
+        self._preferred = None
         return await self._peers.connect(self._voter, RESUME if resumes else SERVICE, CONNECT_TIMEOUT_S), resumes
 
     async def _follow(self, stream: PeerStream, resumes: bool) -> None:

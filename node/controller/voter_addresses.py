@@ -294,6 +294,11 @@ class VoterAddresses:
             raise PeerGone(f"node {other} listens at {address}, not node {self._node_id}")
 
 
+def voter_after(node_id: NodeId, voters: Sequence[NodeId]) -> NodeId:
+    """The next of the sorted voters, or the first one after the last."""
+    return next((voter for voter in voters if voter > node_id), voters[0])
+
+
 def addresses_message(known: Mapping[NodeId, Address]) -> pb.VoterAddresses:
     return pb.VoterAddresses(
         voters=[{"node_id": node, "address": {"host": one.host, "port": one.port}} for node, one in known.items()]
