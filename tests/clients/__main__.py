@@ -16,7 +16,7 @@ from tests.clients.peers import PEERS
 from tests.clients.run import TOOLS, Programs, find_tools, report, run_faults, run_scenarios, run_tools, stalling
 from tests.clients.tails.run import run_tails
 
-PAGE = Path(__file__).parents[2] / "docs" / "compatibility.md"
+DOCS = Path(__file__).parents[2] / "docs"
 NAMES = [*CLIENTS, *ONLY_TAILING, *TOOLS]
 
 
@@ -30,7 +30,7 @@ def arguments() -> argparse.Namespace:
     )
     parser.add_argument("--rounds", type=int, default=1, help="repeat the scenarios without faults, to find rare failures")
     parser.add_argument("--stall-ms", type=int, default=0, help="keep stopping nodes and clients for up to this time")
-    parser.add_argument("--write", action="store_true", help="write docs/compatibility.md")
+    parser.add_argument("--write", action="store_true", help="replace the results in the docs")
     parser.add_argument("--output", choices=["table", "json"], default="table")
     parser.add_argument("--logs", type=Path, help="directory for what the programs say, kept")
     return parser.parse_args()
@@ -90,9 +90,9 @@ def main() -> int:
             table.show(clients)
     if chosen.write:
         if chosen.secure:
-            matrix.write(PAGE, [matrix.summary([*names, *tool_names])], BEGIN_SECURED)
+            matrix.write(DOCS / "compatibility.md", [matrix.summary([*names, *tool_names])], BEGIN_SECURED)
         else:
-            matrix.write(PAGE, [table.markdown(clients) for table, clients in tables])
+            matrix.write(DOCS / "development" / "clients.md", [table.markdown(clients) for table, clients in tables])
     not_run = [cell for cell in matrix.cells if cell.outcome == Outcome.NOT_RUN]
     for cell in not_run + matrix.failed:  # once more, because a log that is shortened keeps only its end
         report(cell)

@@ -1,4 +1,4 @@
-"""The results as a table: on the screen, as JSON, and in docs/compatibility.md."""
+"""The results as a table: on the screen, as JSON, and in the docs."""
 
 import json
 from collections.abc import Iterable, Sequence
