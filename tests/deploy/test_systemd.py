@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.diagnosis.health import check_health
 from quorumlog.admin.diagnosis.state import read_state
 from quorumlog.admin.retry import poll
@@ -70,7 +70,7 @@ def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
 
 
 @contextmanager
-def service(number: int, directory: Path, base_port: int) -> Iterator[None]:
+def service(number: int, directory: Path, base_port: int, **appended: str) -> Iterator[None]:
     """The unit's commands, with node.env on loopback. They format twice, as after a restart."""
     kafka, peer, http = (f"127.0.0.1:{base_port + offset + number - 1}" for offset in (0, 100, 200))
     own = {"NODE_ID": str(number), "DATA_DIR": str(directory / f"data-{number}"), "HTTP_LISTEN": http}
@@ -82,6 +82,8 @@ def service(number: int, directory: Path, base_port: int) -> Iterator[None]:
         for name, text in settings().items()
         if number <= 3 or name != "QUORUMLOG_ADD_SCRAM"
     } | {ENVIRONMENT_PREFIX + name: text for name, text in own.items()}
+    for name, text in appended.items():
+        variables[ENVIRONMENT_PREFIX + name] += text
     prepare, run = (
         [word.replace(INSTALLED, str(BIN)) for word in command(name, variables)] for name in ("ExecStartPre", "ExecStart")
     )
@@ -96,6 +98,22 @@ def service(number: int, directory: Path, base_port: int) -> Iterator[None]:
             node.kill()
 
 
+def login_of_admin(directory: Path, port: int) -> dict[str, str]:
+    return {
+        "bootstrap.servers": f"127.0.0.1:{port}",
+        "ssl.ca.location": f"{directory}/certs/ca.pem",
+        "security.protocol": "SASL_SSL",
+        "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.username": "admin",
+        "sasl.password": (directory / "certs" / "admin-password").read_text().strip(),
+    }
+
+
+def wait_until_healthy(login: dict[str, str]) -> None:
+    with Admin(login) as admin:
+        assert poll(lambda: check_health(admin, 3), lambda one: one.healthy, timeout_s=READY_S, pause_s=0.2).reasons == []
+
+
 @pytest.mark.process
 @pytest.mark.slow
 def test_the_page_leads_to_three_nodes_and_a_fourth(tmp_path: Path) -> None:
@@ -105,15 +123,41 @@ def test_the_page_leads_to_three_nodes_and_a_fourth(tmp_path: Path) -> None:
         stack.callback((ports := ReservedPorts(4)).release)
         for number in (1, 2, 3):
             stack.enter_context(service(number, tmp_path, ports.base_port))
-        login = {"bootstrap.servers": f"127.0.0.1:{ports.base_port}", "ssl.ca.location": f"{tmp_path}/certs/ca.pem"}
-        login |= {"security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "admin"}
-        login |= {"sasl.password": (tmp_path / "certs" / "admin-password").read_text().strip()}
+        login = login_of_admin(tmp_path, ports.base_port)
         (tmp_path / "login").write_text("".join(f"{name}={value}\n" for name, value in login.items()))
+        wait_until_healthy(login)
         admin = stack.enter_context(Admin(login))
-        assert poll(lambda: check_health(admin, 3), lambda one: one.healthy, timeout_s=READY_S, pause_s=0.2).reasons == []
         admin.topics.create("orders", partitions=4)
         run_block(page, tmp_path, index=1, changes=also_loopback)
         stack.enter_context(service(4, tmp_path, ports.base_port))
         run_block(page, tmp_path, {"QUORUMLOG_COMMAND_CONFIG": "login"}, index=2)
         assert read_state(admin).node(4).in_sync > 0
         assert admin.quorum.members()[3].role == "learner"
+
+
+@pytest.mark.process
+@pytest.mark.slow
+def test_an_administrator_who_is_locked_out_sets_a_new_password(tmp_path: Path) -> None:
+    """The steps of security.md. The unit formats again at each start, which must not bring the first password back."""
+    run_block("../production.md", tmp_path, changes={".example": ".example,127.0.0.1"})
+    with ExitStack() as stack:
+        stack.callback((ports := ReservedPorts(4)).release)
+        lost = login_of_admin(tmp_path, ports.base_port)
+        for number in (2, 3):
+            stack.enter_context(service(number, tmp_path, ports.base_port))
+        with service(1, tmp_path, ports.base_port):
+            wait_until_healthy(lost)
+
+        address = f"127.0.0.1:{ports.base_port + 3}"
+        listener = f",PLAINTEXT://{address}"
+        with service(
+            1, tmp_path, ports.base_port, KAFKA_LISTEN=listener, KAFKA_ADVERTISED=listener, SUPER_USERS=";User:ANONYMOUS"
+        ):
+            wait_until_healthy(lost)
+            replace = [BIN / "quorumlog", "users", "create", "admin", "-b", address, "--replace"]
+            subprocess.run(replace, input=b"a new password\n", check=True, timeout=60)
+
+        with service(1, tmp_path, ports.base_port):
+            wait_until_healthy(lost | {"sasl.password": "a new password"})
+            with Admin(lost) as admin, pytest.raises(AdminError, match="password"):
+                admin.topics.create("orders")
