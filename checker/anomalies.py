@@ -6,9 +6,9 @@ from dataclasses import dataclass
 MEANINGS = {
     "lost-write": "a committed value lies before the last one that was read, and nobody read it",
     "unseen": "an acknowledged value that was not found by a reader that started over and read to the end",
-    "queue-loss": "a share group has no work left, but an acknowledged value was not accepted and has no dead letter",
+    "queue-loss": "a share group has no work left, but an acknowledged value was not accepted and has no dead-letter record",
     "queue-return": "a record was delivered after its acceptance or rejection was confirmed",
-    "accepted-and-dead": "a record has a dead letter, although its acceptance was confirmed",
+    "accepted-and-dead": "a record has a dead-letter record, although its acceptance was confirmed",
     "queue-order": "a record was delivered before an earlier one of its key was accepted",
     "torn-transaction": "of a transaction some values were read, and others were not found where they should be",
     "inconsistent-offsets": "two values at one offset",

@@ -298,13 +298,14 @@ def check_configured_groups(before: Image, image: Image, group_id: str) -> None:
 
 
 def check_dead_letter_owner(image: Image, group_id: str) -> None:
-    """The nodes write dead letters without a check of permissions. Raises POLICY_VIOLATION."""
+    """The nodes write dead-letter records without a check of permissions. Raises POLICY_VIOLATION."""
     settings: Mapping[str, str] = image.group_configs.get(group_id, {})
     topic, tenant = settings.get(DEAD_LETTER_TOPIC), tenants_of(image).owner(group_id)
     if topic and tenant is not None and not topic.startswith(tenant.prefix):
         raise _exceeded(tenant, f"{DEAD_LETTER_TOPIC} is {topic!r}; it must begin with {tenant.prefix!r}")
     if topic and tenant is None and tenants_of(image).owner(topic) is not None:
-        raise ClusterError(ErrorCode.policy_violation, f"topic {topic!r} takes only the dead letters of its tenant's groups")
+        message = f"topic {topic!r} takes only the dead-letter records of its tenant's groups"
+        raise ClusterError(ErrorCode.policy_violation, message)
 
 
 def _own(image: Image, topic: str) -> Mapping[str, str]:

@@ -1,4 +1,4 @@
-"""A person's credentials for the cluster. The cluster checks them, and decides what the person may do."""
+"""A user's credentials for the cluster. The cluster checks them, and decides what the user may do."""
 
 import contextlib
 import threading

@@ -112,7 +112,7 @@ def _check_end(admin: Admin, name: str, topics: Sequence[str]) -> Status:
         for group, starts in admin.shares.starts(letters).items():
             if any(place.topic in topics for place in starts):
                 raise InvalidInput(
-                    f"share group {group} could not write its dead letters: promote {letters[group]} with its topic"
+                    f"share group {group} could not write its dead-letter records: promote {letters[group]} with its topic"
                 )
     admin.configs.alter(resource_of(name), _end_of(topics), validate_only=True)
     return status

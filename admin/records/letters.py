@@ -1,4 +1,4 @@
-"""Dead letters: records with headers that say why they could not be handled.
+"""Dead-letter records, whose headers say why they could not be handled.
 
 Those of quorumlog.clients.retries and of Kafka Connect have the same headers. Spring Kafka's have others, with binary numbers.
 Those of share groups have Kafka's (KIP-1191). Such a letter may only name its record, and may have been written twice.

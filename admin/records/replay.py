@@ -1,4 +1,4 @@
-"""Replays dead letters, each of them once, or discards them. A second replay of the same topic stops the first one.
+"""Replays dead-letter records, each once, or discards them. A second replay of the same topic stops the first one.
 
 Copies are appended in one transaction with their notes, which also exempts them from deduplication. A redelivery is noted before
 the next one is requested: the leader ignores the repetition of a recent request.

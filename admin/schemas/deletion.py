@@ -1,4 +1,4 @@
-"""The deletion of a subject or of one version: first a plan that a person can confirm, then the requests."""
+"""The deletion of a subject or of one version: first a plan that a user can confirm, then the requests."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -77,7 +77,9 @@ def _unfinished(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomal
             send = history[writer]
             if (key, value) not in finished and send.outcome is Outcome.OK and _is_before(send, history[drained]):
                 message = f"{value!r} was acknowledged to operation {writer}; group {group!r} has no work left, but"
-                yield Anomaly("queue-loss", key, f"{message} no acceptance and no dead letter", (writer, drained), (value,))
+                yield Anomaly(
+                    "queue-loss", key, f"{message} no acceptance and no dead-letter record", (writer, drained), (value,)
+                )
 
 
 def _returned(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
@@ -94,12 +96,12 @@ def _returned(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]
 def _accepted_and_dead(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
     for position, (letter, record) in queue.dead.items():
         if (found := queue.confirmed.get(position)) is not None and evidence.history[found[0]].kind == "accept":
-            message = f"group {group!r} accepted {record.value!r} at offset {record.offset}, which also has a dead letter"
+            message = f"group {group!r} accepted {record.value!r} at offset {record.offset}, which also has a dead-letter record"
             yield Anomaly("accepted-and-dead", record.key, message, (found[0], letter), (record.value,))
 
 
 def _overtaken(evidence: Evidence, group: str, queue: Queue) -> Iterator[Anomaly]:
-    """A record with a dead letter may have ended at any time, so only accepted ones hold their key."""
+    """A record with a dead-letter record may have ended at any time, so only accepted ones hold their key."""
     history = evidence.history
     chains: dict[tuple[str, str], list[Seen]] = defaultdict(list)
     for place, record in queue.deliveries:

@@ -1,4 +1,4 @@
-"""Retries with delays, and dead letters, for any consumer group.
+"""Retries with backoff, and a dead-letter topic, for any consumer group.
 
     from quorumlog.clients import retries
 

@@ -1,4 +1,4 @@
-"""The names of the retry topics and of the topic of dead letters.
+"""The names of the retry topics and of the dead-letter topic.
 
 billing.orders.retry.1    records of `orders` that the group `billing` handles again after the first delay
 billing.orders.retry.2    ... after the second one

@@ -1,4 +1,4 @@
-"""What a handler receives, and the headers with which a record moves to a retry topic or to the dead letters.
+"""What a handler receives, and the headers with which a record moves to a retry topic or to the DLQ.
 
 __connect.errors.topic, .partition, .offset                    where the record comes from
 __connect.errors.exception.class.name, .message, .stacktrace   why it was moved; absent if it only waits behind another record
@@ -31,7 +31,7 @@ MESSAGE_MAX, STACK_MAX = 1_000, 8_000  # characters
 
 
 class GiveUp(Exception):
-    """Raised by a handler: the record is not worth another attempt, and goes to the dead letters."""
+    """Raised by a handler: the record is not worth another attempt, and goes to the dead-letter topic."""
 
 
 class Crash(Exception):

@@ -1,4 +1,4 @@
-"""Creates the retry topics and the topics of dead letters."""
+"""Creates the retry topics and the dead-letter topics."""
 
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple

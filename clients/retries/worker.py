@@ -1,6 +1,6 @@
 """Handles the records of a group's partitions, and decides where each of them goes.
 
-A record ends in one of three ways: it is done, it moves to a retry topic, or it moves to the dead letters. What it produces
+A record ends in one of three ways: it is done, it moves to a retry topic, or it moves to the DLQ. What it produces
 and the offset behind it are committed in one transaction. `Worker` uses the cluster only through `Cluster`, so that tests can
 replace it.
 
@@ -272,7 +272,7 @@ class Worker:
     def _fail(self, message: Message, record: Record, error: Exception) -> None:
         policy, place = self._policy, _name(record)
         if isinstance(error, (GiveUp, Crash, *policy.give_up)) or record.attempt > len(policy.delays_s):
-            log.error("%s is a dead letter after %d attempts: %r", place, record.attempt, error)
+            log.error("%s goes to the dead-letter topic after %d attempts: %r", place, record.attempt, error)
             self._lanes[message.spot[:2]].remove(record.key, record.offset)
             self._finish(message, record, [self._letter(message.spot.partition, record, error)], is_dead=True)
             return
@@ -374,7 +374,7 @@ class Worker:
                 raise RetriesError(f"{outputs[0].topic} refuses {_name(record)}: {reason}") from reason
             self._fates[number] = _Fate(spot, record, parts, is_dead=True)
             return
-        log.error("%s is a dead letter: %r", _name(record), reason)
+        log.error("%s goes to the dead-letter topic: %r", _name(record), reason)
         self._lanes[spot[:2]].remove(record.key, record.offset)
         self._fates[number] = _Fate(spot, record, [self._letter(spot.partition, record, reason)], is_dead=True)
 

@@ -1,4 +1,4 @@
-"""The dead letter of a record (KIP-1191). Its headers are Kafka's, and some more. All values are text."""
+"""The dead-letter record for a failed record (KIP-1191). Its headers are Kafka's, and some more. All values are text."""
 
 from uuid import UUID
 

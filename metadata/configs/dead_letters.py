@@ -1,4 +1,4 @@
-"""Whether a topic can take the dead letters of a share group. A topic that could drop or refuse a letter cannot."""
+"""Whether a topic can be the dead-letter topic of a share group. A topic that could drop or refuse a record cannot."""
 
 from collections.abc import Iterable, Mapping
 
@@ -15,7 +15,7 @@ from .topic import TOPIC_SETTINGS
 
 
 def why_unusable(image: Image, topic: str, broker_defaults: Mapping[str, str]) -> str | None:
-    """None if the topic can take dead letters, or will be created for them."""
+    """None if the topic can take dead-letter records, or will be created for them."""
     if topic not in image.topics:
         is_created = coordinator_value(DEAD_LETTER_CREATION, broker_defaults)
         return None if is_created else f"it does not exist; create it with {TAKES_DEAD_LETTERS}=true"
@@ -36,7 +36,7 @@ def check_dead_letter_topics(before: Image, after: Image, groups: Iterable[str],
         else:
             continue
         if problem is not None:
-            message = f"topic {topic!r} could not take the dead letters of group {group_id[:200]!r}: {problem}"
+            message = f"topic {topic!r} could not take the dead-letter records of group {group_id[:200]!r}: {problem}"
             raise ClusterError(ErrorCode.invalid_config, message)
 
 

@@ -19,7 +19,7 @@ DEFAULT_PARTITIONS, DEFAULT_REPLICAS = "num.partitions", "default.replication.fa
 RATES = {
     PRODUCER_BYTE_RATE: "Bytes per second that its users together can produce to each node.",
     CONSUMER_BYTE_RATE: "Bytes per second that its users together can fetch from each node.",
-    REQUEST_PERCENTAGE: "Share of one processor's time that its users together can take on each node.",
+    REQUEST_PERCENTAGE: "Share of one CPU core's time that its users together can take on each node.",
     CONTROLLER_MUTATION_RATE: "Partitions per second that its users together can create or delete through each node.",
 }
 TENANTS_MAX = 1_000

@@ -1,6 +1,6 @@
 """Whether this node runs late, and whether the machine or the node itself is the reason.
 
-    every PROBE_S   how late does the event loop wake up, and how long has its thread waited for a processor?
+    every PROBE_S   how late does the event loop wake up, and how long has its thread waited for a CPU?
     late by a quarter of the session timeout  ->  one line in the log, and the metric `starved` is 1 for a while
 
 A node that runs late loses its session, and an election follows that the cluster did not need. The log then names the cause.
@@ -21,11 +21,11 @@ PROBE_S = 0.1
 LATE_SHARE = 0.25  # of the session timeout
 STARVED_S = 30.0  # for which the metric stays 1, so that no scrape misses it
 LINE_INTERVAL_S = 10.0
-OVERLOAD = 2.0  # tasks for each processor
+OVERLOAD = 2.0  # tasks for each CPU
 
 
 def read_load() -> float:
-    """Tasks that ran or waited for a processor in the last minute, for each processor."""
+    """Tasks that ran or waited for a CPU in the last minute, for each CPU."""
     return os.getloadavg()[0] / (os.cpu_count() or 1)
 
 
@@ -84,9 +84,9 @@ class Starvation:
 
 
 def _cause(lag_s: float, waited_s: float | None, load: float) -> str:
-    """Also another thread of the node may have waited for a processor, and held Python's lock: the load shows it."""
+    """Also another thread of the node may have waited for a CPU, and held Python's lock: the load shows it."""
     if waited_s is not None and waited_s >= lag_s / 2:
-        return f"the machine is overloaded, and the node waited {waited_s:.2f} s for a processor"
+        return f"the machine is overloaded, and the node waited {waited_s:.2f} s for a CPU"
     if load >= OVERLOAD:
-        return f"the machine is overloaded, with {load:.1f} tasks for each processor, or the node was stopped"
+        return f"the machine is overloaded, with {load:.1f} tasks for each CPU, or the node was stopped"
     return "the node was stopped, or busy with one task"

@@ -228,7 +228,7 @@ class Positions:
         group = self._context.groups.get(group_id)
         positions = group.positions.values() if isinstance(group, ShareGroup) else ()
         if count := sum(one.archiving for one in positions):
-            reason = f"{count} dead letters of group {group_id} are not written yet; to drop them, delete {DEAD_LETTER_TOPIC}"
+            reason = f"{count} dead-letter records of group {group_id} still wait; to drop them, delete {DEAD_LETTER_TOPIC}"
             raise ClusterError(ErrorCode.non_empty_group, reason)
 
     def drop_deleted_topics(self) -> None:

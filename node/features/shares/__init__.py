@@ -1,4 +1,4 @@
-"""Share groups on the leader of a partition: sessions, reads of the log, the stored state, dead letters.
+"""Share groups on the leader of a partition: sessions, reads of the log, the stored state, dead-letter records.
 
 Change here: when deliveries are loaded, stored and dropped. Their rules are in `coordinators/deliveries/`.
 """

@@ -1,4 +1,4 @@
-"""Writes the dead letters of share partitions (KIP-1191).
+"""Writes the dead-letter records of share partitions (KIP-1191).
 
     the record is stored as archiving -> it is read -> its letter is committed -> the record is finished
 
@@ -48,7 +48,7 @@ class DeadLetters:
     def write(self, share: SharePartition) -> None:
         if share not in self._writing:
             self._writing.add(share)
-            self._tasks.spawn(self._write_all(share), f"dead letters of {share.partition.tp}")
+            self._tasks.spawn(self._write_all(share), f"dead-letter records of {share.partition.tp}")
 
     async def _write_all(self, share: SharePartition) -> None:
         failures = 0
@@ -61,7 +61,7 @@ class DeadLetters:
             except (ClusterError, PeerGone) as error:
                 failures, share.letters_problem = failures + 1, str(error)
                 if failures == FAILURES_UNTIL_LOGGED:
-                    logger.error("%s: dead letters of group %r wait: %s", share.partition.tp, share.group_id, error)
+                    logger.error("%s: dead-letter records of group %r wait: %s", share.partition.tp, share.group_id, error)
                 await sleep(pause_after(failures, first_pause_s=PAUSE_MIN_S, longest_pause_s=PAUSE_MAX_S))
                 continue
             failures, share.letters_problem = 0, ""

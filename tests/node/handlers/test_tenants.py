@@ -311,7 +311,7 @@ def test_dead_letters_stay_in_the_tenant():
             await create(stage, topic, 1, {"errors.deadletterqueue.group.enable": "true"})
         for topic in ("beta.dlq.a", "beta.dlq.none", "dlq.a"):
             assert "must begin with 'acme.'" in await alter(stage, GROUP, "acme.g", {key: topic}, "ann")
-        assert "only the dead letters of its tenant" in await alter(stage, GROUP, "g", {key: "acme.dlq.a"}, "stranger")
+        assert "only the dead-letter records of its tenant" in await alter(stage, GROUP, "g", {key: "acme.dlq.a"}, "stranger")
         assert await alter(stage, GROUP, "acme.g", {key: "acme.dlq.a"}, "ann") is None
         await alter(stage, TENANT, "acme", {"stored.bytes.max": "0"})
         with pytest.raises(ClusterError, match=r"stored\.bytes\.max is 0"):

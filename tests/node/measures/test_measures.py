@@ -76,8 +76,8 @@ def test_two_readers_may_forget_a_topic_at_once() -> None:
 @pytest.mark.parametrize(
     ("waited_s", "load", "cause"),
     [
-        (0.7, 0.5, "overloaded, and the node waited 0.70 s for a processor"),
-        (0.1, 7.25, "overloaded, with 7.2 tasks for each processor, or the node was stopped"),
+        (0.7, 0.5, "overloaded, and the node waited 0.70 s for a CPU"),
+        (0.1, 7.25, "overloaded, with 7.2 tasks for each CPU, or the node was stopped"),
         (0.1, 0.5, "stopped, or busy with one task"),
         (None, 0.5, "stopped, or busy with one task"),
     ],

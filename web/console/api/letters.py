@@ -1,4 +1,4 @@
-"""Dead letters: their causes, the letters themselves, and their replay."""
+"""The routes that list dead-letter records by cause, show them, and replay them."""
 
 import time
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The schema registry of a person. It gets that person's credentials, where `admin.schemas.choice` allows that."""
+"""The schema registry of a user. It gets that user's credentials, where `admin.schemas.choice` allows that."""
 
 from collections.abc import Iterator
 from typing import Annotated

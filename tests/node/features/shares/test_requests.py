@@ -1,4 +1,4 @@
-"""Share groups as raw requests see them: sessions, membership, settings, dead letters, and what the log may contain."""
+"""Share groups as raw requests see them: sessions, membership, settings, dead-letter records, and what the log may contain."""
 
 import asyncio
 import json
@@ -229,7 +229,7 @@ async def test_a_fetch_decompresses_a_bounded_amount_at_a_time(queue):
     assert await (await queue.member()).fetch() == [(0, 1, 1)]
 
 
-# --- dead letters
+# --- dead-letter records
 
 
 @on_a_queue(LETTERS, topic={"max.message.bytes": "2000"})
@@ -302,7 +302,9 @@ async def test_an_unusable_topic_is_refused_when_it_is_set(queue):
     for topic, problem in problems.items():
         assert problem in await queue.configure({"errors.deadletterqueue.topic.name": topic})
     for setting in ({ENABLE: None}, {"quorumlog.dedup.window.ms": "1000"}, {"quorumlog.delay.enable": "true"}):
-        assert re.search("dead letters of group 'workers'|both dead-letter", await queue.configure(setting, TOPIC, "dlq.jobs"))
+        assert re.search(
+            "dead-letter records of group 'workers'|both dead-letter", await queue.configure(setting, TOPIC, "dlq.jobs")
+        )
 
 
 # --- settings and levels

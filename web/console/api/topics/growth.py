@@ -1,4 +1,4 @@
-"""A topic that grows in order: `quorumlog topics grow --keep-order`. Here a person decides when the producers are ready."""
+"""A topic that grows in order: `quorumlog topics grow --keep-order`. Here a user decides when the producers are ready."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -10,7 +10,7 @@ const byteRate = (value) => html`${exact(value)} B/s <span class="muted">(${byte
 const KEYS = { // what it limits, an example, and its format
   producer_byte_rate: ["Bytes produced per second", "10MB/s", byteRate],
   consumer_byte_rate: ["Bytes fetched per second", "20MB/s", byteRate],
-  request_percentage: ["Share of one processor's time", "50%", (value) => `${value}%`],
+  request_percentage: ["Share of one CPU core's time", "50%", (value) => `${value}%`],
   controller_mutation_rate: ["Partitions created or deleted per second", "10", (value) => `${value}/s`],
   [OF_ADDRESSES]: ["New connections per second", "100", (value) => `${value}/s`],
 };

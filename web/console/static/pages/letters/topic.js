@@ -52,7 +52,7 @@ export function OfTopic({ topic, error = "", cause = "", group = "", from = "", 
       <${Filter} key=${JSON.stringify([cause, group, from])} ...${{ topic, cause, group, from }}
         onSame=${() => setRound(round + 1)} />
       ${reading.error && html`<${Problem} error=${reading.error} isStale=${Boolean(data)} />`}
-      ${!data && !reading.error && html`<${Progress} label="Reading" share=${share}>Reading the letters…<//>`}
+      ${!data && !reading.error && html`<${Progress} label="Reading" share=${share}>Reading the records…<//>`}
       ${data && html`<${Notes} notes=${data.notes} /><${Causes} causes=${data.causes} chosen=${error} />`}
       ${data?.causes.length > 0 && html`<${List} ...${{ data, skip, error }} />`}
       ${letter && html`<${OpenLetter} topic=${topic} letter=${letter} />`}
