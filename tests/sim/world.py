@@ -24,20 +24,19 @@ from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
 from quorumlog.metadata.growth import steps_of
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import JOURNAL
 from quorumlog.raft.admitted import Admitted
-from quorumlog.wire.batches import BatchError, check_crc, iterate_headers
 from tests.fakes.loop import Process, SimLoop
 from tests.sim.clients.access_workload import AccessWorkload
 from tests.sim.clients.byte_reader import read_retained
 from tests.sim.clients.client import Client
 from tests.sim.clients.group_workload import GroupWorkload
-from tests.sim.clients.operator import Operator, is_balanced_continuously, placements, still_uneven, still_used
+from tests.sim.clients.operator import Operator, is_balanced_continuously
 from tests.sim.clients.schedule_workload import ScheduleWorkload
 from tests.sim.clients.share_workload import ShareWorkload
 from tests.sim.clients.tenant_workload import TenantWorkload
 from tests.sim.clients.transaction_workload import TransactionWorkload
 from tests.sim.clients.workload import Hang, Workload
+from tests.sim.conditions import Conditions
 from tests.sim.faults import End, find_victim, strike
 from tests.sim.invariants.access import AccessWatch
 from tests.sim.invariants.decisions import watched_decisions
@@ -57,7 +56,7 @@ from tests.sim.wire import Factory, SimServer, SimWire
 
 START_WITHIN_S = 15.0
 FINISH_WITHIN_S = 60.0
-BALANCED_WITHIN_S, BALANCE_RESTS_S = 90.0, 12.0  # the balancer looks every 5 s
+BALANCED_WITHIN_S = 90.0
 OUT_OF_SERVICE_WITHIN_S = 30.0
 GROUPS_SETTLE_WITHIN_S = 40.0
 SHARES_FINISH_WITHIN_S = 120.0  # the records of one key go one by one, each with its backoffs
@@ -109,7 +108,7 @@ class World:
         self.in_sync_after_s = 0.0
         self._digest = hashlib.blake2b(digest_size=8)
         self._outside = copy_context()
-        self._rotten: dict[tuple[int, str], None] = {}  # (node, directory of a log)
+        self._conditions = Conditions(self)
         self._graveyard: dict[asyncio.Task[Any], None] = {}
         self._is_healed = False
         self._ends: dict[Fault, Callable[[], None]] = {}
@@ -123,7 +122,6 @@ class World:
         self._clients = Process("clients")
         self._operator: Operator | None = None  # comes with the first task
         self._shards = ShardWatch()
-        self._placed: tuple[dict[tuple[str, int], tuple[int, ...]], float] = {}, 0.0  # replicas, and since when
         self._access_watch = AccessWatch()
         self._tenants: TenantWorkload | None = None
         self._tenant_watch = TenantWatch()
@@ -147,7 +145,7 @@ class World:
     async def _run(self) -> None:
         for machine in self.machines.values():
             machine.boot()
-        await self._until(self._all_registered, START_WITHIN_S, "the cluster has not formed")
+        await self._until(self._conditions.all_registered, START_WITHIN_S, "the cluster has not formed")
         clients = self._clients
         workload = clients.main.context.run(self._make_workload)
         self._groups = clients.main.context.run(self._make_groups)
@@ -253,9 +251,9 @@ class World:
     async def _finish(self, workload: Workload, running: "asyncio.Task[None]", clients: Process) -> None:
         """All that is pending must come to its end."""
         healed_at = self.loop.now
-        await self._until(self._all_registered, START_WITHIN_S, "not all nodes are back")
-        await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
-        await self._until(self._all_found, START_WITHIN_S, "not all nodes know where the voters are")
+        await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes are back")
+        await self._until_in_sync()
+        await self._until(self._conditions.all_found, START_WITHIN_S, "not all nodes know where the voters are")
         self.in_sync_after_s = self.loop.now - healed_at
         if self.delays is not None:
             self.delays.on_in_sync(self.loop.now)
@@ -270,17 +268,17 @@ class World:
             await self.loop.create_task(workload.flush(), context=context.copy())
             await self.loop.create_task(self._transactions.finish(FINISH_WITHIN_S), context=context.copy())
         await self.loop.create_task(workload.finish(FINISH_WITHIN_S), context=context)
-        await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+        await self._until_in_sync()
         self.note("all is read to the end")
         if self._groups is not None:
             finishing = self._groups.finish(self._committed_ends(), GROUPS_SETTLE_WITHIN_S, self._check_shards)
             await self.loop.create_task(finishing, context=clients.main.context.copy())
-            await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+            await self._until_in_sync()
             self._check_shards()
         if self._shares is not None:
             await self.loop.create_task(self._shares.finish(SHARES_FINISH_WITHIN_S), context=clients.main.context.copy())
-            await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
-            await self._until(self._all_led, IN_SYNC_WITHIN_S, "not all partitions are led")
+            await self._until_in_sync()
+            await self._until(self._conditions.all_led, IN_SYNC_WITHIN_S, "not all partitions are led")
             self.note(judge_shares(self._shares.books, self._sight(), self.watch.model))
             self._check_shards()
         if self._access is not None:
@@ -288,23 +286,25 @@ class World:
         if self._schedules is not None:
             await self._until(self._delayed.missing, FINISH_WITHIN_S, "delayed records are not where they belong")
             await self.loop.create_task(self._schedules.close(), context=clients.main.context.copy())
-            await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+            await self._until_in_sync()
             self._delayed.finish()
         if self.plan.options.settings.get("scrub_interval_s"):
-            await self._until(self._all_scrubbed, SCRUBBED_WITHIN_S, "damaged segments are not repaired")
-            await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+            await self._until(self._conditions.all_scrubbed, SCRUBBED_WITHIN_S, "damaged segments are not repaired")
+            await self._until_in_sync()
         if self._operator is not None:
             await self.loop.create_task(self._operator.finish(), context=clients.main.context.copy())
-            await self._until(self._out_of_service, OUT_OF_SERVICE_WITHIN_S, "a node that is out of service is still used")
-            await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+            await self._until(
+                self._conditions.out_of_service, OUT_OF_SERVICE_WITHIN_S, "a node that is out of service is still used"
+            )
+            await self._until_in_sync()
             await self._end_balance()
         if self._tenants is not None:
             await self.loop.create_task(self._tenants.finish(), context=clients.main.context.copy())
-            await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+            await self._until_in_sync()
         if self.tiers is not None:
             await self.loop.create_task(self._finish_tiering(self.tiers), context=clients.main.context.copy())
         await asyncio.sleep(1.0)
-        await self._until(self._no_needless_journal, STOP_WITHIN_S, "a journal was not removed")
+        await self._until(self._conditions.no_needless_journal, STOP_WITHIN_S, "a journal was not removed")
         self.watch.finish(self._sight())
         self._judge()
         await asyncio.gather(*(machine.stop(STOP_WITHIN_S) for machine in self.machines.values()))
@@ -324,7 +324,7 @@ class World:
         except TimeoutError:
             raise Hang(f"the retained records were not read within {FINISH_WITHIN_S} s") from None
         await client.close()
-        await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+        await self._until_in_sync()
 
     def _committed_ends(self) -> dict[tuple[str, int], int]:
         """How far each partition is committed."""
@@ -351,6 +351,9 @@ class World:
             if self.loop.now > deadline:
                 raise Hang(f"{complaint} within {within_s} s: {missing}")
             await asyncio.sleep(0.05)
+
+    async def _until_in_sync(self) -> None:
+        await self._until(self._conditions.all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
 
     # --- what the cluster is like
 
@@ -397,78 +400,12 @@ class World:
 
     def is_settled(self) -> bool:
         """Whether all nodes are in service and know where the voters are."""
-        return self._all_registered() is None and self._all_found() is None
-
-    def _all_registered(self) -> str | None:
-        for machine in self.machines.values():
-            if machine.node is None:
-                return f"node {machine.node_id} is down"
-            if (lack := machine.node.not_ready()) is not None:
-                return f"node {machine.node_id}: {lack}"
-        return None
-
-    def _all_found(self) -> str | None:
-        """Whether every node would reach each voter again. Connections may still exist that would not come back."""
-        for machine in self.machines.values():
-            for voter in self.present_voters() if machine.node is not None else ():
-                used, port = machine.node.addresses.of(voter), self.machines[voter].port  # type: ignore[union-attr]
-                if used is None or used.port != port:
-                    return f"node {machine.node_id} looks for voter {voter} at {used}, and it listens at port {port}"
-        return None
-
-    def _out_of_service(self) -> str | None:
-        return "no node lives" if (image := self.image()) is None else still_used(image)
+        return self._conditions.all_registered() is None and self._conditions.all_found() is None
 
     async def _end_balance(self) -> None:
         """Where replicas move by themselves, they come to rest: the load does not change any more."""
         if (image := self.image()) is not None and is_balanced_continuously(image):
-            self._placed = {}, 0.0
-            await self._until(self._rests, BALANCED_WITHIN_S, "the balance has not ended")
-
-    def _rests(self) -> str | None:
-        """Whether nothing has moved for a while."""
-        if (image := self.image()) is None:
-            return "no node lives"
-        if (placed := placements(image)) != self._placed[0]:
-            self._placed = placed, self.loop.now
-        rests_s = self.loop.now - self._placed[1]
-        return f"the last move was {rests_s:.1f} s ago" if rests_s < BALANCE_RESTS_S else still_uneven(image)
-
-    def _all_in_sync(self) -> str | None:
-        if (image := self.image()) is None:
-            return "no node lives"
-        for topic in image.topics.values():
-            for number, state in topic.partitions.items():
-                if set(state.isr) != set(state.replicas) or state.leader < 0:
-                    return f"{topic.name}-{number}: leader {state.leader}, in sync {state.isr} of {state.replicas}"
-        return None
-
-    def _all_led(self) -> str | None:
-        """During a handover the metadata name a leader that does not know it yet, or that lacks the last high watermark."""
-        model = self.watch.model
-        for key in model.states:
-            copies = [copy for copy in model.copies.get(key, {}).values() if not copy.is_frozen]
-            if not any(copy.is_leading and copy.stand.high_watermark == copy.stand.log_end for copy in copies):
-                return f"{model.newest.topic_names[key[0]]}-{key[1]}"
-        return None
-
-    def _no_needless_journal(self) -> str | None:
-        level = self.watch.model.newest.level
-        holders = [one.node_id for one in self.machines.values() if level < JOURNAL and one.is_up and one.has_journal]
-        return f"nodes {holders} have one at level {level}" if holders else None
-
-    def _all_scrubbed(self) -> str | None:
-        """Read from the disks of the logs that rotted: no client reads them on all nodes."""
-        for node_id, directory in self._rotten:
-            disk = self.machines[node_id].disk
-            for name in disk.list(directory)[:-1]:
-                data = disk.read_file(f"{directory}/{name}")
-                try:
-                    for position, header in iterate_headers(data):
-                        check_crc(data[position : position + header.size], header)
-                except BatchError as error:
-                    return f"node {node_id}, {directory}/{name}: {error}"
-        return None
+            await self._until(self._conditions.rests, BALANCED_WITHIN_S, "the balance has not ended")
 
     # --- faults
 
@@ -559,7 +496,7 @@ class World:
 
     def on_rotten(self, machine: Machine, path: str) -> None:
         machine.is_damaged = True
-        self._rotten[machine.node_id, path.rpartition("/")[0]] = None
+        self._conditions.on_rotten(machine.node_id, path)
         self.watch.on_rot(machine.node_id, path)
 
     def on_killed(self, node_id: int, *, power: bool) -> None:

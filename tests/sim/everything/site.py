@@ -15,7 +15,7 @@ from tests.sim.invariants.shares import ShareBook
 from tests.sim.mirror.drawing import CUT_OFF
 from tests.sim.mirror.lines import Lines
 from tests.sim.plan import Fault, Plan
-from tests.sim.world import IN_SYNC_WITHIN_S, START_WITHIN_S, World
+from tests.sim.world import START_WITHIN_S, World
 
 T = TypeVar("T")
 
@@ -64,8 +64,8 @@ class Site(World):
         self.watch.invariants[:] = [one for one in self.watch.invariants if not isinstance(one, SequencesGoOn)]
 
     async def _settle(self) -> None:
-        await self._until(self._all_registered, START_WITHIN_S, "not all nodes are up")
-        await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+        await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes are up")
+        await self._until_in_sync()
 
     def _books_of_shares(self) -> list[ShareBook]:
         return self.share_books

@@ -123,10 +123,10 @@ class SourceWorld(World):
         return f"node {leader.node_id} leads {REWRITTEN} without node {follower.node_id}", end
 
     async def _finish(self, workload: Workload, running: "asyncio.Task[None]", _clients: Process) -> None:
-        await self._until(self._all_registered, START_WITHIN_S, "not all nodes of the source are back")
+        await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes of the source are back")
         async with asyncio.timeout(FINISH_WITHIN_S):
             await asyncio.gather(running, *self._beside)
             await self.loop.create_task(workload.flush(), context=self._clients.main.context.copy())
         await self.loop.create_task(workload.close(), context=self._clients.main.context.copy())
-        await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas of the source are in sync")
+        await self._until(self._conditions.all_in_sync, IN_SYNC_WITHIN_S, "not all replicas of the source are in sync")
         self.note("the traffic has ended")

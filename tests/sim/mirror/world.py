@@ -25,7 +25,7 @@ from tests.sim.mirror.lines import Lines
 from tests.sim.mirror.source import SourceWorld
 from tests.sim.plan import Fault, Plan
 from tests.sim.wire import Factory, SimServer
-from tests.sim.world import FINISH_WITHIN_S, IN_SYNC_WITHIN_S, START_WITHIN_S, World
+from tests.sim.world import FINISH_WITHIN_S, START_WITHIN_S, World
 
 CAUGHT_UP_WITHIN_S = 60.0  # a request that a dead source never answers has to time out first
 LOOK_EVERY_S = 0.25
@@ -167,8 +167,8 @@ class MirrorWorld(World):
         await super()._finish(workload, running, clients)
 
     async def _settle(self) -> None:
-        await self._until(self._all_registered, START_WITHIN_S, "not all nodes are back")
-        await self._until(self._all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")
+        await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes are back")
+        await self._until_in_sync()
 
     async def _finish_mirror(self) -> None:
         await asyncio.gather(self._operating, *self._changes)
