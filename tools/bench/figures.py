@@ -9,6 +9,7 @@ OURS = "quorumlog"
 # If a system is slower than a schedule, its backlog grows. At 5 % too slow, the median wait of a phase of 4 s is this long.
 BEHIND_MS = 100
 DELIVERED, SUSTAINED = "to the consumer", "highest rate"
+ACKNOWLEDGED, READ, NEW_CLIENT = "to the next acknowledgment", "to the next record read", "to a new client's acknowledgment"
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,12 +4,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from tools.bench.figures import DELIVERED, OURS, SUSTAINED, Figures, Key
+from tools.bench.figures import ACKNOWLEDGED, DELIVERED, NEW_CLIENT, OURS, SUSTAINED, Figures, Key
 from tools.bench.table import number
 from tools.bench.workloads import batches, ordinary
 
 KAFKA, NATS, NATS_SYNC = "kafka", "nats", "nats-sync"
-ACKNOWLEDGED, NEW_CLIENT = "to the next acknowledgment", "to a new client's acknowledgment"
 MORE_TIME, MORE_CPU = "time per MB", "brokers' CPU time per MB"
 
 

@@ -5,18 +5,17 @@ from collections.abc import Iterator
 from typing import Any
 
 from tools.bench import plot
-from tools.bench.figures import DELIVERED, OURS, SUSTAINED, Figures, Key
+from tools.bench.figures import ACKNOWLEDGED, DELIVERED, NEW_CLIENT, OURS, READ, SUSTAINED, Figures, Key
 from tools.bench.published import plan
 from tools.bench.published.costs import PER_MB, costs_of
 from tools.bench.published.data import Data
 from tools.bench.table import number
-from tools.bench.targets import ACKNOWLEDGED, KAFKA, NEW_CLIENT
+from tools.bench.targets import KAFKA
 from tools.bench.workloads import batches, encryption, failover, latency, offering, ordinary, warming
 
 NAMES = {OURS: "quorumlog", KAFKA: "Kafka"}
 VALUES_MIN, FEW = 3, "†"
 P50, P99 = "acknowledged, p50", "acknowledged, p99"
-READ = "to the next record read"
 
 ORDINARY_CPU = ("ordinary", "* records/s", ordinary.CPU)
 ORDINARY_LATENCY = ("ordinary", "* records/s", f"{DELIVERED}, p50")

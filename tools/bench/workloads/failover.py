@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from tests.cluster.leaders import wait_in_sync
 from tools.bench.asking import active_controller, elect_preferred, preferred_leaders, restore_leaders
 from tools.bench.contestants import Cluster, Contestant
-from tools.bench.figures import MS, Figure, S
+from tools.bench.figures import ACKNOWLEDGED, MS, NEW_CLIENT, READ, Figure, S
 from tools.bench.load.steady import SteadyClients, first_acknowledgment
 from tools.bench.workloads import Bench
 from tools.bench.workloads.latency import IN_FLIGHT
@@ -136,7 +136,7 @@ def _measure_fault(scene: Scene, fault: Fault) -> list[Figure]:
     case = f"{fault.case}, which led" if fault.of_controller else fault.case
     addresses = _without(scene.bootstrap_servers, victim)
     new = first_acknowledgment(addresses, scene.topic, led, ANSWER_TIMEOUT_S) - struck_at
-    figures = [Figure(case, "to a new client's acknowledgment", S, new), *_waits(scene, case, led, struck_at, in_effect_at)]
+    figures = [Figure(case, NEW_CLIENT, S, new), *_waits(scene, case, led, struck_at, in_effect_at)]
     if fault.of_controller:
         figures += _waits(scene, f"{fault.case}, others led", others, struck_at, in_effect_at)
     fault.undo(victim)
@@ -145,7 +145,7 @@ def _measure_fault(scene: Scene, fault: Fault) -> list[Figure]:
 
 def _waits(scene: Scene, case: str, partitions: list[int], struck_at: float, in_effect_at: float) -> list[Figure]:
     """The time counts from the start of the fault. A record that was produced before the fault had its effect does not end it."""
-    waits = {"to the next acknowledgment": scene.clients.wait_acknowledged, "to the next record read": scene.clients.wait_read}
+    waits = {ACKNOWLEDGED: scene.clients.wait_acknowledged, READ: scene.clients.wait_read}
     striking_s = in_effect_at - struck_at
     return [Figure(case, what, S, striking_s + wait(partitions, in_effect_at, ANSWER_TIMEOUT_S)) for what, wait in waits.items()]
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 from tools.bench.contestants import Cluster, Contestant
 from tools.bench.contestants.nats import NatsCluster
-from tools.bench.figures import CPU_S_M, MIB, MS, Figure, S, percentile
+from tools.bench.figures import ACKNOWLEDGED, CPU_S_M, MIB, MS, Figure, S, percentile
 from tools.bench.meters import Meter, resident_mib
 from tools.bench.publishers import Flood, Publisher
 from tools.bench.publishers.kafka import KafkaPublisher
@@ -66,7 +66,7 @@ def crash(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
                 # The victim may still acknowledge a record that is published before the signal arrives.
                 dead_at = time.monotonic()
                 waited_s = dead_at - killed_at + client.wait_acknowledged(led, dead_at, ANSWER_TIMEOUT_S)
-                yield Figure("kill -9 of a leader", "to the next acknowledgment", S, waited_s)
+                yield Figure("kill -9 of a leader", ACKNOWLEDGED, S, waited_s)
                 cluster.start(victim)
 
 
