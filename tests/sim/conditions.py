@@ -31,9 +31,12 @@ class Conditions:
 
     def all_found(self) -> str | None:
         """Whether every node would reach each voter again. Connections may still exist that would not come back."""
+        voters = self._world.present_voters()
         for machine in self._world.machines.values():
-            for voter in self._world.present_voters() if machine.node is not None else ():
-                used, port = machine.node.addresses.of(voter), self._world.machines[voter].port  # type: ignore[union-attr]
+            if machine.node is None:
+                continue
+            for voter in voters:
+                used, port = machine.node.addresses.of(voter), self._world.machines[voter].port
                 if used is None or used.port != port:
                     return f"node {machine.node_id} looks for voter {voter} at {used}, and it listens at port {port}"
         return None

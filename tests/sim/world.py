@@ -251,8 +251,7 @@ class World:
     async def _finish(self, workload: Workload, running: "asyncio.Task[None]", clients: Process) -> None:
         """All that is pending must come to its end."""
         healed_at = self.loop.now
-        await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes are back")
-        await self._until_in_sync()
+        await self.until_whole()
         await self._until(self._conditions.all_found, START_WITHIN_S, "not all nodes know where the voters are")
         self.in_sync_after_s = self.loop.now - healed_at
         if self.delays is not None:
@@ -351,6 +350,11 @@ class World:
             if self.loop.now > deadline:
                 raise Hang(f"{complaint} within {within_s} s: {missing}")
             await asyncio.sleep(0.05)
+
+    async def until_whole(self) -> None:
+        """Return when all nodes are in service, and all replicas in sync."""
+        await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes are back")
+        await self._until_in_sync()
 
     async def _until_in_sync(self) -> None:
         await self._until(self._conditions.all_in_sync, IN_SYNC_WITHIN_S, "not all replicas are in sync")

@@ -15,7 +15,7 @@ from tests.sim.invariants.shares import ShareBook
 from tests.sim.mirror.drawing import CUT_OFF
 from tests.sim.mirror.lines import Lines
 from tests.sim.plan import Fault, Plan
-from tests.sim.world import START_WITHIN_S, World
+from tests.sim.world import World
 
 T = TypeVar("T")
 
@@ -41,7 +41,7 @@ class Site(World):
         self.admin = Admin([f"{self.kafka_host}-{node_id}:19092" for node_id in self.machines])
         for machine in self.machines.values():
             self.ensure_up(machine)
-        await self._settle()
+        await self.until_whole()
 
     async def suffer(self) -> None:
         """Inject the faults of the plan, and wait until the cluster has recovered."""
@@ -49,7 +49,7 @@ class Site(World):
             self.loop.call_later(fault.at_s, self._strike, fault, context=self._outside)
         await asyncio.sleep(self.plan.heal_at_s)
         self._outside.run(self._heal)
-        await self._settle()
+        await self.until_whole()
 
     async def stop(self) -> None:
         """With the last checks of the logs. Those of tiering do not know compacted topics or waiting records."""
@@ -62,10 +62,6 @@ class Site(World):
         """Copied logs have the gaps of their source, and objects of which this cluster has not seen the batches."""
         self.tiers = None
         self.watch.invariants[:] = [one for one in self.watch.invariants if not isinstance(one, SequencesGoOn)]
-
-    async def _settle(self) -> None:
-        await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes are up")
-        await self._until_in_sync()
 
     def _books_of_shares(self) -> list[ShareBook]:
         return self.share_books

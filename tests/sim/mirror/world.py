@@ -25,7 +25,7 @@ from tests.sim.mirror.lines import Lines
 from tests.sim.mirror.source import SourceWorld
 from tests.sim.plan import Fault, Plan
 from tests.sim.wire import Factory, SimServer
-from tests.sim.world import FINISH_WITHIN_S, START_WITHIN_S, World
+from tests.sim.world import FINISH_WITHIN_S, World
 
 CAUGHT_UP_WITHIN_S = 60.0  # a request that a dead source never answers has to time out first
 LOOK_EVERY_S = 0.25
@@ -161,14 +161,10 @@ class MirrorWorld(World):
     # --- the end
 
     async def _finish(self, workload: Workload, running: "asyncio.Task[None]", clients: Process) -> None:
-        await self._settle()
+        await self.until_whole()
         await self._serving
         await self._spawn(self._finish_mirror(), clients)
         await super()._finish(workload, running, clients)
-
-    async def _settle(self) -> None:
-        await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes are back")
-        await self._until_in_sync()
 
     async def _finish_mirror(self) -> None:
         await asyncio.gather(self._operating, *self._changes)
@@ -182,7 +178,7 @@ class MirrorWorld(World):
             await self._produce_locally()
         await self._eventually(self._not_ended, "the mirror has not ended")
         await self._group_offsets()
-        await self._settle()
+        await self.until_whole()
         for place in self.copied.places():
             try:
                 async with asyncio.timeout(FINISH_WITHIN_S):
@@ -237,7 +233,7 @@ class MirrorWorld(World):
         _, boot = super()._make_fault(Fault(0.0, "power of all", "any", 0.0, 0.0))
         boot()
         await asyncio.sleep(LOOK_EVERY_S)
-        await self._settle()
+        await self.until_whole()
 
     async def _produce_locally(self) -> None:
         await asyncio.gather(*(self._produce_to(place) for place in self.copied.places()))

@@ -14,7 +14,7 @@ from tests.sim.clients.client import Client
 from tests.sim.clients.connection import CREATE_TOPICS
 from tests.sim.clients.plan import WorkloadPlan
 from tests.sim.plan import Options, Plan
-from tests.sim.world import START_WITHIN_S, World
+from tests.sim.world import World
 
 TESTS = str(Path(__file__).parents[2])
 DEFAULTS = {"scrub_interval_s": 14 * 86_400}  # that other runs change
@@ -68,11 +68,6 @@ class CountingWorld(World):
         connection = await self.client.reach_any()
         answer = await connection.ask(CREATE_TOPICS, {"topics": [topic], "timeout_ms": 10_000}, extra_s=10.0)
         assert not answer.topics[0].error_code, answer
-
-    async def until_whole(self) -> None:
-        """Return when all nodes are in service, and all replicas in sync."""
-        await self._until(self._conditions.all_registered, START_WITHIN_S, "not all nodes are in service")
-        await self._until_in_sync()
 
     async def _run(self) -> None:
         for machine in self.machines.values():
