@@ -1,4 +1,4 @@
-"""The bucket of the last release without merges is restored and merged by the working tree."""
+"""The buckets of released versions are restored, and continued, by the working tree."""
 
 import shutil
 import subprocess
@@ -60,3 +60,30 @@ def test_an_old_bucket_with_pages_is_restored_and_merged(tmp_path: Path) -> None
     with LocalCluster(1, tmp_path / "old", settings=settings) as upgraded:
         until(lambda: objects(bucket, "segments") < 70, "the merges")
         assert read(upgraded, "orders") == records
+
+
+@pytest.mark.parametrize("release", RELEASES[3:], ids=lambda release: release.version)  # the test above is for 0.3
+def test_a_bucket_of_a_release_is_restored_and_continued(release, tmp_path: Path) -> None:
+    released, bucket = install(release, tmp_path / "released"), tmp_path / "bucket"
+    settings = {**QUICK, "auto_create_topics": False, "remote_storage_url": bucket}
+    with (
+        LocalCluster(1, tmp_path / "old", settings=settings, node_command=released.node_command) as old,
+        Admin(old.bootstrap_servers, timeout_s=TIMEOUT_S) as admin,
+    ):
+        old.create_topic("orders", configs=TIERED)
+        produce_all(old.bootstrap_servers, "orders", numbered(made_up(COUNT, size=300)))
+        wait_uploaded(admin, "orders", is_deleted_locally=True)
+        records = read(old, "orders")
+    assert len(records) == COUNT
+
+    with LocalCluster(1, settings=settings | {"remote_storage_url": tmp_path / "copy"}, restore_from=str(bucket)) as restored:
+        assert read(restored, "orders") == records
+
+    with (
+        LocalCluster(1, tmp_path / "old", settings=settings) as upgraded,
+        Admin(upgraded.bootstrap_servers, timeout_s=TIMEOUT_S) as admin,
+    ):
+        produce_all(upgraded.bootstrap_servers, "orders", numbered(made_up(10)))
+        wait_uploaded(admin, "orders", is_deleted_locally=True)
+        continued = read(upgraded, "orders")
+    assert (continued[:COUNT], len(continued)) == (records, COUNT + 10)

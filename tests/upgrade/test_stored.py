@@ -1,6 +1,7 @@
 """What a released version has stored opens with the working tree: data directories with their settings, and backups."""
 
 import json
+import os
 import signal
 import time
 from contextlib import ExitStack
@@ -11,6 +12,8 @@ from confluent_kafka import Producer
 
 from quorumlog.local.cluster import LocalProcesses
 from quorumlog.local.layout import LocalClusterError
+from quorumlog.wire.batches import iterate_headers
+from tests.cluster.segments import segment_files
 from tests.events import EventProducer, create_topic, judge, made_up, numbered, read_all
 
 from .released import RELEASES, WORKING_TREE, Program, install, running
@@ -65,11 +68,7 @@ def test_a_version_without_the_journal_refuses_a_directory_that_needs_it(tmp_pat
         new.start(1, timeout_s=180)
         features(bootstrap, "upgrade")
         producer = EventProducer(bootstrap, "orders")
-        for key, value in numbered(made_up(1000)):
-            producer.send(key, value)
-            assert producer.flush() == 0
-            if journal.exists() and value in journal.read_bytes():
-                break
+        produce_until_journaled(producer, journal)
         new.signal(1, signal.SIGKILL)
         with pytest.raises(
             LocalClusterError, match="the journal has records: start and stop the newer version of quorumlog once"
@@ -81,6 +80,34 @@ def test_a_version_without_the_journal_refuses_a_directory_that_needs_it(tmp_pat
         assert not journal.exists()
         old.start(1, timeout_s=180)
         assert judge(producer.promises, read_all(bootstrap, "orders")).is_clean
+
+
+@pytest.mark.parametrize("release", RELEASES[3:], ids=lambda release: release.version)  # earlier ones have no journal
+def test_the_journal_of_a_killed_release_is_replayed(release, tmp_path: Path) -> None:
+    """The last batch is removed from its segment, as a power cut can do. Only the journal has it then."""
+    released, new = install(release, tmp_path / "released"), LocalProcesses(tmp_path / "cluster", die_with_parent=True)
+    with running(released, tmp_path / "cluster") as old, ExitStack() as stack:
+        stack.callback(new.kill_all)
+        bootstrap, data_dir = old.bootstrap_servers, old.nodes[0].data_dir
+        create_topic(bootstrap, "orders", partitions=1, replicas=1, config={"min.insync.replicas": "1"})
+        producer = EventProducer(bootstrap, "orders")
+        produce_until_journaled(producer, data_dir / "journal")
+        old.signal(1, signal.SIGKILL)
+        [segment] = segment_files(data_dir, "orders", 0)
+        *_, (last_batch_position, _) = iterate_headers(segment.read_bytes())
+        os.truncate(segment, last_batch_position)
+        new.start(1, timeout_s=180)
+        assert judge(producer.promises, read_all(bootstrap, "orders")).is_clean
+
+
+def produce_until_journaled(producer: EventProducer, journal: Path) -> None:
+    """Send one record at a time, until the node has synced one in its journal."""
+    for key, value in numbered(made_up(1000)):
+        producer.send(key, value)
+        assert producer.flush() == 0
+        if journal.exists() and value in journal.read_bytes():
+            return
+    pytest.fail("no record has reached the journal")
 
 
 @pytest.mark.parametrize("release", RELEASES[1:], ids=lambda release: release.version)  # the first one has no backups
@@ -115,14 +142,18 @@ def test_backups_are_continued_and_restored_by_either_version(release, tmp_path:
         assert read(released, "again-ledger", at) == "a\nb\nc\n"
         released.run("backup", "create", directory, *at)
 
-        # A released version would delete the earlier copies of a compacted topic.
+        # Versions before 0.4 would delete the earlier copies of a compacted topic.
         compacted = ("--config", "cleanup.policy=compact,delete", "--config", "delete.retention.ms=0")
         released.run("topics", "create", "prices", "--partitions", 1, *compacted, *at)
         released.run("produce", "prices", "--key-separator", ":", *at, text="a:1\nb:1\n")
         WORKING_TREE.run("backup", "create", directory, *at)
         released.run("topics", "delete-records", "prices:0", "--before", 1, *at)
         WORKING_TREE.run("backup", "create", directory, *at)
-        assert "newer format" in released.run("backup", "create", directory, *at, status=1).stderr
+        if release.version in ("0.2.0", "0.3.0"):
+            assert "newer format" in released.run("backup", "create", directory, *at, status=1).stderr
+        else:
+            released.run("backup", "create", directory, *at)
+            assert "valid: " in WORKING_TREE.run("backup", "verify", directory).stdout
 
 
 def read(program: Program, topic: str, at: tuple[str, str]) -> str:
