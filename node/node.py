@@ -380,7 +380,7 @@ class Node:
             answer_room=self.clients.answer_room,
             authenticator=self._make_authenticator(),
             authorizer=Authorizer(lambda: self.cluster.image, config.access_policy, self.audit.denied),
-            api_versions={key: (api.versions[0], api.versions[-1]) for key, api in API_TABLE.items()},
+            api_versions={key: api.advertised_versions for key, api in API_TABLE.items()},
         )
 
     def _make_provider_keys(self) -> "ProviderKeys":

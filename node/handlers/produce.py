@@ -232,4 +232,7 @@ API = Api(
     ),
     decode=decode_produce,
     encode=lambda version, body: (encode_produce_response(version, body),),
+    # Unless v0 is listed, librdkafka before 2.11.1 silently sends gzip, snappy and lz4 uncompressed. Kafka 4 also lists
+    # versions that it refuses, for this reason (KAFKA-18659).
+    advertised_from=0,
 )

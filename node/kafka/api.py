@@ -57,10 +57,18 @@ class Api(Generic[Request]):
     decode: Decoder[Request] | None = None
     encode: Callable[[int, Any], Sequence[Buffer]] | None = None
     """Both default to the codec that follows `wire/messages.txt`."""
+    advertised_from: int | None = None
+    """The lowest version that ApiVersions lists, if that is below `versions`. Requests in these extra versions are refused."""
 
     @property
     def name(self) -> str:
         return api_name(self.key)
+
+    @property
+    def advertised_versions(self) -> tuple[int, int]:
+        """The lowest and the highest version that ApiVersions lists."""
+        lowest = self.versions[0] if self.advertised_from is None else self.advertised_from
+        return lowest, self.versions[-1]
 
     def checked_before(self, version: int) -> list[Permission]:
         """The permissions that are checked before the handler is called."""

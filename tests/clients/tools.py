@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from quorumlog.wire.batches import COMPRESSION_MASK, iterate_headers
+from quorumlog.wire.records.compression import Compression
 from tests.clients import cache
 from tests.clients.access import Access
 from tests.clients.catalogue import JVM, QUIET
@@ -260,6 +262,14 @@ def kcat_records(at: Bench) -> None:
         read = at.kcat("-C", "-t", topic, "-o", "beginning", "-e", "-q", "-f", "%o %k:%s %h\n")
         assert read.splitlines() == [f"{number} key-{number}:value-{number} name=value" for number in range(50)]
         assert at.kcat("-C", "-t", topic, "-o", "-2", "-e", "-q", "-f", "%s\n").split() == ["value-48", "value-49"]
+        at.kcat("-P", "-t", topic, "-z", codec, stdin="compressible " * 1000)
+        eventually(partial(_has_stored, at, topic, Compression[codec.upper()]), f"a batch of {topic} is stored with {codec}")
+
+
+def _has_stored(at: Bench, topic: str, compression: Compression) -> bool:
+    """Whether the topic's segment files have a batch with this compression."""
+    headers = [header for segment in at.peer.segments(topic, 0) for _, header in iterate_headers(segment.read_bytes())]
+    return any(header.attributes & COMPRESSION_MASK == compression for header in headers)
 
 
 def kcat_groups(at: Bench) -> None:

@@ -1,5 +1,6 @@
 """Fetching as Kafka's consumers expect it: waits, limits, offsets inside batches, epochs, leader hints, every version."""
 
+import struct
 import threading
 import time
 from collections.abc import Iterator
@@ -26,6 +27,7 @@ from tests.cluster.raw import (
     eventually,
     fetch,
     fetch_body,
+    framed,
     leader_of,
     other_than,
     produce,
@@ -423,8 +425,17 @@ def test_what_is_offered_is_what_is_served(cluster: Cluster, leader: RawConnecti
     """ApiVersions in every version tells the ranges of the table; an unknown version of its own is answered in version 0."""
 
     offered = {key: (api.versions[0], api.versions[-1]) for key, api in API_TABLE.items()}
+    assert offered[KEYS["produce"]] == (PRODUCE_VERSIONS[0], PRODUCE_VERSIONS[-1])
+    offered[KEYS["produce"]] = (0, PRODUCE_VERSIONS[-1])  # older versions of librdkafka compress only if v0 is listed
     for version in range(5):
         answer = leader.ask("api_versions", version, client_software_name="raw", client_software_version="1")
         assert {api.api_key: (api.min_version, api.max_version) for api in answer.api_keys} == offered
-    assert offered[KEYS["produce"]] == (PRODUCE_VERSIONS[0], PRODUCE_VERSIONS[-1])
     assert offered[KEYS["fetch"]] == (FETCH_VERSIONS[0], FETCH_VERSIONS[-1])
+
+
+@pytest.mark.parametrize("version", [0, 1, 2])
+def test_produce_versions_that_are_only_listed_close_the_connection(leader: RawConnection, version: int) -> None:
+    header = struct.pack(">hhih", KEYS["produce"], version, 1, -1)
+    body = struct.pack(">hii", 1, 1000, 0)  # acks, timeout, no topics
+    leader.send_bytes(framed(header + body))
+    assert leader.is_closed()

@@ -24,7 +24,10 @@ APIS_HEAD = """# Kafka APIs
 
 <!-- `python -m tools.site.reference > docs/reference/apis.md` generates this page. Do not edit it. -->
 
-A node offers these versions in its response to ApiVersions. [Client compatibility](../compatibility.md) shows what is tested.
+A node serves these versions. [Client compatibility](../compatibility.md) shows what is tested.
+
+As in Kafka 4, the response to ApiVersions also lists Produce 0 to 2, because librdkafka before 2.11.1 would otherwise not compress with
+gzip, snappy or lz4. A request in one of these versions closes the connection.
 """
 
 
