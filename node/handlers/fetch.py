@@ -105,6 +105,15 @@ class Attempt:
     miss: Places = field(default_factory=dict)
     has_unread: bool = False  # a partition has a cache miss, and no records in this attempt
     is_arriving: bool = False  # a partition waits for the object store
+    has_backlog: bool = False  # a partition has more records than this response can carry
+
+    def is_ready(self, min_bytes: int) -> bool:
+        """Whether to respond now, instead of waiting for `min_bytes`.
+
+        Waiting adds nothing to a partition with a backlog. Whole batches rarely fill a limit exactly, so such a response can stay
+        below `min_bytes` for ever, and the consumer would get one response for each `max_wait_ms`.
+        """
+        return self.is_urgent or self.has_backlog or self.size >= min_bytes
 
 
 def handle_fetch(services: RecordServices, call: Call[FetchRequest]) -> FetchResponse | Awaitable[FetchResponse]:
@@ -190,7 +199,7 @@ class Fetch:
         return is_large, () if is_large else wanted_in(topics)
 
     def is_enough(self, attempt: Attempt) -> bool:
-        return attempt.is_urgent or attempt.size >= self._enough or not self._items
+        return attempt.is_ready(self._enough) or not self._items
 
     def attempt(self) -> Attempt:
         attempt = Attempt(self._room())
@@ -303,6 +312,8 @@ class Fetch:
                 attempt.miss[read.tp] = place
                 attempt.room -= place.size
                 attempt.has_unread |= not read.size
+            elif read.result.next_offset < self._end_of(read.result) and (read.size or attempt.size):
+                attempt.has_backlog = True
         except ClusterError as error:
             read.error = error.with_traceback(None)
         attempt.reads.append(read)
@@ -454,7 +465,7 @@ class RepeatedFetch(WatchingFetch):
         self._last = last
 
     def is_enough(self, attempt: Attempt) -> bool:
-        return attempt.is_urgent or attempt.size >= self._enough
+        return attempt.is_ready(self._enough)
 
     def attempt(self) -> Attempt:
         """Read the partitions that may have changed, and keep the answers of those that are idle."""
@@ -482,7 +493,7 @@ class SessionFetch(WatchingFetch):
         self._epoch = session.epoch
 
     def is_enough(self, attempt: Attempt) -> bool:
-        return attempt.is_urgent or attempt.size >= self._enough or self._session.refusal(self._epoch) is not None
+        return attempt.is_ready(self._enough) or self._session.refusal(self._epoch) is not None
 
     def attempt(self) -> Attempt:
         """Read the partitions that may have changed, and keep the results that did."""
