@@ -10,7 +10,6 @@ OLDEST_PROTOC := grpcio-tools==1.62.3
 # A worker takes the next file when it is free. Tests also wait for clients and timers, so they get more workers than two
 # cores would need: four for the quick ones, and three for the others, which start up to five nodes each.
 BY_FILE := --dist loadfile --no-loadscope-reorder
-PACKAGES := $(patsubst %/py.typed,quorumlog.%,$(wildcard */py.typed))
 
 # Tests start thousands of nodes. Without cached bytecode, each of them would compile all modules again.
 unexport PYTHONDONTWRITEBYTECODE
@@ -48,7 +47,7 @@ coverage: $(INSTALLED) ## count the product's lines that `make test` and `make t
 verify: $(INSTALLED) ## judge style, types, import floors and generated code; writes nothing
 	$(BIN)/ruff check --no-cache .
 	$(BIN)/ruff format --check --no-cache .
-	$(BIN)/mypy --cache-dir=/dev/null $(addprefix -p ,$(PACKAGES) examples.shop tools)
+	$(BIN)/mypy --cache-dir=/dev/null -p quorumlog -p examples.shop -p tools
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/python -B -m pytest -q -p no:cacheprovider tests/packaging/test_generated.py
 
@@ -125,7 +124,7 @@ release: $(INSTALLED) ## wheel, sdist, SBOM, image, chart and changelog of VERSI
 
 clean: ## remove what make made, .venv included
 	rm -rf .venv build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache .demo .bench .run
-	find . -name __pycache__ -not -path './.typing/*' -prune -exec rm -rf {} +
+	find . -name __pycache__ -prune -exec rm -rf {} +
 
 .venv/.docs: $(INSTALLED)
 	$(INSTALL) -c constraints.txt -e '.[docs]'

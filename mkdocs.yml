@@ -33,7 +33,7 @@ plugins:
   - mkdocstrings:
       handlers:
         python:
-          paths: [build/api]
+          paths: [.typing]
           options:
             filters: ["!^_"]
             heading_level: 3

@@ -1,12 +1,39 @@
-"""The quick part of test_packaging.py: which folders the wheel has."""
+"""The quick part of test_packaging.py: which folders the wheel has, and under which names."""
 
+import subprocess
+import sys
 import tomllib
+from importlib.metadata import version
 from pathlib import Path
 
+import pytest
+
+import quorumlog
+
 ROOT = Path(__file__).resolve().parents[2]
+ROOT_PACKAGE = ROOT / "package"
+SUBPACKAGES = [marker.parent for marker in ROOT.glob("*/py.typed") if marker.parent != ROOT_PACKAGE]
 
 
 def test_every_folder_with_code_is_shipped() -> None:
     """A folder missing from pyproject.toml works in the working tree, and fails for the user."""
     mapped = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]["package-dir"]
-    assert mapped == {f"quorumlog.{marker.parent.name}": marker.parent.name for marker in ROOT.glob("*/py.typed")}
+    assert mapped == {"quorumlog": ROOT_PACKAGE.name} | {f"quorumlog.{folder.name}": folder.name for folder in SUBPACKAGES}
+
+
+def test_mypy_sees_the_installed_layout() -> None:
+    """mypy would not check a package without a link. A link to the root would be a loop."""
+    links = {link.name: link.resolve() for link in (ROOT / ".typing/quorumlog").iterdir() if link.is_symlink()}
+    files_of_root_package = [path for path in ROOT_PACKAGE.iterdir() if path.is_file()]
+    assert links == {path.name: path for path in (*SUBPACKAGES, *files_of_root_package)}
+
+
+def test_the_package_has_its_version() -> None:
+    assert quorumlog.__version__ == version("quorumlog")
+    with pytest.raises(AttributeError, match="has no attribute 'version'"):
+        _ = quorumlog.version
+
+
+def test_python_runs_the_command_as_a_module(tmp_path: Path) -> None:
+    output = subprocess.check_output([sys.executable, "-m", "quorumlog", "--version"], cwd=tmp_path, text=True, timeout=60)
+    assert output.split()[-1] == quorumlog.__version__

@@ -44,6 +44,10 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Iterator[zipfile.ZipFile]
         yield opened
 
 
+def installed_name(path: Path) -> str:
+    return "quorumlog/" + path.relative_to(ROOT).as_posix().removeprefix("package/")
+
+
 def test_only_one_top_level_package(wheel: zipfile.ZipFile) -> None:
     """Installing puts no package called node or cli into anyone's site-packages."""
     top_level = {name.split("/")[0] for name in wheel.namelist()}
@@ -54,7 +58,7 @@ def test_every_source_file_is_shipped(wheel: zipfile.ZipFile) -> None:
     """A folder missing from pyproject.toml would work in the working tree and fail for the user."""
     sources = {path for package in PACKAGES for pattern in SHIPPED for path in (ROOT / package).rglob(pattern)}
     sources |= {path for path in (ROOT / "web/console/static").rglob("*") if path.is_file()}
-    expected = {f"quorumlog/{path.relative_to(ROOT)}" for path in sources}
+    expected = {installed_name(path) for path in sources}
     shipped = {name for name in wheel.namelist() if name.startswith("quorumlog/")}
     assert shipped == expected
 
@@ -62,7 +66,7 @@ def test_every_source_file_is_shipped(wheel: zipfile.ZipFile) -> None:
 def test_type_markers_and_generated_code_are_shipped(wheel: zipfile.ZipFile) -> None:
     """Type checkers see our types, and nobody needs protoc to install."""
     names = wheel.namelist()
-    assert {f"quorumlog/{package}/py.typed" for package in PACKAGES} <= set(names)
+    assert {installed_name(ROOT / package / "py.typed") for package in PACKAGES} <= set(names)
     for source in (ROOT / "proto").glob("*.proto"):
         assert f"quorumlog/proto/{source.stem}_pb2.py" in names
         assert f"quorumlog/proto/{source.stem}_pb2.pyi" in names

@@ -1,21 +1,11 @@
 """Hooks of MkDocs. The site has the folders of the repository, so that each link works in both."""
 
-import shutil
 from typing import Any
 
 from mkdocs.structure.files import File, Files
 
 from tests.docs.blocks import ROOT
 from tools.site import contents, reference
-
-
-def on_startup(**_: object) -> None:
-    """Give mkdocstrings the packages under their installed names. Through the link in .typing, it would search all of .venv."""
-    package = ROOT / "build" / "api" / "quorumlog"
-    shutil.rmtree(package, ignore_errors=True)
-    package.mkdir(parents=True)
-    for marker in ROOT.glob("*/py.typed"):
-        (package / marker.parent.name).symlink_to(marker.parent)
 
 
 def on_files(files: Files, config: Any) -> Files:
