@@ -15,6 +15,8 @@ from .topics import Topics
 from .transport import Transport
 from .waiting import STALLED_S, Stalled, Standstill
 
+__all__ = ["Balance", "Load", "Plan", "PlannedMove"]
+
 RUN, CONTINUOUS = "quorumlog.balance.run", "quorumlog.balance.data.enable"
 CHECK_S = 2.0  # the controller makes a plan for each answer
 

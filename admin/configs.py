@@ -20,6 +20,8 @@ from .suggest import refuse_unknown
 from .topics import METADATA_LAG_S
 from .transport import Node, Transport
 
+__all__ = ["Change", "Configs", "Documented", "Kind", "Operation", "Resource", "Setting"]
+
 SOURCES = {1: "topic", 2: "broker", 3: "all brokers", 4: "static", 5: "default", 6: "logger", 7: "client metrics", 8: "group"}
 SYNONYM_UNITS = {"minutes": 60_000, "hours": 3_600_000}
 

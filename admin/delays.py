@@ -20,6 +20,8 @@ from .topics import Topics
 from .transport import Transport
 from .wording import counted
 
+__all__ = ["Cancellation", "DelayedRecord", "Delays", "Waiting"]
+
 ENABLE = "quorumlog.delay.enable"
 PRODUCE_VERSIONS = range(3, 13)  # with the names of topics
 PRODUCE_TIMEOUT_MS = 5_000

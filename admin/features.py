@@ -13,6 +13,8 @@ from .shares import SHARE, Shares
 from .transport import Node, Transport
 from .wording import some_of
 
+__all__ = ["Direction", "Feature", "Features", "Levels"]
+
 FEATURE = "quorumlog.version"
 TIMEOUT_MS = 7_000  # within the time that a node has to respond
 

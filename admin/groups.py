@@ -16,6 +16,8 @@ from .suggest import unknown
 from .transport import Node, Transport
 from .wording import counted
 
+__all__ = ["Commit", "Group", "Groups", "Listing", "Member"]
+
 CONSUMERS = ("consumer", "")  # types of protocol; a group that only has offsets has none
 STATES = {"PreparingRebalance": "preparing_rebalancing", "CompletingRebalance": "completing_rebalancing"}  # as in librdkafka
 NOT_OF_NEW_PROTOCOL = (ErrorCode.group_id_not_found, ErrorCode.unsupported_version)

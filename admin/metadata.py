@@ -13,6 +13,8 @@ from .errors import AdminError, NotFound, Refused, checked
 from .suggest import unknown
 from .transport import Node, Transport
 
+__all__ = ["Broker", "Metadata", "Partition", "Topic"]
+
 VERSIONS = range(4, 100)  # older ones create the topics that they name
 
 

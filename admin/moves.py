@@ -20,6 +20,8 @@ from .topics import TIMEOUT_MS, Topics
 from .transport import Node, Transport
 from .waiting import STALLED_S, Stalled, Standstill
 
+__all__ = ["Copy", "Move", "Moves"]
+
 LISTS = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
 RATES = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
 CHECK_S = 0.5

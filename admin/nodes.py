@@ -17,6 +17,8 @@ from .metadata import Broker
 from .topics import Topics
 from .transport import Node, Transport, in_parallel
 
+__all__ = ["Facts", "Nodes", "Service"]
+
 DRAINED, DECOMMISSIONED = "quorumlog.drained.nodes", "quorumlog.decommissioned.nodes"
 PLACES, FACTS, PROBATIONS = reports.PLACES.name, reports.FACTS.name, reports.PROBATIONS.name
 FACTS_TIMEOUT_S = 3.0

@@ -22,6 +22,8 @@ from .tenants import Tenants
 from .topics import Topics
 from .transport import Transport, in_parallel
 
+__all__ = ["Queue", "Queues", "RunningJob"]
+
 RETENTION_MS = 14 * 24 * 3600 * 1000
 WAITING_RECORDS = "50000"
 UNLIMITED = {"cleanup.policy": "delete", "retention.bytes": "-1"}

@@ -17,6 +17,8 @@ from .transport import Transport
 from .waiting import Stalled
 from .wording import ids_text
 
+__all__ = ["Member", "Quorum"]
+
 ATTEMPT_MS = 3_000  # within the time that a node has to respond
 PAUSE_S = 0.5
 COPY_S = 300.0

@@ -12,6 +12,8 @@ from .suggest import unknown
 from .transport import Transport
 from .units import bytes_per_s
 
+__all__ = ["Limit", "Quotas"]
+
 EXACT, DEFAULT = 0, 1  # types of matches
 BYTE_RATES = ("producer_byte_rate", "consumer_byte_rate")
 KEYS = (*BYTE_RATES, "request_percentage", "controller_mutation_rate", "connection_creation_rate")

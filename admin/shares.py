@@ -18,6 +18,8 @@ from .metadata import by_topic, leaders
 from .topics import Topics
 from .transport import Node, Transport
 
+__all__ = ["BlockingKey", "Deliveries", "Lock", "Shares", "Start"]
+
 SHARE = "share"
 RELEASE, REJECT = 2, 3  # types of acknowledgments
 DELIVERIES = reports.DELIVERIES.name

@@ -17,6 +17,8 @@ from .topics import Topics
 from .transport import Transport
 from .units import bytes_per_s, duration_ms, setting_value, size_bytes, size_text
 
+__all__ = ["Tenant", "Tenants", "Usage"]
+
 USAGE, NAMES = reports.USAGE.name, reports.TENANT_NAMES.name
 LIMITS = (
     stored.PARTITIONS_MAX,

@@ -12,6 +12,8 @@ from .errors import NotFound, Refused
 from .suggest import unknown
 from .transport import Transport
 
+__all__ = ["Token", "Tokens"]
+
 USER = "User"
 LONGEST = NOW = -1  # in place of a period
 MEANINGS = {

@@ -16,6 +16,8 @@ from .settings.properties import as_text
 from .suggest import refuse_unknown, unknown
 from .transport import Node, Transport
 
+__all__ = ["Head", "Shape", "Topics", "Watermarks"]
+
 LATEST, EARLIEST = -1, -2  # in place of a timestamp
 CLUSTER_DEFAULT = -1
 SEARCH_FACTOR = 8  # of the guesses at the number of partitions, until one is too large

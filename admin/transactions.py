@@ -18,6 +18,8 @@ from .metadata import by_place, by_topic, leaders, read_metadata
 from .suggest import unknown
 from .transport import TRANSACTION, Node, Transport
 
+__all__ = ["Listing", "Producer", "Transaction", "Transactions"]
+
 FENCING_TIMEOUT_MS = 10_000  # of the transactions of a producer that never begins one
 MAX_TIMEOUT_MS = 900_000  # transaction.max.timeout.ms, where nobody has changed it
 PATIENCE_MS = 300_000  # on top of it, as Kafka's tool has it: for the coordinator to abort it, and for clocks

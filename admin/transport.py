@@ -23,6 +23,8 @@ from .errors import AdminError, NotFound, PartialFailure, Unavailable, checked, 
 from .retry import persist
 from .settings.servers import Servers
 
+__all__ = ["Transport"]
+
 Key = TypeVar("Key")
 Value = TypeVar("Value")
 Node = int | None  # None: the node of the contact, which passes on to the controller what only that can decide

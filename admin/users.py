@@ -13,6 +13,8 @@ from .errors import InvalidInput, NotFound, Refused, checked
 from .suggest import unknown
 from .transport import Transport
 
+__all__ = ["Users"]
+
 MECHANISMS = {"SCRAM-SHA-512": 2, "SCRAM-SHA-256": 1}
 NAMES = {number: name for name, number in MECHANISMS.items()}
 ITERATIONS = 4_096

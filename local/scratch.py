@@ -6,6 +6,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+__all__ = ["ScratchDirectory"]
+
 # The pipe to the sweeper closes when this process ends, also by SIGKILL. Nodes may still write for a short time.
 SWEEP = 'read -r word; [ "$word" = keep ] || for _ in $(seq 50); do rm -rf -- "$1"; [ -e "$1" ] || break; sleep 0.2; done'
 SWEEP_TIMEOUT_S = 30.0

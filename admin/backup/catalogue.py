@@ -34,6 +34,8 @@ from quorumlog.host.files import (
 from .blocks import DamagedFile, Place
 from .objects import ObjectPath, leased
 
+__all__ = ["Backup", "Catalogue"]
+
 FORMAT = 1
 FORMAT_WITH_EARLIER = 2  # has earlier copies (generations.py), which older versions would ignore and delete
 CLUSTER = ""  # in place of a topic's name

@@ -43,6 +43,8 @@ from .settings import read_settings
 from .subscriptions import read_subscriptions
 from .tenants import read_tenants
 
+__all__ = ["Creation"]
+
 T = TypeVar("T")
 INTERNAL = ("__consumer_offsets", "__transaction_state", "__share_group_state")
 SAVE_S = 15.0  # at most this much is read again after an interruption

@@ -8,6 +8,8 @@ from .blocks import DamagedFile
 from .catalogue import Catalogue
 from .files import problems
 
+__all__ = ["Findings", "check"]
+
 
 @dataclass(slots=True)
 class Findings:

@@ -16,6 +16,8 @@ from quorumlog.wire.reports import Tier
 
 from .disk_forecast import Log, days_until, growth
 
+__all__ = ["NodeUsage", "TopicUsage", "Usage", "read_usage"]
+
 TOPICS_MAX = 20  # the largest ones
 AS_TOTAL = -2
 

@@ -16,6 +16,8 @@ from quorumlog.wire.ids import TopicPartition
 
 from .lags import counted_lags
 
+__all__ = ["Description", "Owner", "PartitionLag", "Summary", "describe_group", "summaries"]
+
 FIRST_UNREAD_TIMEOUT_S = 3.0
 # One record of each partition is wanted. If retention has deleted it, the next one.
 ONE_RECORD = {"queued.min.messages": 1, "fetch.message.max.bytes": 1000, "fetch.wait.max.ms": 50}
@@ -255,3 +257,6 @@ def _in_records(rows: list[PartitionLag], counted: Mapping[TopicPartition, int])
 
 def _owner(one: Member) -> Owner:
     return Owner(one.id, one.instance, one.client, one.host, tuple(f"{topic}:{number}" for topic, number in one.assigned))
+
+
+Position = PartitionLag  # its name in version 0.3

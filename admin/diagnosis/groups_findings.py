@@ -287,3 +287,6 @@ def _last_commit(rows: Iterable[TimedLag]) -> str:
 
 def _named(rows: Rows) -> str:
     return some_of([row.place for row in rows], NAMED_MAX)
+
+
+TimedPosition = TimedLag  # its name in version 0.3

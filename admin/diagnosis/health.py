@@ -17,6 +17,8 @@ from quorumlog.wire.ids import TopicPartition
 
 from .state import Condition, PartitionState, State, read_state
 
+__all__ = ["Health", "MirrorLag", "check_health"]
+
 TOPICS_MAX = 500  # whose settings are requested
 MIRROR_LAG_S = 60  # from which a lag is a warning
 LOSS_SHOWN_S = 86_400

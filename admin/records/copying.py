@@ -16,6 +16,8 @@ from .gapless import TopicReading, stable_spans
 from .positions import EARLIEST, Goal, Span
 from .renumbering import Numbering, Translate, with_translated_notes
 
+__all__ = ["SameTopic", "copy_topic"]
+
 
 class SameTopic(InvalidInput):
     """A topic cannot be copied into itself."""

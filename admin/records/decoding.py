@@ -5,14 +5,14 @@ import json
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, cast
 
 from confluent_kafka import Message
 
 from quorumlog.admin.errors import AdminError, Unsupported
 from quorumlog.admin.schemas.decoder import (
     KEY,
-    Decoder,
+    VALUE,
     Framed,
     Part,
     PayloadError,
@@ -22,6 +22,7 @@ from quorumlog.admin.schemas.decoder import (
     subject_of,
     unframe,
 )
+from quorumlog.admin.schemas.decoder import Decoder as SchemaDecoder
 from quorumlog.admin.schemas.payloads import to_json_text
 from quorumlog.admin.schemas.registry import Registry
 
@@ -56,7 +57,7 @@ class LenientDecoder:
     """
 
     def __init__(self, registry: Callable[[], Registry] | None) -> None:
-        self._decoder = None if registry is None else Decoder(registry, to_json_text)
+        self._decoder = None if registry is None else SchemaDecoder(registry, to_json_text)
         self._unknown = {True: set[str](), False: set[str]()}
         self.problem: str | None = None
 
@@ -137,3 +138,39 @@ def _is_json(text: str) -> bool:
         return isinstance(json.loads(text, parse_int=str), dict | list)
     except (ValueError, RecursionError):
         return False
+
+
+class Decoder:
+    """A `LenientDecoder` for bytes without their record, as version 0.3 had it. It cannot see a schema id in a header."""
+
+    def __init__(self, registry: Callable[[], Registry] | None) -> None:
+        self._lenient = LenientDecoder(registry)
+
+    @property
+    def problem(self) -> str | None:
+        """Why the registry is not used any more, or None."""
+        return self._lenient.problem
+
+    def decoded(self, content: bytes) -> bytes:
+        """Return the content as JSON if it has a schema, and otherwise unchanged."""
+        return self._lenient.decoded(cast(Message, _BareValue(content)), VALUE) or content
+
+    def shown(self, content: bytes | None, size_max: int) -> Content | None:
+        """Return at most `size_max` bytes of the content as text."""
+        return self._lenient.shown(cast(Message, _BareValue(content)), VALUE, size_max)
+
+
+@dataclass(frozen=True, slots=True)
+class _BareValue:
+    """Stands in for a record that has only a value."""
+
+    content: bytes | None
+
+    def value(self) -> bytes | None:
+        return self.content
+
+    def topic(self) -> str:
+        return ""
+
+    def headers(self) -> None:
+        return None

@@ -25,6 +25,8 @@ from .lines import record_fields
 from .positions import EARLIEST, Goal, Span, spans
 from .reading import Reader, low_memory_settings
 
+__all__ = ["Cause", "Letter", "causes_of", "read_letters"]
+
 # The headers of clients/retries/records.py, which is on a higher floor.
 CONNECT, OWN = "__connect.errors.", "retries."
 TOPIC, PARTITION, OFFSET = (f"{CONNECT}{name}" for name in ("topic", "partition", "offset"))

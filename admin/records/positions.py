@@ -13,6 +13,8 @@ from quorumlog.admin.topics import Watermarks
 from quorumlog.admin.units import duration_ms
 from quorumlog.wire.ids import TopicPartition
 
+__all__ = ["Ago", "At", "Earliest", "Exactly", "Latest", "Shift", "Span", "open_spans", "spans"]
+
 ENDLESS = 1 << 63  # the end of a span that includes all future records
 START, END = -2, -1  # librdkafka resolves them when a partition has a leader
 SHIFT = re.compile(r"[+-]\d{1,18}")

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from operator import methodcaller
 from types import TracebackType
-from typing import Any, NamedTuple, Self
+from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, Message
@@ -21,6 +21,8 @@ from quorumlog.wire.ids import TopicPartition
 from . import clients
 from .continuity import OUT_OF_RANGE, UNKNOWN, Gap, Position
 from .positions import Span
+
+__all__ = ["Batching", "Polled", "Reader"]
 
 POLL_S = 0.2
 BATCH_MAX = 500
@@ -277,3 +279,18 @@ def partition_of(message: Message) -> TopicPartition:
 def reads_committed(servers: Servers) -> bool:
     """Whether an open transaction ends the log for the consumers of this cluster."""
     return dict(servers.tuning).get("isolation.level", "").lower() != "read_uncommitted"
+
+
+# Names that this module had in version 0.3.
+frugal = low_memory_settings
+place_of = partition_of
+
+if not TYPE_CHECKING:  # otherwise a type checker would accept any attribute
+
+    def __getattr__(name: str) -> object:
+        """Return `Member` on first use, because its present module imports this one."""
+        if name != "Member":
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from .member import Member
+
+        return Member

@@ -20,6 +20,8 @@ from quorumlog.admin.wording import counted
 
 from . import clients
 
+__all__ = ["TopicWriting"]
+
 STALL_S = 120.0  # longer than the election of a leader, and than a broker needs to start
 POLL_S = 0.1
 QUEUE_RECORDS, QUEUE_KBYTES = 200_000, 128 << 10

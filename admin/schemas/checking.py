@@ -18,6 +18,8 @@ from quorumlog.registry.requests.settings import config_of
 from quorumlog.registry.schema import Reference, Schema, Version
 from quorumlog.registry.state import State
 
+__all__ = ["Outcome", "Problem", "check"]
+
 NEW, UNCHANGED, COMPATIBLE, INCOMPATIBLE, INVALID = "new", "unchanged", "compatible", "incompatible", "invalid"
 BAD = (INCOMPATIBLE, INVALID)
 TYPE_CHANGED, INVALID_SCHEMA, REFUSED = "TYPE_CHANGED", "INVALID_SCHEMA", "REFUSED_BY_REGISTRY"

@@ -29,6 +29,8 @@ from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.schemas.references import owners_of
 from quorumlog.admin.text import decode
 
+__all__ = ["Directory", "SchemaFile", "read_directory"]
+
 MAPPING = "schemas.yaml"
 TYPES = {".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
 SUFFIXES = {schema_type: suffix for suffix, schema_type in TYPES.items()}

@@ -17,6 +17,8 @@ from quorumlog.admin.schemas.directory import MAPPING, SUFFIXES
 from quorumlog.admin.schemas.registry import Registry, each
 from quorumlog.admin.schemas.subjects import schema_text
 
+__all__ = ["Exported", "export_to"]
+
 KEPT = ("references", "metadata", "ruleSet")  # of a version, beside its schema
 LEVEL = "compatibilityLevel"
 YAML_WIDTH = 10_000

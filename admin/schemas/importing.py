@@ -18,6 +18,8 @@ from quorumlog.registry.subjects import beside
 if TYPE_CHECKING:
     from quorumlog.admin.schemas.checking import Outcome
 
+__all__ = ["Copy", "copies_in", "import_copies", "register"]
+
 IMPORT, READWRITE = "IMPORT", "READWRITE"
 Row = dict[str, Any]
 

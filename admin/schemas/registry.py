@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     import urllib.error
     import urllib.request
 
+__all__ = ["Refusal", "Registry", "Unreachable"]
+
 PROBE_TIMEOUT_S = 3.0
 TIMEOUT_S = 30.0  # longer than a node waits for the next leader
 AT_ONCE_MAX = 8

@@ -15,11 +15,12 @@ def test_the_reference_comes_from_the_code() -> None:
     assert "::: quorumlog.clients.retries.handler.Handler" in pages["docs/reference/python.md"]
 
 
-def test_the_page_of_apis_is_current() -> None:
-    """`python -m tools.site.reference > docs/reference/apis.md` renews it."""
-    page = (ROOT / "docs" / "reference" / "apis.md").read_text(encoding="utf-8")
-    assert page == reference.apis_page() + "\n"
-    assert "| Fetch (1) | 4-" in page
+def test_the_generated_pages_are_current() -> None:
+    """`python -m tools.site.reference` renews them."""
+    pages = reference.pages_of_the_repository()
+    assert {path: (ROOT / path).read_text(encoding="utf-8") for path in pages} == pages
+    assert "| Fetch (1) | 4-" in pages["docs/reference/apis.md"]
+    assert "| `quorumlog.connect.outbox` | `add`, " in pages["docs/reference/public-api.md"]
 
 
 def test_the_symptoms_name_errors_that_exist() -> None:

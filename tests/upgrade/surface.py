@@ -1,5 +1,7 @@
 """Prints, as JSON, what programs and scripts can rely on in the quorumlog that this interpreter imports.
 
+    python surface.py MODULES PACKAGES     the public modules, and the packages that this version offers whole, as JSON lists
+
 Each version runs this same file. It therefore imports nothing of the tests, and allows for modules that a version lacks.
 """
 
@@ -7,32 +9,23 @@ import dataclasses
 import enum
 import inspect
 import json
-from collections.abc import Iterator
+import pkgutil
+import sys
+from collections.abc import Iterable, Iterator
 from importlib import import_module, metadata
 from types import ModuleType
 from typing import Any
 
 import click
 
-# The modules that the pages of any release tell users to import.
-PUBLIC_MODULES = (
-    "checker.analysis",
-    "checker.history",
-    "clients.once",
-    "clients.projections",
-    "clients.retries",
-    "connect.outbox",
-    "local.scratch",
-    "testing",
-)
 Facts = Iterator[tuple[str, Any]]
 
 
 def module(name: str) -> ModuleType | None:
     try:
-        return import_module(f"quorumlog.{name}")
+        return import_module(name)
     except ModuleNotFoundError as error:
-        if not f"quorumlog.{name}".startswith(error.name or "?"):
+        if not name.startswith(error.name or "?"):
             raise
         return None
 
@@ -66,26 +59,48 @@ def is_required_option(parameter: click.Parameter) -> bool:
 
 
 def settings() -> Facts:
-    for field in dataclasses.fields(module("node.config").NodeConfig):
+    for field in dataclasses.fields(module("quorumlog.node.config").NodeConfig):
         yield f"setting {field.name}", {"default": plain(field.default), "least": field.metadata.get("least")}
         for choice in field.metadata.get("choices") or ():
             yield f"setting {field.name}={choice}", {}
 
 
 def routes() -> Facts:
-    for route in getattr(module("registry.api"), "ROUTES", ()):
+    for route in getattr(module("quorumlog.registry.api"), "ROUTES", ()):
         yield f"route {route.method} {route.path}", {}
 
 
-def names() -> Facts:
-    for found in filter(None, map(module, PUBLIC_MODULES)):
-        own = [name for name, one in vars(found).items() if getattr(one, "__module__", "") == found.__name__]
-        documented = ["Operation", "Outcome", "Send"] if found.__name__.endswith("checker.history") else []
-        for name in getattr(found, "__all__", [*own, *documented]):
-            if not name.startswith("_"):
-                yield from described(f"{found.__name__}.{name}", getattr(found, name))
-    for name, one in vars(module("testing.plugin")).items():
-        if name.startswith("quorumlog") and not isinstance(one, ModuleType):
+def offered_names(public_modules: Iterable[str], open_packages: Iterable[str]) -> Iterator[str]:
+    """Yield `module:name` for each name that this version offers. Early versions do not have `__all__` everywhere."""
+    for public in filter(None, map(module, public_modules)):
+        imported = ["Operation", "Outcome", "Send"] if public.__name__ == "quorumlog.checker.history" else []
+        for name in getattr(public, "__all__", [*own_names(public), *imported]):
+            yield f"{public.__name__}:{name}"
+    for package in map(import_module, open_packages):
+        for submodule in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
+            yield from (f"{submodule.name}:{name}" for name in own_names(import_module(submodule.name)))
+
+
+def own_names(source: ModuleType) -> list[str]:
+    """Return the functions and classes that a module defines, except those with a leading underscore."""
+    return [
+        name
+        for name, value in vars(source).items()
+        if (inspect.isfunction(value) or inspect.isclass(value)) and value.__module__ == source.__name__ and name[0] != "_"
+    ]
+
+
+def python_api(names: Iterable[str]) -> Facts:
+    """Describe each `module:name` that can be imported. An alias counts like the thing itself."""
+    for path in names:
+        module_name, _, name = path.partition(":")
+        if hasattr(module(module_name), name):
+            yield from described(path, getattr(module(module_name), name))
+
+
+def fixtures() -> Facts:
+    for name, value in vars(module("quorumlog.testing.plugin")).items():
+        if name.startswith("quorumlog") and not isinstance(value, ModuleType):
             yield f"fixture {name}", {}
 
 
@@ -107,7 +122,7 @@ def parameters(path: str, function: Any) -> Facts:
     yield f"call {path}", {"required": sorted(one.name for one in named if one.default is one.empty)}
     for index, one in enumerate(found):
         name = one.name if one in named else one.kind.description
-        yield f"parameter {path}({name})", {"default": plain(one.default)}
+        yield f"parameter {path}({name})", {} if one.default is one.empty else {"default": plain(one.default)}
         if one.kind is one.POSITIONAL_OR_KEYWORD:
             yield f"parameter {path}({name}) at {index}", {}
 
@@ -118,5 +133,14 @@ def extras() -> Facts:
 
 
 if __name__ == "__main__":
-    found = [*commands(module("cli.main").quorumlog, "quorumlog"), *commands(module("node.__main__").main, "quorumlog.node")]
-    print(json.dumps(dict([*found, *settings(), *routes(), *names(), *extras()])))
+    names = sorted(set(offered_names(*map(json.loads, sys.argv[1:]))))
+    facts = [
+        *commands(module("quorumlog.cli.main").quorumlog, "quorumlog"),
+        *commands(module("quorumlog.node.__main__").main, "quorumlog.node"),
+        *settings(),
+        *routes(),
+        *python_api(names),
+        *fixtures(),
+        *extras(),
+    ]
+    print(json.dumps({"names": names, "facts": dict(facts)}))

@@ -15,9 +15,12 @@ import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 from packaging.version import Version
 
+from quorumlog.admin import Admin
 from quorumlog.local.cluster import LocalProcesses
+from tools.public_api import OPEN_PACKAGES, PUBLIC_MODULES, RELEASES_WITH_OPEN_PACKAGES
 
 from .released import RELEASES, ROOT, WORKING_TREE, Program, running
+from .surface import python_api
 
 pytestmark = pytest.mark.slow
 
@@ -32,9 +35,21 @@ groups explain billing; cluster explain orders:0; consume orders --from beginnin
 CHANGED_BY_A_RELEASE = {"0.1.0": ["setting pipelined_requests_max: default is 100 instead of 1000"]}
 
 
-def surface_of(program: Program) -> dict[str, Any]:
+def surface_of(program: Program) -> tuple[list[str], dict[str, Any]]:
+    """Return the Python names that a version offers, and the facts about them and about everything else."""
     script = Path(__file__).with_name("surface.py")
-    return json.loads(subprocess.check_output([program.python, "-P", script], timeout=120))
+    open_packages = OPEN_PACKAGES if program.version in RELEASES_WITH_OPEN_PACKAGES else ()
+    command = [program.python, "-P", script, json.dumps(PUBLIC_MODULES), json.dumps(open_packages)]
+    surface = json.loads(subprocess.check_output(command, timeout=120))
+    return surface["names"], surface["facts"]
+
+
+def without_constructors_of_admin_attributes(facts: dict[str, Any]) -> dict[str, Any]:
+    """Only `Admin` creates the objects in its attributes, such as `admin.topics`. Their methods are public."""
+    with Admin("127.0.0.1:1") as admin:  # it connects at its first request
+        classes = {type(getattr(admin, name)) for name in dir(admin) if not name.startswith("_")}
+    constructors = [f" {kind.__module__}:{kind.__name__}.__init__" for kind in classes if kind.__module__ in PUBLIC_MODULES]
+    return {name: fact for name, fact in facts.items() if not any(constructor in name for constructor in constructors)}
 
 
 def differences(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
@@ -42,7 +57,7 @@ def differences(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
     found = [f"{name} is gone" for name in old if name not in new]
     for name in old.keys() & new.keys():
         for key, before in old[name].items():
-            now = new[name][key]
+            now = new[name].get(key, "missing")
             if key == "required":
                 is_kept = set(now) <= set(before)
             elif key == "least":
@@ -63,16 +78,18 @@ def test_each_kind_of_difference_is_found() -> None:
 
 @pytest.fixture(scope="module")
 def surface() -> dict[str, Any]:
-    return surface_of(WORKING_TREE)
+    return surface_of(WORKING_TREE)[1]
 
 
 def test_commands_flags_settings_routes_and_names_are_kept(released: Program, surface: dict[str, Any]) -> None:
-    old = surface_of(released)
-    assert {"flag quorumlog topics create --partitions", "setting kafka_listen", "name quorumlog.testing.LocalCluster"} <= set(
-        old
-    )
+    names, old = surface_of(released)
+    assert {"flag quorumlog topics create --partitions", "setting kafka_listen"} <= set(old)
+    assert "name quorumlog.testing:LocalCluster.kill" in old
+    assert ("name quorumlog.admin.topics:Topics.create" in old) == (released.version not in ("0.1.0", "0.2.0"))
+    assert ("name quorumlog.admin.records.reading:place_of" in old) == (released.version == "0.3.0")
     assert ("route GET /subjects" in old) == (released.version != "0.1.0"), "the release is imported, not the working tree"
-    assert differences(old, surface) == CHANGED_BY_A_RELEASE.get(released.version, [])
+    new = surface | dict(python_api(names))
+    assert differences(without_constructors_of_admin_attributes(old), new) == CHANGED_BY_A_RELEASE.get(released.version, [])
 
 
 def test_the_working_tree_has_a_version_of_its_own() -> None:

@@ -1,6 +1,7 @@
-"""The pages of the reference that come from the code. One is in the repository, and the long ones are only in the site."""
+"""The pages of the reference that come from the code. Short ones are in the repository, and long ones only in the site."""
 
 import ast
+import inspect
 import re
 import textwrap
 from collections import defaultdict
@@ -15,20 +16,35 @@ from quorumlog.node.__main__ import main as node_program
 from quorumlog.node.api_table import API_TABLE
 from quorumlog.wire.catalogue import api_name, known_apis
 from tests.docs.blocks import ROOT
+from tools.public_api import PUBLIC_MODULES
 
-PUBLIC_MODULES = ("admin", "testing", "clients.retries", "clients.once", "clients.projections", "connect.outbox")
 HELP_WIDTH, PAGE_WIDTH = 90, 130
 
 
 APIS_HEAD = """# Kafka APIs
 
-<!-- `python -m tools.site.reference > docs/reference/apis.md` generates this page. Do not edit it. -->
+<!-- `python -m tools.site.reference` generates this page. Do not edit it. -->
 
 A node serves these versions. [Client compatibility](../compatibility.md) shows what is tested.
 
-As in Kafka 4, the response to ApiVersions also lists Produce 0 to 2, because librdkafka before 2.11.1 would otherwise not compress with
-gzip, snappy or lz4. A request in one of these versions closes the connection.
+As in Kafka 4, the response to ApiVersions also lists Produce 0 to 2, because librdkafka before 2.11.1 would otherwise not
+compress with gzip, snappy or lz4. A request in one of these versions closes the connection.
 """
+
+
+PUBLIC_API_HEAD = """# Public Python API
+
+<!-- `python -m tools.site.reference` generates this page. Do not edit it. -->
+
+These names are public: later versions keep them, with their methods, attributes and arguments. **All other modules and names
+are private**, also those without a leading underscore, and may change in any version. Do not construct classes such as `Topics`;
+use the attributes of `Admin`. `help()` and the site that is built from these pages describe each name.
+"""
+
+
+def pages_of_the_repository() -> dict[str, str]:
+    """Return the Markdown of the generated pages that are committed, by their paths."""
+    return {"docs/reference/apis.md": apis_page() + "\n", "docs/reference/public-api.md": public_api_page() + "\n"}
 
 
 def pages_of_the_site() -> dict[str, str]:
@@ -47,6 +63,14 @@ def apis_page() -> str:
         "\n## Not offered\n\nNodes use gRPC between them, also for the state of share groups. There are no streams groups.\n"
     )
     lines.append(textwrap.fill(", ".join(name for key, name in names.items() if key not in API_TABLE), PAGE_WIDTH))
+    return "\n".join(lines)
+
+
+def public_api_page() -> str:
+    lines = [PUBLIC_API_HEAD, "| Module | Names |\n|---|---|"]
+    for module in map(import_module, PUBLIC_MODULES):
+        names = ", ".join(f"`{name}`" for name in module.__all__)
+        lines.append(f"| `{module.__name__}` | {names} |")
     return "\n".join(lines)
 
 
@@ -91,11 +115,15 @@ def _text_of(message: ast.expr) -> str:
 
 def _python() -> Iterator[str]:
     """Instructions for mkdocstrings."""
-    yield "# Python API\n"
-    for module in (import_module(f"quorumlog.{name}") for name in PUBLIC_MODULES):
+    yield "# Python API\n\nOnly the names on this page are [public](public-api.md).\n"
+    for module in map(import_module, PUBLIC_MODULES):
         yield f"## {module.__name__}\n"
-        yield from (f"::: {getattr(module, name).__module__}.{name}\n" for name in module.__all__)
+        for name in module.__all__:
+            value = getattr(module, name)
+            is_definition = inspect.isclass(value) or inspect.isfunction(value)
+            yield f"::: {value.__module__ if is_definition else module.__name__}.{name}\n"
 
 
 if __name__ == "__main__":
-    print(apis_page())
+    for path, text in pages_of_the_repository().items():
+        (ROOT / path).write_text(text, encoding="utf-8")

@@ -14,6 +14,8 @@ from .heavy import SpaceSaving
 from .sample import pieces
 from .skew import HeavyKey, Load, hot_limit, verdict
 
+__all__ = ["Report", "Share", "examine"]
+
 KEYS_SHOWN = 10
 COUNTERS = 2000
 SAMPLE = 50_000

@@ -1,0 +1,67 @@
+"""The one list of the public Python API. The site's reference and the test of compatibility both read it.
+
+A name is public if it is in the `__all__` of one of these modules. Everything else is private, and may change in any version.
+"""
+
+PUBLIC_MODULES = (
+    "quorumlog",
+    # The test kit
+    "quorumlog.testing",
+    # Libraries for services
+    "quorumlog.clients.once",
+    "quorumlog.clients.projections",
+    "quorumlog.clients.retries",
+    "quorumlog.connect.outbox",
+    # The history checker
+    "quorumlog.checker.analysis",
+    "quorumlog.checker.history",
+    # The admin client, and the classes of its attributes with their arguments and results
+    "quorumlog.admin",
+    "quorumlog.admin.acls",
+    "quorumlog.admin.balance",
+    "quorumlog.admin.configs",
+    "quorumlog.admin.delays",
+    "quorumlog.admin.features",
+    "quorumlog.admin.groups",
+    "quorumlog.admin.logs",
+    "quorumlog.admin.metadata",
+    "quorumlog.admin.moves",
+    "quorumlog.admin.nodes",
+    "quorumlog.admin.queues",
+    "quorumlog.admin.quorum",
+    "quorumlog.admin.quotas",
+    "quorumlog.admin.shares",
+    "quorumlog.admin.tenants",
+    "quorumlog.admin.tokens",
+    "quorumlog.admin.topics",
+    "quorumlog.admin.transactions",
+    "quorumlog.admin.transport",
+    "quorumlog.admin.users",
+    # Libraries on the admin client
+    "quorumlog.admin.backup.catalogue",
+    "quorumlog.admin.backup.create",
+    "quorumlog.admin.backup.restore",
+    "quorumlog.admin.backup.verify",
+    "quorumlog.admin.diagnosis.disks",
+    "quorumlog.admin.diagnosis.groups",
+    "quorumlog.admin.diagnosis.health",
+    "quorumlog.admin.diagnosis.hot.report",
+    "quorumlog.admin.growth",
+    "quorumlog.admin.records.copying",
+    "quorumlog.admin.records.letters",
+    "quorumlog.admin.records.positions",
+    "quorumlog.admin.records.reading",
+    "quorumlog.admin.records.writing",
+    "quorumlog.admin.schemas.checking",
+    "quorumlog.admin.schemas.directory",
+    "quorumlog.admin.schemas.export",
+    "quorumlog.admin.schemas.importing",
+    "quorumlog.admin.schemas.registry",
+    # The example of the shop uses it
+    "quorumlog.local.scratch",
+)
+
+# The manuals of these releases offered whole packages, and marked nothing in them as private. Each function and class that such a
+# release had there must keep working under its name, if necessary as an alias. Names that were added later are private.
+RELEASES_WITH_OPEN_PACKAGES = ("0.3.0", "0.4.0")
+OPEN_PACKAGES = ("quorumlog.admin.backup", "quorumlog.admin.diagnosis", "quorumlog.admin.records", "quorumlog.admin.schemas")
