@@ -1,6 +1,6 @@
 """Plants each bug in turn and looks for a seed or a unit test that shows it.
 
-    python -m tests.sim.mutants [--names a,b] [--seeds N] [--output json] [--judge sim|trio|raft|unit] [--remember] [--list]
+    python -m tests.sim.mutants [--names a,b] [--seeds N] [--output json] [--judge sim|trio|raft|unit] [--list]
 
 Each bug gets its unit test, or its known seed and then as many seeds as the catalogue allows; with --seeds, all get as many.
 Exits with 1 if a bug survives or a case fails without a bug, and with 2 if a bug cannot be planted.
@@ -51,9 +51,7 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--names", default="", help="mutants, separated by commas; all if none is named")
     parser.add_argument("--seeds", type=int, help="how many seeds to try, from --first on, instead of each one's own number")
     parser.add_argument("--first", type=int, default=0, help="the first seed")
-    judging = parser.add_mutually_exclusive_group()
-    judging.add_argument("--remember", action="store_true", help="store the seed that finds each bug, to try it first next time")
-    judging.add_argument("--judge", choices=sorted(JUDGES), help="who looks for all the bugs, instead of each one's own judge")
+    parser.add_argument("--judge", choices=sorted(JUDGES), help="who looks for all the bugs, instead of each one's own judge")
     parser.add_argument("--workers", type=int, default=os.cpu_count() or 1, help="processes")
     parser.add_argument("--seconds", type=float, default=300.0, help="real time that one seed may take")
     parser.add_argument("--output", choices=("text", "json"), default="text")
@@ -87,7 +85,7 @@ def _hunt(mutants: list[Mutant], arguments: argparse.Namespace) -> tuple[list[Ou
             outcomes.append(hunt.run(mutant, cases, partial(progress.advance, task)))
             progress.remove_task(task)
             progress.console.print(_line(outcomes[-1]), highlight=False, markup=False, soft_wrap=True)
-            if arguments.remember:
+            if arguments.judge is None:  # a seed means something else to another judge
                 remember(outcomes[-1:])
     return outcomes, hunt.broken
 

@@ -7,13 +7,7 @@ ACCESS: tuple[Mutant, ...] = (
         name="remembers-old-permissions",
         breaks="A change of the rules applies to the next request.",
         needs="A client that asks for the same before and after a change.",
-        edits=(
-            edit(
-                "quorumlog.security.authorizer:Authorizer.on_image",
-                "a996c096a880",
-                ("self._remembered.clear()", "pass"),
-            ),
-        ),
+        edits=(edit("quorumlog.security.authorizer:Authorizer.on_image", ("self._remembered.clear()", "pass")),),
         seeds=20,
         judge="access",
     ),
@@ -24,7 +18,6 @@ ACCESS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.metadata.access.records:records_that_make_access",
-                "0f77f4d120bc",
                 (
                     "sorted(access.acls, key=ACL_ORDER)",
                     "sorted((acl for acl in access.acls if acl.permission > 2), key=ACL_ORDER)",

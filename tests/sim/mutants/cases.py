@@ -1,4 +1,8 @@
-"""What is tried against a planted bug, and in which order. `known_seeds.json` has the seed that found each bug last."""
+"""What is tried against a planted bug, and in which order.
+
+The seed that found each bug last is cached in `build/`. It is not committed, because most changes of the nodes
+change what a seed does.
+"""
 
 import json
 from collections.abc import Iterable
@@ -10,7 +14,7 @@ from .judges import Case
 from .mutant import Mutant
 from .unit_tests import UNIT_TESTS
 
-KNOWN_SEEDS = Path(__file__).with_name("known_seeds.json")
+KNOWN_SEEDS = Path(__file__).resolve().parents[3] / "build" / "planted-bugs" / "known_seeds.json"
 
 
 def cases_of(mutant: Mutant, *, judge: str | None = None, first: int = 0, count: int | None = None) -> list[Case]:
@@ -26,8 +30,13 @@ def remember(outcomes: Iterable[Outcome]) -> None:
     """Store the seeds that have found bugs, and drop those of bugs that the catalogue no longer has."""
     seeds = _known_seeds() | {one.name: one.case for one in outcomes if isinstance(one.case, int)}
     kept = {mutant.name: seeds[mutant.name] for mutant in CATALOGUE if mutant.name in seeds and mutant.judge != "unit"}
+    KNOWN_SEEDS.parent.mkdir(parents=True, exist_ok=True)
     KNOWN_SEEDS.write_text(json.dumps(kept, indent=2) + "\n")
 
 
 def _known_seeds() -> dict[str, int]:
-    return json.loads(KNOWN_SEEDS.read_text())
+    """Return the cached seeds; none if the cache is missing, or if an interrupted run has left half of it."""
+    try:
+        return json.loads(KNOWN_SEEDS.read_text())
+    except (FileNotFoundError, json.JSONDecodeError):
+        return {}

@@ -8,11 +8,7 @@ COMPACTION: tuple[Mutant, ...] = (
         breaks="The last record of each key stays.",
         needs="Any compaction.",
         edits=(
-            edit(
-                "quorumlog.partitions.compaction.record_filter:RecordFilter._kept",
-                "652b0f7190c7",
-                ("and offset >= get(", "and offset > get("),
-            ),
+            edit("quorumlog.partitions.compaction.record_filter:RecordFilter._kept", ("and offset >= get(", "and offset > get(")),
         ),
         seeds=10,
         judge="compaction",
@@ -21,11 +17,7 @@ COMPACTION: tuple[Mutant, ...] = (
         name="compacts-above-the-mark",
         breaks="What is not committed is not compacted: it may be cut, and what it made obsolete counts again.",
         needs="A leader that closes a segment while its followers lag.",
-        edits=(
-            edit(
-                "quorumlog.partitions.compaction.job:dirt_of", "0bdfa66abdc0", ("if segment.next_offset > limit or _is", "if _is")
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.compaction.job:dirt_of", ("if segment.next_offset > limit or _is", "if _is")),),
         seeds=40,
         judge="compaction",
     ),
@@ -36,7 +28,6 @@ COMPACTION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.compaction.record_filter:RecordFilter.left_of",
-                "768ead50d212",
                 ("if not is_last and not self._is_needed(", "if not self._is_needed("),
             ),
         ),
@@ -47,20 +38,14 @@ COMPACTION: tuple[Mutant, ...] = (
         name="swaps-before-the-store-knows",
         breaks="A file takes the place of others when the store durably says so.",
         needs="A power cut right after a swap.",
-        edits=(edit("quorumlog.partitions.log.swap:PendingSwap.finish", "f1b7b346f111", ("        self._store.sync()\n", "")),),
+        edits=(edit("quorumlog.partitions.log.swap:PendingSwap.finish", ("        self._store.sync()\n", "")),),
         judge="unit",
     ),
     Mutant(
         name="forgets-the-swap-too-early",
         breaks="The note of a swap goes when the names of the replaced files are durably gone.",
         needs="A power cut right after a swap of several segments.",
-        edits=(
-            edit(
-                "quorumlog.partitions.log.swap:finish_swap",
-                "8bddbe2451a1",
-                ("    disk.sync_directory(directory)  # also", "    # also"),
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.log.swap:finish_swap", ("disk.sync_directory(directory)", "pass")),),
         judge="unit",
     ),
     Mutant(
@@ -70,7 +55,6 @@ COMPACTION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.compaction.record_filter:RecordFilter.left_of",
-                "768ead50d212",
                 ("except BatchError:", "except ZeroDivisionError:"),
             ),
         ),

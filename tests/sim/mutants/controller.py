@@ -16,7 +16,6 @@ CONTROLLER: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.metadata.replicas.isr:_check_epochs",
-                "c19c0442bbeb",
                 ("if proposal.partition_epoch != state.partition_epoch:", "if proposal.partition_epoch > state.partition_epoch:"),
             ),
         ),
@@ -26,14 +25,14 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="elects-anyone",
         breaks="Only a complete replica is elected where unclean elections are off.",
         needs="The ISR dies while a replica outside it lives: one node lags or restarts, then the others go.",
-        edits=(edit(f"{ELECTIONS}:elected", "5d7fa621a5d7", ("if unclean and candidates:", "if candidates:")),),
+        edits=(edit(f"{ELECTIONS}:elected", ("if unclean and candidates:", "if candidates:")),),
         seeds=100,
     ),
     Mutant(
         name="keeps-the-eligible",
         breaks="Eligible replicas are no longer eligible once the ISR is large enough to commit without them (KIP-966).",
         needs="A node that is away while the two others commit; then those two go and it comes back.",
-        edits=(edit(f"{ELECTIONS}:with_isr", "1f15f4b39afa", ("set() if len(isr) >= min_isr else ", "")),),
+        edits=(edit(f"{ELECTIONS}:with_isr", ("set() if len(isr) >= min_isr else ", "")),),
         seeds=40,
     ),
     Mutant(
@@ -43,7 +42,6 @@ CONTROLLER: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{ELECTIONS}:release_disk",
-                "8279ccaa066d",
                 ("without_disk(state, node_id)", "replace(state, leader=NO_LEADER) if state.leader == node_id else state"),
             ),
         ),
@@ -53,27 +51,21 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="restarted-leader-goes-on",
         breaks="A broker that registers again leads nothing in its old epochs.",
         needs="A leader that loses power with unsynced records that followers have, and is back before it is fenced.",
-        edits=(edit(f"{BROKERS}:register", "37378d2d000d", ("elections.release if", "(lambda *_: None) if")),),
+        edits=(edit(f"{BROKERS}:register", ("elections.release if", "(lambda *_: None) if")),),
         seeds=40,
     ),
     Mutant(
         name="registers-before-the-last-part",
         breaks="A new process is registered only when all partitions of the old one are released.",
         needs="Small parts, and a leader of several partitions that is back before it is fenced.",
-        edits=(edit(f"{BROKERS}:_replace_process", "44ae648cc8c1", ("if whole.is_partial:", "if False:")),),
+        edits=(edit(f"{BROKERS}:_replace_process", ("if whole.is_partial:", "if False:")),),
         seeds=40,
     ),
     Mutant(
         name="forgets-the-failover",
         breaks="A new controller completes the failover that the last one has begun.",
         needs="A controller that goes between two parts of a failover.",
-        edits=(
-            edit(
-                "quorumlog.metadata.controller:Controller.__init__",
-                "82802fd24cd8",
-                ("self._sweep.begin(Draft(image, config))", "pass"),
-            ),
-        ),
+        edits=(edit("quorumlog.metadata.controller:Controller.__init__", ("self._sweep.begin(Draft(image, config))", "pass")),),
         judge="unit",
     ),
     Mutant(
@@ -82,9 +74,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         needs="Two producers that got their ids from two nodes and write to one partition.",
         edits=(
             edit(
-                f"{BROKERS}:allocate_producer_ids",
-                "416e7f538239",
-                ("draft.add(ProducerIds(first + PRODUCER_ID_BLOCK, request.node_id))", "pass"),
+                f"{BROKERS}:allocate_producer_ids", ("draft.add(ProducerIds(first + PRODUCER_ID_BLOCK, request.node_id))", "pass")
             ),
         ),
         seeds=40,
@@ -96,9 +86,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         "then becomes the controller while producers ask for ids.",
         edits=(
             edit(
-                "quorumlog.metadata.machine:records_that_make",
-                "4ad69791f6c1",
-                ("if image.next_producer_id:", "if image.next_producer_id < 0:"),
+                "quorumlog.metadata.machine:records_that_make", ("if image.next_producer_id:", "if image.next_producer_id < 0:")
             ),
         ),
         seeds=40,
@@ -107,7 +95,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="drained-leaders-stay",
         breaks="A drained node leads nothing that another in-sync replica can lead.",
         needs="A node that is drained while it leads, and stays so until the end.",
-        edits=(edit(f"{ELECTIONS}:_candidates", "b832f6955b34", ("return others if is_enough else", "return")),),
+        edits=(edit(f"{ELECTIONS}:_candidates", ("return others if is_enough else", "return")),),
         seeds=40,
     ),
     Mutant(
@@ -115,11 +103,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         breaks="A new controller continues the moves away from decommissioned nodes.",
         needs="A controller that goes while a node that is decommissioned has replicas.",
         edits=(
-            edit(
-                "quorumlog.metadata.controller:Controller.__init__",
-                "82802fd24cd8",
-                ("self._evacuate_at = now", "self._evacuate_at = NEVER"),
-            ),
+            edit("quorumlog.metadata.controller:Controller.__init__", ("self._evacuate_at = now", "self._evacuate_at = NEVER")),
         ),
         judge="unit",
     ),
@@ -130,7 +114,6 @@ CONTROLLER: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{PLANNER}._keeps_apart",
-                "43a09f37cb81",
                 (
                     "return self._places.is_apart(destination, [node for node in candidate.replicas if node != source])",
                     "return True",
@@ -144,7 +127,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="balances-back-and-forth",
         breaks="A replica moves only if the nodes differ less afterwards.",
         needs="Replicas that move by themselves, and partitions whose number cannot be divided by that of the nodes.",
-        edits=(edit(f"{PLANNER}._worth", "6e53ae7485eb", ("(difference - share)", "difference")),),
+        edits=(edit(f"{PLANNER}._worth", ("(difference - share)", "difference")),),
         seeds=10,
         judge="balance",
     ),
@@ -152,7 +135,7 @@ CONTROLLER: tuple[Mutant, ...] = (
         name="forgets-the-old-node",
         breaks="The level of the cluster rises only if every node supports it.",
         needs="An operator who raises the level while a node runs the old version.",
-        edits=(edit(f"{BROKERS}:_why_not", "150732a82df9", ("if wanted not in levels:", "if wanted < levels.least:")),),
+        edits=(edit(f"{BROKERS}:_why_not", ("if wanted not in levels:", "if wanted < levels.least:")),),
         seeds=10,
         judge="levels",
     ),

@@ -8,11 +8,7 @@ DEDUP: tuple[Mutant, ...] = (
         breaks="An id goes with its record: else the event is dropped when it comes again, and is nowhere.",
         needs="A leader that falls with an event that only it has.",
         edits=(
-            edit(
-                "quorumlog.partitions.dedup.dedup:Dedup.forget_from",
-                "c619ce0a0a97",
-                ("    self.ids.forget_from(cut.replayed_from)\n", ""),
-            ),
+            edit("quorumlog.partitions.dedup.dedup:Dedup.forget_from", ("    self.ids.forget_from(cut.replayed_from)\n", "")),
         ),
         seeds=40,
         judge="dedup",
@@ -24,7 +20,6 @@ DEDUP: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.dedup.dedup:Dedup.forget_from",
-                "c619ce0a0a97",
                 ("batch.delete_range(self._keys.event_ids(offset + 1), self._keys.end_of(_KIND))", "pass"),
             ),
         ),
@@ -34,7 +29,7 @@ DEDUP: tuple[Mutant, ...] = (
         name="saves-no-ids",
         breaks="With each snapshot of the producers goes what was learned since the last one.",
         needs="A replica that starts again, and leads.",
-        edits=(edit("quorumlog.partitions.dedup.dedup:Dedup.put", "a01226793506", ("if pairs:", "if not pairs:")),),
+        edits=(edit("quorumlog.partitions.dedup.dedup:Dedup.put", ("if pairs:", "if not pairs:")),),
         seeds=10,
         judge="dedup",
     ),
@@ -45,7 +40,6 @@ DEDUP: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.dedup.dedup:Dedup.learn",
-                "d76b302d18ab",
                 ("self._ids_in(stored) if stored.event_ids is None", "self._ids_in(stored) if not stored.buffers"),
             ),
         ),
@@ -59,7 +53,6 @@ DEDUP: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.dedup.filter:sift",
-                "52149424aa52",
                 ("Originals(originals[0], max(originals))", "Originals(originals[0], -1)"),
             ),
         ),
@@ -70,7 +63,7 @@ DEDUP: tuple[Mutant, ...] = (
         name="shares-ids-between-scopes",
         breaks="Events with the same id and different scopes are both stored.",
         needs="Two scopes that send the same id to one partition.",
-        edits=(edit("quorumlog.partitions.dedup.event_ids:scoped", "afc086a355f6", ("blake2b(scope,", "blake2b(bytes(),")),),
+        edits=(edit("quorumlog.partitions.dedup.event_ids:scoped", ("blake2b(scope,", "blake2b(bytes(),")),),
         seeds=10,
         judge="dedup",
     ),
@@ -78,13 +71,7 @@ DEDUP: tuple[Mutant, ...] = (
         name="returns-only-empty-batches",
         breaks="A consumer gets a placeholder instead of a response with only empty batches, on which some clients fail.",
         needs="A consumer at the end of the log, and a batch of duplicates from an idempotent producer.",
-        edits=(
-            edit(
-                "quorumlog.node.handlers.fetch:_gets_placeholders",
-                "db01e7e8d864",
-                ("return (request", "return False and (request"),
-            ),
-        ),
+        edits=(edit("quorumlog.node.handlers.fetch:_gets_placeholders", ("return (request", "return False and (request")),),
         seeds=10,
         judge="dedup",
     ),

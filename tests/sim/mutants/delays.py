@@ -9,7 +9,7 @@ DELAYS: tuple[Mutant, ...] = (
         name="delivers-what-was-aborted",
         breaks="A delayed record of an aborted transaction is never delivered.",
         needs="An aborted transaction with a delayed record.",
-        edits=(edit(f"{SCHEDULE}._settlement", "704a84609b8f", ("one.producer_id != producer_id", "True")),),
+        edits=(edit(f"{SCHEDULE}._settlement", ("one.producer_id != producer_id", "True")),),
         seeds=4,
         judge="delays",
     ),
@@ -17,7 +17,7 @@ DELAYS: tuple[Mutant, ...] = (
         name="keeps-the-table-of-a-cut-log",
         breaks="A table that was replayed from truncated entries is made again.",
         needs="A leader that is deposed with an uncommitted entry.",
-        edits=(edit(f"{SCHEDULE}._check_table", "1b6580ada0cc", (" or not is_in_log", "")),),
+        edits=(edit(f"{SCHEDULE}._check_table", (" or not is_in_log", "")),),
         seeds=200,
         judge="delays",
     ),
@@ -28,7 +28,6 @@ DELAYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.delays.index:EntryIndex.kept_from",
-                "1f7e9211ea1b",
                 ("if self.newest == NOTHING:", "if self.newest >= NOTHING:"),
             ),
         ),
@@ -42,7 +41,6 @@ DELAYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.delays.clocks:Clocks.earliest_ms",
-                "364343217dba",
                 ("-EQUAL_MS <= median_ms - own_ms", "median_ms - own_ms"),
             ),
         ),
@@ -56,7 +54,6 @@ DELAYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.delays.schedule:Schedule.decide",
-                "d6130497c9f5",
                 ("min(STEP_BYTES_MAX, self._log.config.max_message_bytes)", "STEP_BYTES_MAX"),
             ),
         ),
@@ -66,7 +63,7 @@ DELAYS: tuple[Mutant, ...] = (
         name="counts-only-replayed-records",
         breaks="No more records wait than quorumlog.delay.waiting.max allows.",
         needs="Batches that arrive before the table has the earlier ones.",
-        edits=(edit("quorumlog.node.features.delays.runner:Runner.waiting", "5f08854ec7d6", ("self._admitted + ", "")),),
+        edits=(edit("quorumlog.node.features.delays.runner:Runner.waiting", ("self._admitted + ", "")),),
         judge="unit",
     ),
     Mutant(
@@ -76,7 +73,6 @@ DELAYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.delays.runner:Runner._replay_next",
-                "cf33f44a8a4a",
                 (
                     "partition.log_end_offset if partition.role is Role.LEADER else partition.high_watermark",
                     "partition.high_watermark",
@@ -92,7 +88,6 @@ DELAYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.delays.feature:Delays._begin",
-                "3e721b784ec0",
                 ("return Runner(", "runner = Runner("),
                 (
                     "self._cancellations.cancel)",
@@ -112,7 +107,6 @@ DELAYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.delays.feature:Delays._searched",
-                "c4e50bb18840",
                 ("await self._cancellations.cancel(partition, targets)", "pass"),
             ),
         ),
@@ -123,7 +117,7 @@ DELAYS: tuple[Mutant, ...] = (
         name="settles-before-its-targets",
         breaks="A committed transaction cancels its records in other partitions.",
         needs="A transaction that sends a cancellation to a new partition.",
-        edits=(edit(f"{SCHEDULE}._waits_for_targets", "488cf368bb04", ("self.table.targets_of(location)", "[]")),),
+        edits=(edit(f"{SCHEDULE}._waits_for_targets", ("self.table.targets_of(location)", "[]")),),
         seeds=40,
         judge="delays",
     ),

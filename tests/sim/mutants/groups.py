@@ -17,7 +17,7 @@ GROUPS: tuple[Mutant, ...] = (
         name="answers-groups-at-append",
         breaks="What a group is told waits until everything that it rests on is committed.",
         needs="A commit that is answered by a coordinator whose successor does not have it.",
-        edits=(edit(f"{REPLIES}.hold", "3dbd339ed513", ("if end_offset <= high_watermark:", "if end_offset:")),),
+        edits=(edit(f"{REPLIES}.hold", ("if end_offset <= high_watermark:", "if end_offset:")),),
         seeds=40,
         judge="groups",
     ),
@@ -28,7 +28,6 @@ GROUPS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.leading.duties:Duties.review",
-                "44e10f557026",
                 (
                     "if (purpose, partition.role) == (old_purpose, role) and",
                     "if hasattr(duty, 'loaded') and not partition.status.is_retired "
@@ -43,41 +42,35 @@ GROUPS: tuple[Mutant, ...] = (
         name="loads-up-to-the-mark",
         breaks="A new coordinator reads its log to the end: what lies above the high watermark may be committed already.",
         needs="A leadership that moves right after a commit, to a follower that has not heard of the new high watermark.",
-        edits=(edit(f"{LED}.load", "80f60eede2f6", ("self.partition.log_end_offset", "self.partition.high_watermark")),),
+        edits=(edit(f"{LED}.load", ("self.partition.log_end_offset", "self.partition.high_watermark")),),
         judge="unit",
     ),
     Mutant(
         name="tells-offsets-when-deposed",
         breaks="A coordinator that has lost touch with the controller tells no offsets: another may have stored newer ones.",
         needs="A coordinator that is cut off from the nodes and not from clients, and somebody who asks it meanwhile.",
-        edits=(edit(f"{COORDINATOR}._may_read", "ef396177cd6a", ("return self._is_fresh() and", "return")),),
+        edits=(edit(f"{COORDINATOR}._may_read", ("return self._is_fresh() and", "return")),),
         judge="unit",
     ),
     Mutant(
         name="takes-commits-of-old-generations",
         breaks="A classic member commits in the generation that it is in.",
         needs="A static member that stalls through a rebalance, is waited for, and commits before it hears of the new one.",
-        edits=(edit(f"{CLASSIC_GROUP}.check_commit", "8fb33b8c794d", ("self.check_generation(generation)", "pass")),),
+        edits=(edit(f"{CLASSIC_GROUP}.check_commit", ("self.check_generation(generation)", "pass")),),
         judge="unit",
     ),
     Mutant(
         name="forgets-the-rebalance-of-a-downgrade",
         breaks="The partitions of the last member of KIP-848 go to the classic members, also after a failover.",
         needs="A coordinator that fails after a downgrade, before a member in the group's epoch has sent its next heartbeat.",
-        edits=(edit(f"{CLASSIC_GROUP}.may_lack_rebalance", "b5ad23a2011f", ("self.state_since_ms < 0", "False")),),
+        edits=(edit(f"{CLASSIC_GROUP}.may_lack_rebalance", ("self.state_since_ms < 0", "False")),),
         judge="unit",
     ),
     Mutant(
         name="stays-in-its-generation",
         breaks="A rebalance that all have joined begins a new generation.",
         needs="A second rebalance of a classic group.",
-        edits=(
-            edit(
-                f"{CLASSIC_GROUP}.begin_generation",
-                "410cffccc796",
-                ("self.generation += 1", "self.generation = max(self.generation, 1)"),
-            ),
-        ),
+        edits=(edit(f"{CLASSIC_GROUP}.begin_generation", ("self.generation += 1", "self.generation = max(self.generation, 1)")),),
         seeds=40,
         judge="groups",
     ),
@@ -85,7 +78,7 @@ GROUPS: tuple[Mutant, ...] = (
         name="an-empty-group-begins-anew",
         breaks="The generations of a group go on when nobody is left in it.",
         needs="A classic group whose last member leaves, and that somebody joins again.",
-        edits=(edit(f"{CLASSIC_GROUP}.saved_empty", "07f491f51e41", ("self.generation + 1", "0")),),
+        edits=(edit(f"{CLASSIC_GROUP}.saved_empty", ("self.generation + 1", "0")),),
         seeds=40,
         judge="groups",
     ),
@@ -93,7 +86,7 @@ GROUPS: tuple[Mutant, ...] = (
         name="static-members-come-back-to-nothing",
         breaks="An instance that restarts inherits the assignment of its last process.",
         needs="A static classic member that restarts within its session while its group is stable.",
-        edits=(edit(f"{CLASSIC_GROUP}.replace_static", "6c25f31545f4", ("old.assignment", 'b""')),),
+        edits=(edit(f"{CLASSIC_GROUP}.replace_static", ("old.assignment", 'b""')),),
         judge="unit",
     ),
     Mutant(
@@ -103,7 +96,6 @@ GROUPS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.coordinators.groups.classic.replies:rejoined",
-                "db66cc8fbe1a",
                 ("request.version >= SKIP_ASSIGNMENT_VERSION", "request.version > 99"),
             ),
         ),
@@ -113,13 +105,7 @@ GROUPS: tuple[Mutant, ...] = (
         name="gives-what-another-has",
         breaks="A partition is given to a member only when nobody else owns it (KIP-848).",
         needs="A group of KIP-848 of two members, of which the first was alone.",
-        edits=(
-            edit(
-                "quorumlog.coordinators.groups.consumer.update:availability",
-                "aa925292d7e8",
-                ("owner is None and ", ""),
-            ),
-        ),
+        edits=(edit("quorumlog.coordinators.groups.consumer.update:availability", ("owner is None and ", "")),),
         seeds=40,
         judge="groups",
     ),
@@ -127,9 +113,7 @@ GROUPS: tuple[Mutant, ...] = (
         name="takes-silence-for-giving-up",
         breaks="A member that does not say what it has, has what it had: it gives up by saying so (KIP-848).",
         needs="A member that sends an ordinary heartbeat while it is still giving up.",
-        edits=(
-            edit("quorumlog.coordinators.groups.consumer.reconcile:_still_has", "b706746d5309", ("return True", "return False")),
-        ),
+        edits=(edit("quorumlog.coordinators.groups.consumer.reconcile:_still_has", ("return True", "return False")),),
         judge="unit",
     ),
     Mutant(
@@ -139,7 +123,6 @@ GROUPS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.coordinators.groups.consumer.members:Members.on_loaded",
-                "79e3acaac959",
                 ("self.begin_session(group, member, now)", "pass"),
             ),
         ),
@@ -152,9 +135,7 @@ GROUPS: tuple[Mutant, ...] = (
         needs="An ISR that is too small for longer than a session lasts, and members of KIP-848.",
         edits=(
             edit(
-                "quorumlog.node.coordination.led_groups:LedGroups.on_writable_again",
-                "6e020c139167",
-                ("self._shard.postpone(refused_s)", "pass"),
+                "quorumlog.node.coordination.led_groups:LedGroups.on_writable_again", ("self._shard.postpone(refused_s)", "pass")
             ),
         ),
         judge="unit",
@@ -163,13 +144,7 @@ GROUPS: tuple[Mutant, ...] = (
         name="forgets-instances-in-the-log",
         breaks="What is logged of a classic member is all that is known of it, its instance too.",
         needs="A classic group with a static member.",
-        edits=(
-            edit(
-                "quorumlog.coordinators.groups.classic.member:ClassicMember.of_saved",
-                "80dc3ff936ad",
-                ("saved.instance_id,", "None,"),
-            ),
-        ),
+        edits=(edit("quorumlog.coordinators.groups.classic.member:ClassicMember.of_saved", ("saved.instance_id,", "None,")),),
         seeds=40,
         judge="groups",
     ),
@@ -180,7 +155,6 @@ GROUPS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.coordinators.groups.classic.member:ClassicMember.is_saved_as",
-                "acf932a2f46b",
                 ("any(name == protocol for name, _ in self.protocols) and", ""),
             ),
         ),
@@ -193,7 +167,6 @@ GROUPS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.coordinators.groups.offsets:Offsets.load",
-                "c4cafac2ee20",
                 ('int.from_bytes(key[-4:], "big", signed=True)', "max(place)"),
             ),
         ),

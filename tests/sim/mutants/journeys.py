@@ -7,9 +7,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         name="mirror-drops-timers",
         breaks="A mirror copies the delayed records that wait.",
         needs="A mirrored topic with delays.",
-        edits=(
-            edit("quorumlog.node.features.mirror.led:LedCopy.on_recorded", "a0f1f6eaf8a3", ("self.copy.takes_entries = ", "")),
-        ),
+        edits=(edit("quorumlog.node.features.mirror.led:LedCopy.on_recorded", ("self.copy.takes_entries = ", "")),),
         seeds=24,
         judge="everything",
     ),
@@ -20,7 +18,6 @@ JOURNEYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.mirroring:Copy.end",
-                "56693c5052ca",
                 ("    run = ", "    self._partition.dedup and self._partition.dedup.ids.forget_from(0)\n    run = "),
             ),
         ),
@@ -34,7 +31,6 @@ JOURNEYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.mirror.offsets:PositionCopier._write",
-                "4cba89b63a55",
                 ("min(one.offset, ends.offsets[tp])", "ends.offsets[tp] if self.IS_SHARE else min(one.offset, ends.offsets[tp])"),
             ),
         ),
@@ -45,13 +41,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         name="mirror-drops-offsets",
         breaks="A consumer group continues at its committed offsets.",
         needs="A promotion with a consumer group.",
-        edits=(
-            edit(
-                "quorumlog.node.features.mirror.offsets:ConsumerOffsets._offsets_in",
-                "62907f007392",
-                ("one.committed_offset", "-1"),
-            ),
-        ),
+        edits=(edit("quorumlog.node.features.mirror.offsets:ConsumerOffsets._offsets_in", ("one.committed_offset", "-1")),),
         seeds=24,
         judge="everything",
     ),
@@ -62,7 +52,6 @@ JOURNEYS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.mirror.resources:_own_settings",
-                "b455e6cb5185",
                 ("== SettingSource.GROUP", "== SettingSource.GROUP and 'lock' not in one.name"),
             ),
         ),
@@ -73,13 +62,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         name="mirror-drops-tenants",
         breaks="A mirror with rules copies the tenants.",
         needs="Any mirror.",
-        edits=(
-            edit(
-                "quorumlog.node.features.mirror.resources:tenants_at_source",
-                "50c69b72e33c",
-                (">= TENANTS.level", "== TENANTS.level"),
-            ),
-        ),
+        edits=(edit("quorumlog.node.features.mirror.resources:tenants_at_source", (">= TENANTS.level", "== TENANTS.level")),),
         seeds=24,
         judge="everything",
     ),
@@ -87,7 +70,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         name="mirror-drops-quotas",
         breaks="A mirror with rules copies the quotas.",
         needs="Any mirror.",
-        edits=(edit("quorumlog.node.features.mirror.quotas:copy_quotas", "ef223b74a460", ("response.entries or ()", "()")),),
+        edits=(edit("quorumlog.node.features.mirror.quotas:copy_quotas", ("response.entries or ()", "()")),),
         seeds=24,
         judge="everything",
     ),
@@ -95,11 +78,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         name="mirror-drops-growths",
         breaks="A mirror copies the ends of a growth in order.",
         needs="A promotion of a topic that has grown.",
-        edits=(
-            edit(
-                "quorumlog.node.features.mirror.topics:_followed", "7fa6b468655b", ("configs[GROWTH] = steps_text", "steps_text")
-            ),
-        ),
+        edits=(edit("quorumlog.node.features.mirror.topics:_followed", ("configs[GROWTH] = steps_text", "steps_text")),),
         seeds=24,
         judge="everything",
     ),
@@ -108,14 +87,9 @@ JOURNEYS: tuple[Mutant, ...] = (
         breaks="The disks get the objects that have waiting records, and the manifest says where these begin.",
         needs="A restore of a tiered topic with delays, and without deduplication.",
         edits=(
-            edit(
-                "quorumlog.node.recovery.completion:Completion._add_tail",
-                "e71c80a083b7",
-                (", *copied.progress.trace.entries", ""),
-            ),
+            edit("quorumlog.node.recovery.completion:Completion._add_tail", (", *copied.progress.trace.entries", "")),
             edit(
                 "quorumlog.node.recovery.completion:Completion._complete_tiered",
-                "fdfb400cf840",
                 ("waiting_from=waiting_from", "waiting_from=old.end_offset"),
             ),
         ),
@@ -126,7 +100,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         name="restore-drops-event-ids",
         breaks="The disks get the objects within the window of deduplication.",
         needs="A restore of a tiered topic with events.",
-        edits=(edit("quorumlog.node.recovery.completion:Completion._add_tail", "e71c80a083b7", (" *recent,", "")),),
+        edits=(edit("quorumlog.node.recovery.completion:Completion._add_tail", (" *recent,", "")),),
         seeds=80,
         judge="everything",
     ),
@@ -134,13 +108,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         name="mirror-drops-acls",
         breaks="A mirror with rules copies the ACLs.",
         needs="Any mirror.",
-        edits=(
-            edit(
-                "quorumlog.node.features.mirror.sync:Sync.__init__",
-                "a7d85aa5c173",
-                ("config.acls or config.rules", "config.acls"),
-            ),
-        ),
+        edits=(edit("quorumlog.node.features.mirror.sync:Sync.__init__", ("config.acls or config.rules", "config.acls")),),
         seeds=24,
         judge="everything",
     ),
@@ -148,9 +116,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         name="restore-ignores-the-cut",
         breaks="A restore ends each partition before its first incomplete transaction.",
         needs="A disaster between the uploads of two partitions of a transaction.",
-        edits=(
-            edit("quorumlog.node.recovery.restoration:Restoration._copy", "9c8d47a586c0", ("await cutting.apply(cut)", "pass")),
-        ),
+        edits=(edit("quorumlog.node.recovery.restoration:Restoration._copy", ("await cutting.apply(cut)", "pass")),),
         seeds=200,
         judge="everything",
     ),
@@ -158,7 +124,7 @@ JOURNEYS: tuple[Mutant, ...] = (
         name="forgets-the-last-commit",
         breaks="A restore reports a transaction that may be incomplete, even if all its markers are gone.",
         needs="A timer that outlasts its marker, while the uploads of another partition and of the horizons are stuck.",
-        edits=(edit("quorumlog.node.recovery.doubts:expired_markers", "d1907c782cbe", ("log.committed_ms or 0", "0")),),
+        edits=(edit("quorumlog.node.recovery.doubts:expired_markers", ("log.committed_ms or 0", "0")),),
         judge="unit",
     ),
 )

@@ -2,7 +2,7 @@
 
 from .mutant import Mutant, edit
 
-WITHOUT_EPOCHS = edit("quorumlog.partitions.mirroring:Copy.check_epoch", "c6c216577f2c", ("if 0 <= end", "if False and 0 <= end"))
+WITHOUT_EPOCHS = edit("quorumlog.partitions.mirroring:Copy.check_epoch", ("if 0 <= end", "if False and 0 <= end"))
 """As with a source that has no leader epochs: only the comparison of the last batch is left."""
 
 MIRRORING: tuple[Mutant, ...] = (
@@ -13,7 +13,6 @@ MIRRORING: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.mirroring:Copy._compare",
-                "799d95cf19b0",
                 ("(ours.base_offset, ours.crc) == (theirs.base_offset, theirs.crc)", "ours.base_offset == theirs.base_offset"),
             ),
             WITHOUT_EPOCHS,
@@ -25,10 +24,7 @@ MIRRORING: tuple[Mutant, ...] = (
         name="trusts-a-new-source-leader",
         breaks="Each new leader at the source may have truncated its log, so the last batch is compared again.",
         needs="An unclean election at the source, while the mirror keeps its leader.",
-        edits=(
-            edit("quorumlog.node.features.mirror.led:LedCopy.follow", "cac2baa50d7d", ("self.copy.doubt()", "pass")),
-            WITHOUT_EPOCHS,
-        ),
+        edits=(edit("quorumlog.node.features.mirror.led:LedCopy.follow", ("self.copy.doubt()", "pass")), WITHOUT_EPOCHS),
         seeds=40,
         judge="mirror",
     ),
@@ -39,7 +35,6 @@ MIRRORING: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.mirroring:Copy._is_blank",
-                "a833d0a015d6",
                 ("self._last is None and log.start_offset == 0 and not log.has_gaps", "not log.has_gaps"),
             ),
         ),
@@ -50,11 +45,7 @@ MIRRORING: tuple[Mutant, ...] = (
         name="takes-compaction-for-divergence",
         breaks="The source's compaction may rewrite or remove the last copied batch.",
         needs="A compaction at the source, and then a new connection or leader.",
-        edits=(
-            edit(
-                "quorumlog.partitions.mirroring:Copy._compare", "799d95cf19b0", ("if self._partition.is_compacted:", "if False:")
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.mirroring:Copy._compare", ("if self._partition.is_compacted:", "if False:")),),
         seeds=16,
         judge="mirror",
     ),
@@ -65,7 +56,6 @@ MIRRORING: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.mirroring:Copy.end",
-                "56693c5052ca",
                 ("[*self._aborts(wall_ms), build_reset(wall_ms)]", "[build_reset(wall_ms)]"),
             ),
         ),
@@ -76,13 +66,7 @@ MIRRORING: tuple[Mutant, ...] = (
         name="remembers-the-sources-producers",
         breaks="After the end of a mirror, no replica knows the source's producers: local ones have the same ids.",
         needs="The end of a mirror that has copied an idempotent producer.",
-        edits=(
-            edit(
-                "quorumlog.partitions.producers.history:ProducerHistory.learn",
-                "f0c2a07b26f3",
-                ("self._states.forget_idle()", "pass"),
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.producers.history:ProducerHistory.learn", ("self._states.forget_idle()", "pass")),),
         seeds=16,
         judge="mirror",
     ),
@@ -93,12 +77,9 @@ MIRRORING: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.mirror.offsets:PositionCopier._write",
-                "4cba89b63a55",
                 ("min(one.offset, ends.offsets[tp])", "one.offset"),
             ),
-            edit(
-                "quorumlog.node.features.mirror.offsets:PositionCopier._ends_after", "f5157561a2e8", ("not now.has_level", "True")
-            ),
+            edit("quorumlog.node.features.mirror.offsets:PositionCopier._ends_after", ("not now.has_level", "True")),
         ),
         seeds=60,
         judge="mirror",
@@ -110,7 +91,6 @@ MIRRORING: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.mirroring:Copy.follow_start",
-                "9b44fb3e52f9",
                 ("min(start, partition.high_watermark)", "min(start, partition.log_end_offset)"),
                 ("min(start, partition.kept_from)", "start"),
             ),
@@ -122,11 +102,7 @@ MIRRORING: tuple[Mutant, ...] = (
         breaks="A copy that lags for longer than delete.retention.ms stops at a hole.",
         needs="A compacted source, and a copy that advances but stays far behind.",
         edits=(
-            edit(
-                "quorumlog.partitions.mirroring:Copy._note_end",
-                "674535deba5a",
-                ("wall_ms if copied_to >= end else self._goal[1]", "wall_ms"),
-            ),
+            edit("quorumlog.partitions.mirroring:Copy._note_end", ("wall_ms if copied_to >= end else self._goal[1]", "wall_ms")),
         ),
         judge="unit",
     ),
@@ -134,11 +110,7 @@ MIRRORING: tuple[Mutant, ...] = (
         name="takes-divergence-for-compaction",
         breaks="Compaction does not change the producer or the offsets of a batch.",
         needs="A compacted source with another history.",
-        edits=(
-            edit(
-                "quorumlog.partitions.mirroring:Copy._compare", "799d95cf19b0", ("_identity(ours) == _identity(theirs) and ", "")
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.mirroring:Copy._compare", ("_identity(ours) == _identity(theirs) and ", "")),),
         judge="unit",
     ),
     Mutant(
@@ -152,38 +124,28 @@ MIRRORING: tuple[Mutant, ...] = (
         name="copies-an-entry-without-its-batch",
         breaks="An entry of delayed records counts in the copy only if it counts at the source.",
         needs="A failover at the source between an entry and its batch.",
-        edits=(
-            edit("quorumlog.partitions.mirroring:_copy_of_entry", "44c390ef2203", ("is_completed(header, following)", "True")),
-        ),
+        edits=(edit("quorumlog.partitions.mirroring:_copy_of_entry", ("is_completed(header, following)", "True")),),
         judge="unit",
     ),
     Mutant(
         name="judges-a-copied-entry-by-its-epoch",
         breaks="A copied entry counts also if the next leader copies its batch.",
         needs="A failover of the copy between an entry and its batch.",
-        edits=(
-            edit(
-                "quorumlog.partitions.delays.schedule:Schedule._counts", "c3e7495dbc5c", ("if not is_copied(entry):", "if True:")
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.delays.schedule:Schedule._counts", ("if not is_copied(entry):", "if True:")),),
         judge="unit",
     ),
     Mutant(
         name="deletes-timers-that-the-source-moved",
         breaks="A copy keeps a waiting record until it has copied its move.",
         needs="A deletion at the source while the copy lags.",
-        edits=(
-            edit(
-                "quorumlog.partitions.mirroring:Copy.follow_start", "9b44fb3e52f9", ("min(start, partition.kept_from)", "start")
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.mirroring:Copy.follow_start", ("min(start, partition.kept_from)", "start")),),
         judge="unit",
     ),
     Mutant(
         name="skips-the-marker-of-an-open-transaction",
         breaks="A first copy that skips deleted offsets aborts its open transactions.",
         needs="Retention at the source between a transaction and its marker.",
-        edits=(edit("quorumlog.partitions.mirroring:Copy._skipping", "b05a7a6e5baa", ("self._aborts(wall_ms)", "[]")),),
+        edits=(edit("quorumlog.partitions.mirroring:Copy._skipping", ("self._aborts(wall_ms)", "[]")),),
         judge="unit",
     ),
 )

@@ -1,14 +1,16 @@
 """A planted bug: production code with a few words changed, in this process, for as long as a context lasts.
 
-A mutant names the function and the text in it that it changes, and the digest of the whole function that it was written for.
-So it reads as a diff does, and when the function changes, planting fails and says so, instead of planting nothing.
+A mutant names the function and the text in it that it changes, so it reads as a diff does. That text must occur exactly once in
+the function's code. Otherwise planting fails and says so, instead of planting nothing. Docstrings and comments do not count.
 
 The function object stays and only its code is exchanged: whoever imported it by name, or holds it in a table, has the bug too.
 """
 
-import hashlib
+import ast
 import importlib
 import inspect
+import io
+import tokenize
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -16,11 +18,9 @@ from textwrap import dedent, indent
 from types import CodeType, FunctionType
 from typing import Any
 
-DIGEST_DIGITS = 12
-
 
 class Moved(Exception):
-    """The production code is not what the mutant was written for: read both, mend the mutant, take over the new digest."""
+    """The production code is not what the mutant was written for: read both, and correct the mutant."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,17 +28,11 @@ class Edit:
     """One function, and what is changed in it."""
 
     target: str  # "package.module:Class.method" or "package.module:function"
-    digest: str  # of the function's source
     changes: tuple[tuple[str, str], ...]  # (the text there, what stands there instead)
 
     def broken(self, function: FunctionType, name: str) -> CodeType:
         """The function's code with the bug in it. Raises Moved."""
-        source = _source_of(function, self.target)
-        if digest_of(source) != self.digest:
-            raise Moved(
-                f"{name}: {self.target} has changed; it is {digest_of(source)} now, the mutant was written for {self.digest}. "
-                "If the bug is still one, put the new digest in its place."
-            )
+        source = _without_prose(_source_of(function, self.target))
         for old, new in self.changes:
             if source.count(old) != 1:
                 raise Moved(f"{name}: {self.target} holds {source.count(old)} times what is to be changed: {old!r}")
@@ -46,8 +40,8 @@ class Edit:
         return _compiled(function, source, name)
 
 
-def edit(target: str, digest: str, *changes: tuple[str, str]) -> Edit:
-    return Edit(target, digest, changes)
+def edit(target: str, *changes: tuple[str, str]) -> Edit:
+    return Edit(target, changes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,15 +82,28 @@ def function_at(target: str) -> FunctionType:
     return found
 
 
-def digest_of(source: str) -> str:
-    return hashlib.sha256(source.encode()).hexdigest()[:DIGEST_DIGITS]
-
-
 def _source_of(function: FunctionType, target: str) -> str:
     try:
         return dedent(inspect.getsource(function))
     except OSError as error:
         raise Moved(f"{target} has no source; is a mutant of it planted already? ({error})") from error
+
+
+def _without_prose(source: str) -> str:
+    """Return the source of a function without its comments, and with `pass` instead of each docstring."""
+    lines = source.splitlines()
+    for token in tokenize.generate_tokens(io.StringIO(source).readline):
+        if token.type == tokenize.COMMENT:
+            row, column = token.start
+            lines[row - 1] = lines[row - 1][:column].rstrip()
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef) and ast.get_docstring(node) is not None:
+            docstring = node.body[0]
+            rows = range(docstring.lineno - 1, docstring.end_lineno)
+            for row in rows:
+                lines[row] = ""
+            lines[rows[0]] = " " * docstring.col_offset + "pass"
+    return "".join(f"{line}\n" for line in lines if line)
 
 
 def _compiled(function: FunctionType, source: str, name: str) -> CodeType:

@@ -15,7 +15,7 @@ RAFT: tuple[Mutant, ...] = (
         breaks="Term, vote and entries are durable before anything that rests on them is sent.",
         needs="A power cut of a voter within a second of its answer (the store is synced for the logs once a second); for "
         "clients, of a majority.",
-        edits=(edit(f"{JOURNAL}.barrier", "38284c3d3779", ("self._store.sync()", "pass")),),
+        edits=(edit(f"{JOURNAL}.barrier", ("self._store.sync()", "pass")),),
         seeds=40,
         judge="raft",
     ),
@@ -23,7 +23,7 @@ RAFT: tuple[Mutant, ...] = (
         name="raft-forgets-the-vote",
         breaks="A voter that restarts knows whom it gave its vote in the term.",
         needs="A voter that votes, crashes and is back while a second candidate of the same term asks.",
-        edits=(edit(f"{JOURNAL}.set_vote", "2bef65434ac2", ("_vote_value(term, vote)", "_vote_value(term, None)")),),
+        edits=(edit(f"{JOURNAL}.set_vote", ("_vote_value(term, vote)", "_vote_value(term, None)")),),
         seeds=40,
     ),
     Mutant(
@@ -32,13 +32,9 @@ RAFT: tuple[Mutant, ...] = (
         needs="Two candidates of one term: election timers that fire within a link's delay of each other (slow links, "
         "leaders cut off).",
         edits=(
+            edit(f"{LIBRARY}._SyncObj__onMessageReceived", ("if self.__votedForNodeId is not None:", "if False:")),
             edit(
-                f"{LIBRARY}._SyncObj__onMessageReceived", "6bb6b65d0808", ("if self.__votedForNodeId is not None:", "if False:")
-            ),
-            edit(
-                f"{JOURNAL}.set_vote",
-                "2bef65434ac2",
-                ("if term == self._term and self._vote is not None and vote != self._vote:", "if False:"),
+                f"{JOURNAL}.set_vote", ("if term == self._term and self._vote is not None and vote != self._vote:", "if False:")
             ),
         ),
         seeds=40,
@@ -51,17 +47,12 @@ RAFT: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.raft.engine.voting:Voting.on_pre_vote",
-                "66fde866361f",
                 (
                     "(message.last_log_term, message.last_log_index) >= (last.term, last.index)",
                     "message.last_log_index <= 1 << 62",
                 ),
             ),
-            edit(
-                f"{CORE}.on_vote_request",
-                "f97fb74e2d25",
-                ('"last_log_term": request.last_log_term', '"last_log_term": 1 << 62'),
-            ),
+            edit(f"{CORE}.on_vote_request", ('"last_log_term": request.last_log_term', '"last_log_term": 1 << 62')),
         ),
         seeds=40,
     ),
@@ -72,7 +63,6 @@ RAFT: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.raft.engine.proposals:Proposals.propose",
-                "d28f4ada3225",
                 (
                     "self._waiting[index] = _Proposal(self._core.term, len(command), done)\n"
                     "    self._waiting_bytes += len(command)\n",
@@ -90,7 +80,6 @@ RAFT: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{FOLLOWER}._on_append_entries",
-                "65956de01d86",
                 (
                     "    fresh = list(dropwhile(",
                     "    core.on_append(leader, term, append.commit_index, previous, append.entries)\n"
@@ -110,11 +99,7 @@ RAFT: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{FOLLOWER}._on_append_entries",
-                "65956de01d86",
-                (
-                    "AppendReply(matched + 1, AppendOutcome.MATCHES)",
-                    "AppendReply(journal.last.index + 1, AppendOutcome.MATCHES)",
-                ),
+                ("AppendReply(matched + 1, AppendOutcome.MATCHES)", "AppendReply(journal.last.index + 1, AppendOutcome.MATCHES)"),
             ),
         ),
         seeds=40,
@@ -125,13 +110,7 @@ RAFT: tuple[Mutant, ...] = (
         breaks="A frame that says nothing about a follower's log does not move its commit index.",
         needs="A former leader with entries that nobody has, so far behind that it gets a snapshot: snapshots every few "
         "entries, long cuts.",
-        edits=(
-            edit(
-                f"{FOLLOWER}.on_leader_message",
-                "9dce7375ec75",
-                ("term, self._core.commit_index)", "term, self._journal.last.index)"),
-            ),
-        ),
+        edits=(edit(f"{FOLLOWER}.on_leader_message", ("term, self._core.commit_index)", "term, self._journal.last.index)")),),
         seeds=40,
         judge="raft",
     ),
@@ -140,8 +119,8 @@ RAFT: tuple[Mutant, ...] = (
         breaks="A voter that comes with another disk neither votes nor acknowledges before it is admitted.",
         needs="A voter that loses its disk, and one that was away when something was committed; no other lives.",
         edits=(
-            edit(f"{ELECTORATE}.counts", "c2252efd2511", ("return admitted.storage_of(", "return True or admitted.storage_of(")),
-            edit(f"{ELECTORATE}.may_vote_for", "fc6bef7f5154", ("return candidate.expects == self._storage_id", "return True")),
+            edit(f"{ELECTORATE}.counts", ("return admitted.storage_of(", "return True or admitted.storage_of(")),
+            edit(f"{ELECTORATE}.may_vote_for", ("return candidate.expects == self._storage_id", "return True")),
         ),
         judge="unit",
     ),
@@ -149,7 +128,7 @@ RAFT: tuple[Mutant, ...] = (
         name="raft-begins-with-a-majority",
         breaks="A new cluster begins with all of its voters: two blank disks may be a majority that lost theirs.",
         needs="Two of three voters that lose their disks while the third one is down.",
-        edits=(edit(f"{ELECTORATE}.others_needed", "8c0c97b11ba2", ("return len(self.others) if", "return 1 if")),),
+        edits=(edit(f"{ELECTORATE}.others_needed", ("return len(self.others) if", "return 1 if")),),
         judge="unit",
     ),
     Mutant(
@@ -157,11 +136,7 @@ RAFT: tuple[Mutant, ...] = (
         breaks="A replaced disk counts when it has the log.",
         needs="A leader that falls while a newcomer copies the log.",
         edits=(
-            edit(
-                "quorumlog.raft.engine.newcomers:Newcomers.next_change",
-                "18f41a46e0ef",
-                ("newcomer.matched >= newcomer.goal", "newcomer.goal"),
-            ),
+            edit("quorumlog.raft.engine.newcomers:Newcomers.next_change", ("newcomer.matched >= newcomer.goal", "newcomer.goal")),
         ),
         judge="unit",
     ),
@@ -172,7 +147,6 @@ RAFT: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{FOLLOWER}._require_uncommitted",
-                "0ee64b256d11",
                 ("max(self._core.commit_index, self._journal.committed)", "self._core.commit_index"),
             ),
         ),
@@ -185,7 +159,6 @@ RAFT: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.raft.engine.leader:Leader._is_set_back",
-                "85649196fadd",
                 ("if envelope.last_index >=", "if True or envelope.last_index >="),
             ),
         ),
@@ -196,12 +169,8 @@ RAFT: tuple[Mutant, ...] = (
         breaks="A change of the voters begins when the one before is committed: majorities before and after both may not meet.",
         needs="Two changes in a row, while the leader is cut off.",
         edits=(
-            edit(f"{CHANGES}.go_on", "2e802e56ef34", ("if request.index <= committed:", "if True:")),
-            edit(
-                f"{CHANGES}._reason_to_wait",
-                "6e27f6acac00",
-                ("if self._journal.admitted_index > self._core.commit_index:", "if False:"),
-            ),
+            edit(f"{CHANGES}.go_on", ("if request.index <= committed:", "if True:")),
+            edit(f"{CHANGES}._reason_to_wait", ("if self._journal.admitted_index > self._core.commit_index:", "if False:")),
         ),
         judge="unit",
     ),
@@ -209,7 +178,7 @@ RAFT: tuple[Mutant, ...] = (
         name="raft-confirms-a-change-before-its-commit",
         breaks="A change of the voters is confirmed when a majority of the new voters has it.",
         needs="A leader that falls right after it has changed the voters.",
-        edits=(edit(f"{CHANGES}.go_on", "2e802e56ef34", ("if request.index <= committed:", "if True:")),),
+        edits=(edit(f"{CHANGES}.go_on", ("if request.index <= committed:", "if True:")),),
         judge="unit",
     ),
     Mutant(
@@ -217,11 +186,7 @@ RAFT: tuple[Mutant, ...] = (
         breaks="A voter that was removed and does not know it deposes nobody.",
         needs="A voter that is removed while it is down, and comes back while it does not reach the leader.",
         edits=(
-            edit(
-                "quorumlog.raft.engine.voting:Voting.on_pre_vote",
-                "66fde866361f",
-                ("granted = term >= core.term and", "granted = True or"),
-            ),
+            edit("quorumlog.raft.engine.voting:Voting.on_pre_vote", ("granted = term >= core.term and", "granted = True or")),
         ),
         judge="unit",
     ),
@@ -232,7 +197,6 @@ RAFT: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.raft.engine.engine:Engine.change_voters",
-                "f7d9be7ff8b0",
                 ("self._leadership.active_term == self.core.term and self.core.is_leader", "self.core.is_leader"),
             ),
         ),
@@ -243,11 +207,7 @@ RAFT: tuple[Mutant, ...] = (
         breaks="A voter that starts at another address has it written into the metadata log (KIP-853).",
         needs="A voter that moves, and nodes that look for it afterwards.",
         edits=(
-            edit(
-                "quorumlog.node.controller.voter_addresses:VoterAddresses._register",
-                "98ad6766fff1",
-                ("await register(self._own)", "pass"),
-            ),
+            edit("quorumlog.node.controller.voter_addresses:VoterAddresses._register", ("await register(self._own)", "pass")),
         ),
         seeds=20,
         judge="voters",
@@ -257,11 +217,7 @@ RAFT: tuple[Mutant, ...] = (
         breaks="A node that no answer names sends its address to all nodes: one of them may still count it as a voter.",
         needs="A leader that moves and removes itself, while the only other voter restarts.",
         edits=(
-            edit(
-                "quorumlog.node.controller.voter_addresses:VoterAddresses._fetch_voters",
-                "6351839fd74f",
-                ("self._node_id in found and ", ""),
-            ),
+            edit("quorumlog.node.controller.voter_addresses:VoterAddresses._fetch_voters", ("self._node_id in found and ", "")),
         ),
         judge="unit",
     ),

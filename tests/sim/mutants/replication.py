@@ -17,7 +17,7 @@ REPLICATION: tuple[Mutant, ...] = (
         name="commits-on-its-own-flush",
         breaks="The high watermark is the smallest flushed offset over the ISR, not the leader's own.",
         needs="Any record, looked at between the leader's sync and a follower's; for clients, the leader's end in that moment.",
-        edits=(edit(f"{CORE}._advance", "5267e7b1b98e", (_IS_BEHIND, "if False and (")),),
+        edits=(edit(f"{CORE}._advance", (_IS_BEHIND, "if False and (")),),
         seeds=40,
     ),
     Mutant(
@@ -27,7 +27,6 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{CORE}._advance",
-                "5267e7b1b98e",
                 (
                     "    if committed > self.high_watermark and",
                     "    flushed = sorted(map(self._flushed_offset_of, {self.node_id, *self.effective_isr}))\n"
@@ -43,20 +42,14 @@ REPLICATION: tuple[Mutant, ...] = (
         breaks="The leader counts itself with what it has synced, as it counts others.",
         needs="A leader whose sync is slower than a follower's round; for clients, its power cut then, and its election "
         "afterwards.",
-        edits=(edit(f"{CORE}._advance", "5267e7b1b98e", ("committed = self.flushed_offset", "committed = self.log_end_offset")),),
+        edits=(edit(f"{CORE}._advance", ("committed = self.flushed_offset", "committed = self.log_end_offset")),),
         seeds=40,
     ),
     Mutant(
         name="ignores-silent-members",
         breaks="A member of the ISR of which the leader knows nothing yet holds the high watermark back.",
         needs="An election by the fall of a leader, with a member that lacks the end of the new leader's log and comes late.",
-        edits=(
-            edit(
-                f"{CORE}._advance",
-                "5267e7b1b98e",
-                (_IS_BEHIND, "if UNKNOWN_OFFSET < follower.flushed_offset < committed and ("),
-            ),
-        ),
+        edits=(edit(f"{CORE}._advance", (_IS_BEHIND, "if UNKNOWN_OFFSET < follower.flushed_offset < committed and (")),),
         seeds=40,
     ),
     Mutant(
@@ -64,7 +57,7 @@ REPLICATION: tuple[Mutant, ...] = (
         breaks="Nothing is committed while the ISR has fewer than min.insync.replicas members (KIP-966).",
         needs="min.insync.replicas=2 and a leader that goes on alone with records appended before the others left; for "
         "clients, its end and the election of an eligible replica.",
-        edits=(edit(f"{CORE}._advance", "5267e7b1b98e", (" and len(self.isr) >= self.min_insync_replicas", "")),),
+        edits=(edit(f"{CORE}._advance", (" and len(self.isr) >= self.min_insync_replicas", "")),),
         seeds=40,
     ),
     Mutant(
@@ -73,14 +66,9 @@ REPLICATION: tuple[Mutant, ...] = (
         needs="A follower's sync that takes longer than the way of an acknowledgment; for clients, power cuts of all, or of "
         "it followed by its election.",
         edits=(
-            edit(
-                f"{FETCHER}._take",
-                "3b4be3c26e4b",
-                ("if not partition.settings.fsync:", "if True:"),
-            ),
+            edit(f"{FETCHER}._take", ("if not partition.settings.fsync:", "if True:")),
             edit(
                 f"{FETCHER}._next_message",
-                "c4f9c21ba27f",
                 ("flushed_offset=partition.replica.flushed_offset", "flushed_offset=partition.log_end_offset"),
             ),
         ),
@@ -92,8 +80,8 @@ REPLICATION: tuple[Mutant, ...] = (
         needs="A node that leads, loses the leadership and gets it back in one life, while a follower's log is cut in "
         "between; or whose follower comes back with less than it had. Leaders that move often, uneven links.",
         edits=(
-            edit(f"{CORE}.lead", "24d470630197", (_FORGET_FOLLOWERS, _KEEP_FOLLOWERS)),
-            edit(f"{CORE}.follow", "f96a4103aa5a", ("self._followers = {}", "pass")),
+            edit(f"{CORE}.lead", (_FORGET_FOLLOWERS, _KEEP_FOLLOWERS)),
+            edit(f"{CORE}.follow", ("self._followers = {}", "pass")),
         ),
         judge="unit",
     ),
@@ -101,16 +89,14 @@ REPLICATION: tuple[Mutant, ...] = (
         name="counts-the-smaller-set",
         breaks="While a change of the ISR is under way, whoever it would add counts already.",
         needs="A replica that joins under load: the controller has decided, the leader has not heard of it yet.",
-        edits=(edit(f"{CORE}.effective_isr", "3fe907512da5", ("{*self.isr, *self._proposed}", "set(self.isr)")),),
+        edits=(edit(f"{CORE}.effective_isr", ("{*self.isr, *self._proposed}", "set(self.isr)")),),
         seeds=40,
     ),
     Mutant(
         name="counts-the-proposed-set",
         breaks="While a change of the ISR is under way, whoever it would remove still counts.",
         needs="A leader that proposes to go on without a slow follower, and the time until the controller's decision is back.",
-        edits=(
-            edit(f"{CORE}.effective_isr", "3fe907512da5", ("{*self.isr, *self._proposed}", "set(self._proposed or self.isr)")),
-        ),
+        edits=(edit(f"{CORE}.effective_isr", ("{*self.isr, *self._proposed}", "set(self._proposed or self.isr)")),),
         seeds=40,
     ),
     Mutant(
@@ -121,7 +107,6 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{CORE}.isr_wanted",
-                "41407b80633d",
                 ("        return None\n    wanted", "        return None\n    self._forget_proposals()\n    wanted"),
             ),
         ),
@@ -131,13 +116,7 @@ REPLICATION: tuple[Mutant, ...] = (
         name="joins-too-early",
         breaks="The ISR grows only by a follower that has all that is committed (rule 4).",
         needs="A follower that catches up (after a crash, a pause, a cut) while records keep coming.",
-        edits=(
-            edit(
-                f"{CORE}._may_join",
-                "15c10032e3c5",
-                ("reached = max(self.high_watermark, self._epoch_start_offset)", "reached = 0"),
-            ),
-        ),
+        edits=(edit(f"{CORE}._may_join", ("reached = max(self.high_watermark, self._epoch_start_offset)", "reached = 0")),),
         seeds=40,
     ),
     Mutant(
@@ -145,13 +124,7 @@ REPLICATION: tuple[Mutant, ...] = (
         breaks="A follower's high watermark is at most the end of its own log.",
         needs="A follower far behind (after a crash, while records keep coming), elected or asked before it has caught up; "
         "records that come in several messages.",
-        edits=(
-            edit(
-                f"{CORE}.on_leader_high_watermark",
-                "e94ef7e9fe27",
-                ("min(high_watermark, self.log_end_offset)", "high_watermark"),
-            ),
-        ),
+        edits=(edit(f"{CORE}.on_leader_high_watermark", ("min(high_watermark, self.log_end_offset)", "high_watermark")),),
         seeds=40,
     ),
     Mutant(
@@ -161,7 +134,6 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.partition:Partition.apply_state",
-                "b81db14300e2",
                 (
                     "    status.begin_epoch(state, now)\n",
                     "    status.begin_epoch(state, now)\n"
@@ -171,7 +143,6 @@ REPLICATION: tuple[Mutant, ...] = (
             ),
             edit(
                 "quorumlog.partitions.replication.leading:Leader.on_position",
-                "0b16d7024002",
                 ("log.divergence(position.last_epoch, position.fetch_offset) or self._misplaced(position)", "None"),
             ),
         ),
@@ -185,7 +156,6 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.replication.leading:Leader.on_position",
-                "0b16d7024002",
                 ("log.divergence(position.last_epoch, position.fetch_offset) or self._misplaced(position)", "None"),
             ),
         ),
@@ -198,7 +168,6 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.log:Log.divergence",
-                "8ebab62a30ba",
                 ("epoch < last_epoch or own_end < end_offset", "epoch < last_epoch"),
             ),
         ),
@@ -211,7 +180,6 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.replication.following:Follower.on_diverging",
-                "218e04bebe7f",
                 ("self._truncate(max(offset, log.start_offset))", "return"),
             ),
         ),
@@ -224,7 +192,6 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.appending:Appender._write",
-                "601291d5b3aa",
                 ("base_offset, self._replica.leader_epoch)", "base_offset, max(0, log.epochs.latest))"),
             ),
         ),
@@ -236,13 +203,10 @@ REPLICATION: tuple[Mutant, ...] = (
         needs="A slow sync on a follower during which it is cut and fetches again: an election while disks are slow.",
         edits=(
             edit(
-                "quorumlog.partitions.log.durability:Durability.on_truncated",
-                "a3ab32188f2b",
-                ("if self.flushing_to is not None:", "if False:"),
+                "quorumlog.partitions.log.durability:Durability.on_truncated", ("if self.flushing_to is not None:", "if False:")
             ),
             edit(
                 "quorumlog.partitions.flushing:Flushes.end",
-                "6aea5129d884",
                 ("on_flushed(log.durable.end_offset)", "on_flushed(min(log.durable.end_offset, log.end_offset))"),
             ),
         ),
@@ -256,7 +220,6 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{FETCHER}._add_begin",
-                "b1c5c4ecfd35",
                 (
                     "handle = self._next_handle\n    self._next_handle += 1\n",
                     "handle = next(free for free in range(len(self._partitions) + 1) if free not in self._partitions)\n",
@@ -269,20 +232,14 @@ REPLICATION: tuple[Mutant, ...] = (
         name="continues-behind-a-refused-message",
         breaks="A follower that has refused batches appends no later ones until it has begun again.",
         needs="A follower that catches up, a message that it refuses, and another one on its way.",
-        edits=(edit(f"{FETCHER}._begin_later", "22ddd3894060", ("self._end_handle(partition)", "pass")),),
+        edits=(edit(f"{FETCHER}._begin_later", ("self._end_handle(partition)", "pass")),),
         judge="unit",
     ),
     Mutant(
         name="deletes-on-the-leader-alone",
         breaks="DeleteRecords is answered when the whole ISR has the new log start.",
         needs="Any deletion, if the followers' disks are asked; for clients, a failover before the followers have heard of it.",
-        edits=(
-            edit(
-                f"{CORE}.low_watermark",
-                "ac05790eb6a7",
-                ("return min([own_start, *(", "return max([own_start, *("),
-            ),
-        ),
+        edits=(edit(f"{CORE}.low_watermark", ("return min([own_start, *(", "return max([own_start, *(")),),
         seeds=40,
     ),
     Mutant(
@@ -292,7 +249,6 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.flushing:Flushes.begin",
-                "51220b2755fb",
                 (" or log.start_offset > log.durable.start_offset else None", " else None"),
             ),
         ),
@@ -302,13 +258,7 @@ REPLICATION: tuple[Mutant, ...] = (
         name="joins-with-deleted-records",
         breaks="The ISR grows only by a follower that has its leader's log start.",
         needs="A deletion while a replica is away, which comes back and joins before it has synced the new start.",
-        edits=(
-            edit(
-                f"{CORE}._may_join",
-                "15c10032e3c5",
-                (" and follower.log_start_offset >= log_start_offset", ""),
-            ),
-        ),
+        edits=(edit(f"{CORE}._may_join", (" and follower.log_start_offset >= log_start_offset", "")),),
         judge="unit",
     ),
 )

@@ -15,7 +15,6 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.handlers.produce:Appends._stored",
-                "007def02b820",
                 ("if acks == ALL and partition.high_watermark < end_offset:", "if acks not in (ALL, LEADER):"),
             ),
         ),
@@ -28,7 +27,6 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.handlers.produce:Appends._append",
-                "a48fb92f143f",
                 ("partition, appended.last_offset + 1", "partition, appended.last_offset"),
             ),
         ),
@@ -42,7 +40,6 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.handlers.produce:Appends._append",
-                "a48fb92f143f",
                 ("outcome.stored = self._stored(", "outcome.stored = None if appended.duplicate else self._stored("),
             ),
         ),
@@ -54,11 +51,7 @@ REQUESTS: tuple[Mutant, ...] = (
         needs="A leader that refuses a batch and leads again before the producer's next one, while a batch of another partition "
         "is stored but not acknowledged.",
         edits=(
-            edit(
-                "quorumlog.node.handlers.produce:Appends._append",
-                "a48fb92f143f",
-                ("is_pipelined=outcome.is_pipelined", "is_pipelined=False"),
-            ),
+            edit("quorumlog.node.handlers.produce:Appends._append", ("is_pipelined=outcome.is_pipelined", "is_pipelined=False")),
         ),
         seeds=80,
     ),
@@ -69,11 +62,7 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.reading:Reader.read",
-                "d6cb88cae0b0",
-                (
-                    "limit = log.end_offset if up_to_end else self._readable_end(isolation_committed)",
-                    "limit = log.end_offset",
-                ),
+                ("limit = log.end_offset if up_to_end else self._readable_end(isolation_committed)", "limit = log.end_offset"),
             ),
         ),
         seeds=40,
@@ -83,12 +72,8 @@ REQUESTS: tuple[Mutant, ...] = (
         breaks="Only the leader appends what producers send.",
         needs="A producer with old metadata: it sends to a leader of the past that lives. Leaders that move under load.",
         edits=(
-            edit(
-                "quorumlog.partitions.appending:Appender._check_replicates",
-                "8655c30c2a96",
-                ("status.check_leads(leader_epoch)\n", "pass\n"),
-            ),
-            edit("quorumlog.node.handlers.produce:Appends._admitted", "e7d6b7cd5dce", ("partition.status.check_leads()", "pass")),
+            edit("quorumlog.partitions.appending:Appender._check_replicates", ("status.check_leads(leader_epoch)\n", "pass\n")),
+            edit("quorumlog.node.handlers.produce:Appends._admitted", ("partition.status.check_leads()", "pass")),
         ),
         seeds=40,
     ),
@@ -97,13 +82,7 @@ REQUESTS: tuple[Mutant, ...] = (
         breaks="Whoever waits for a record to be committed is refused when the leadership goes: the offset may get another "
         "record.",
         needs="A node that loses the leadership with records that nobody has, and gets it back within the producer's timeout.",
-        edits=(
-            edit(
-                "quorumlog.node.replication.effects:Effects._change_role",
-                "f6f47ed47fac",
-                ("self.committed.fail(tp, moved)", "pass"),
-            ),
-        ),
+        edits=(edit("quorumlog.node.replication.effects:Effects._change_role", ("self.committed.fail(tp, moved)", "pass")),),
         seeds=40,
     ),
     Mutant(
@@ -114,7 +93,6 @@ REQUESTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{REPLICAS}.on_image",
-                "f9dc61f0a4ae",
                 ("if broker is None or broker.incarnation_id != self._incarnation_id:", "if broker is None:"),
                 ("cause_of(records), created)", "cause_of(records))"),  # or an assertion ends the node before it can lead
             ),
@@ -125,9 +103,7 @@ REQUESTS: tuple[Mutant, ...] = (
         name="overtakes-a-wide-request",
         breaks="What a client sends behind a request that takes long is not started before that is answered.",
         needs="A Produce to thousands of partitions, and a small one right behind it: the older one would be stored last.",
-        edits=(
-            edit("quorumlog.node.kafka.connection:KafkaConnection._may_start", "5221d0f8b5df", (" or self.client.is_alone", "")),
-        ),
+        edits=(edit("quorumlog.node.kafka.connection:KafkaConnection._may_start", (" or self.client.is_alone", "")),),
         judge="unit",
     ),
 )

@@ -10,7 +10,6 @@ SCHEMAS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.schemas.registry:SchemaRegistry._decide",
-                "8e23c82b5b82",
                 ("outcome = await logged", 'outcome = {"answer": answer}'),
             ),
         ),
@@ -21,13 +20,7 @@ SCHEMAS: tuple[Mutant, ...] = (
         name="remembers-that-a-schema-is-missing",
         breaks="It is not remembered that a schema does not exist: it may be registered at any time.",
         needs="A record with an id that is given only later.",
-        edits=(
-            edit(
-                "quorumlog.node.features.schemas.validation:SchemaChecks._remember",
-                "2d3e0812d142",
-                ("del schemas[name]", "pass"),
-            ),
-        ),
+        edits=(edit("quorumlog.node.features.schemas.validation:SchemaChecks._remember", ("del schemas[name]", "pass")),),
         seeds=10,
         judge="schemas",
     ),
@@ -38,7 +31,6 @@ SCHEMAS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.registry.validation.examination:Examination.confirms",
-                "e8b165c08218",
                 ("if name not in self._learned.schemas:", "if False:"),
                 ("return name in self._learned.schemas", "return True"),
             ),

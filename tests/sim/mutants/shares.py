@@ -12,7 +12,7 @@ SHARES: tuple[Mutant, ...] = (
         name="answers-members-before-storing",
         breaks="A response to a member waits until the state that it saw is stored.",
         needs="A leader that fails, or is cut off, just after a response.",
-        edits=(edit(f"{SHARE}.stored", "1d76055c1099", ("if version <= self._storing.stored_version:", "if version >= 0:")),),
+        edits=(edit(f"{SHARE}.stored", ("if version <= self._storing.stored_version:", "if version >= 0:")),),
         seeds=20,
         judge="shares",
     ),
@@ -20,9 +20,7 @@ SHARES: tuple[Mutant, ...] = (
         name="stores-without-the-lease",
         breaks="Only the leader that has loaded a position last may store it.",
         needs="A reset, or a deposed leader that reaches the coordinator after its successor has.",
-        edits=(
-            edit(f"{POSITIONS}._store", "b9c7cc6ef15a", ("held is None or held.stored.lease != request.lease", "held is None")),
-        ),
+        edits=(edit(f"{POSITIONS}._store", ("held is None or held.stored.lease != request.lease", "held is None")),),
         judge="unit",
     ),
     Mutant(
@@ -32,7 +30,6 @@ SHARES: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.coordinators.deliveries.progress:_put_states",
-                "b1e0bb2a234a",
                 ("deliverable.append((first, end, state.deliveries, 0))", "pass"),
             ),
         ),
@@ -43,7 +40,7 @@ SHARES: tuple[Mutant, ...] = (
         name="releases-the-locks-of-others",
         breaks="The end of a session releases the records of its own member.",
         needs="Two members with records of one partition, of which one leaves.",
-        edits=(edit(f"{DELIVERIES}.release_all", "2fe02d38fc5a", ("self.locked.of(member_id)", "self.locked")),),
+        edits=(edit(f"{DELIVERIES}.release_all", ("self.locked.of(member_id)", "self.locked")),),
         seeds=20,
         judge="shares",
     ),
@@ -51,13 +48,7 @@ SHARES: tuple[Mutant, ...] = (
         name="forgets-unwritten-letters",
         breaks="A new leader writes the dead letters that its predecessor has not (KAFKA-20672).",
         needs="A failover between a rejection and the commit of its letter.",
-        edits=(
-            edit(
-                "quorumlog.coordinators.deliveries.progress:states_in",
-                "36444d401b67",
-                ("ranges_in(progress.archiving, start)", "()"),
-            ),
-        ),
+        edits=(edit("quorumlog.coordinators.deliveries.progress:states_in", ("ranges_in(progress.archiving, start)", "()")),),
         seeds=20,
         judge="shares",
     ),
@@ -65,7 +56,7 @@ SHARES: tuple[Mutant, ...] = (
         name="loads-without-the-keys",
         breaks="After a failover, a record that backs off still holds its key.",
         needs="A failover during a backoff, in a group with order by key.",
-        edits=(edit(f"{SHARE}._continued", "3a9886c1da91", ("if deliveries.order is not None:", "if not deliveries:")),),
+        edits=(edit(f"{SHARE}._continued", ("if deliveries.order is not None:", "if not deliveries:")),),
         seeds=20,
         judge="shares",
     ),
@@ -75,9 +66,7 @@ SHARES: tuple[Mutant, ...] = (
         needs="An aborted transaction in a topic that such a group reads.",
         edits=(
             edit(
-                "quorumlog.partitions.results:ReadResult.is_aborted",
-                "c7ad844049e8",
-                ("one.first_offset <= header", "one.first_offset < header"),
+                "quorumlog.partitions.results:ReadResult.is_aborted", ("one.first_offset <= header", "one.first_offset < header")
             ),
         ),
         seeds=20,
@@ -87,7 +76,7 @@ SHARES: tuple[Mutant, ...] = (
         name="skips-what-follows-an-abort",
         breaks="An abort hides only the records of its own transaction.",
         needs="A producer that aborts and then commits, and one read that has both.",
-        edits=(edit("quorumlog.partitions.results:ReadResult.is_aborted", "c7ad844049e8", (" <= one.last_offset", "")),),
+        edits=(edit("quorumlog.partitions.results:ReadResult.is_aborted", (" <= one.last_offset", "")),),
         judge="unit",
     ),
     Mutant(
@@ -97,7 +86,6 @@ SHARES: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.shares.share_partition:SharePartition._continued",
-                "3a9886c1da91",
                 ("partition.log_end_offset if end_offset < 0 else end_offset", "partition.log_end_offset"),
             ),
         ),
@@ -107,9 +95,7 @@ SHARES: tuple[Mutant, ...] = (
         name="writes-letters-for-unread-records",
         breaks="A dead letter has its record, unless the log has lost it.",
         needs="More rejected bytes than one batch of letters takes.",
-        edits=(
-            edit("quorumlog.node.features.shares.dead_letters:_records", "fe81efada536", (" if offset <= record.offset", "")),
-        ),
+        edits=(edit("quorumlog.node.features.shares.dead_letters:_records", (" if offset <= record.offset", "")),),
         judge="unit",
     ),
     Mutant(
@@ -119,7 +105,6 @@ SHARES: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.shares.reading:ShareReader.end_offset",
-                "d4297349f958",
                 ("self._partition.last_stable_offset", "self._partition.high_watermark"),
             ),
         ),
@@ -132,7 +117,6 @@ SHARES: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.shares.share_partition:SharePartition.on_answer",
-                "3073ec590707",
                 ("self._waits[0][0] <= request.version", "True"),
             ),
         ),
@@ -145,7 +129,6 @@ SHARES: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.leading.duties:Duties.review",
-                "44e10f557026",
                 (
                     "if (purpose, partition.role) == (old_purpose, role) and",
                     "if hasattr(duty, 'by_group') or (purpose, partition.role) == (old_purpose, role) and",
@@ -159,11 +142,7 @@ SHARES: tuple[Mutant, ...] = (
         breaks="A forwarded batch, such as one of dead letters, is answered when all of it is committed.",
         needs="Two forwarded batches that are committed one after the other.",
         edits=(
-            edit(
-                "quorumlog.node.leading.forwarding:Forwarder._append",
-                "c4a88a5596dd",
-                ("appended.last_offset + 1", "appended.last_offset"),
-            ),
+            edit("quorumlog.node.leading.forwarding:Forwarder._append", ("appended.last_offset + 1", "appended.last_offset")),
         ),
         judge="unit",
     ),
@@ -171,13 +150,7 @@ SHARES: tuple[Mutant, ...] = (
         name="stores-changes-without-their-steps",
         breaks="A change says which records have been finished.",
         needs="A failover while the position is large enough for changes.",
-        edits=(
-            edit(
-                f"{CORE}.progress:folded",
-                "b6f748fb4358",
-                ("_apply(states, step, moment)", "step.state and _apply(states, step, moment)"),
-            ),
-        ),
+        edits=(edit(f"{CORE}.progress:folded", ("_apply(states, step, moment)", "step.state and _apply(states, step, moment)")),),
         seeds=60,
         judge="shares",
     ),
@@ -185,7 +158,7 @@ SHARES: tuple[Mutant, ...] = (
         name="loads-without-the-backlogs",
         breaks="The records in the backlog of a key are unfinished.",
         needs="A failover while a key has a backlog.",
-        edits=(edit(f"{CORE}.loading:deliveries_of", "3b2d1e27a8a3", ("in progress.backlogs:", "in ():")),),
+        edits=(edit(f"{CORE}.loading:deliveries_of", ("in progress.backlogs:", "in ():")),),
         seeds=60,
         judge="shares",
     ),
@@ -193,7 +166,7 @@ SHARES: tuple[Mutant, ...] = (
         name="overtakes-a-backlog",
         breaks="A new record joins the backlog of its key, also if the queue has room again.",
         needs="A key with a backlog that gets more records.",
-        edits=(edit(f"{CORE}.keys:KeyOrder.divide", "f5042faeed67", ("if key not in backlogs:", "if True:")),),
+        edits=(edit(f"{CORE}.keys:KeyOrder.divide", ("if key not in backlogs:", "if True:")),),
         seeds=60,
         judge="shares",
     ),
@@ -201,7 +174,7 @@ SHARES: tuple[Mutant, ...] = (
         name="replays-twice",
         breaks="A repeated replay has no effect.",
         needs="An operator who repeats a request after the record has run.",
-        edits=(edit(f"{CORE}.interventions:replay", "58e1d12acf49", ("(offset) < number", "(offset) <= number")),),
+        edits=(edit(f"{CORE}.interventions:replay", ("(offset) < number", "(offset) <= number")),),
         seeds=60,
         judge="shares",
     ),
@@ -209,14 +182,14 @@ SHARES: tuple[Mutant, ...] = (
         name="loads-without-the-locks",
         breaks="A running job of a queue keeps its lock when the leader changes.",
         needs="A move of the leader during a job.",
-        edits=(edit(f"{CORE}.loading:deliveries_of", "3b2d1e27a8a3", ("config.keeps_locks and", "False and")),),
+        edits=(edit(f"{CORE}.loading:deliveries_of", ("config.keeps_locks and", "False and")),),
         judge="unit",
     ),
     Mutant(
         name="keeps-backlogs-below-their-level",
         breaks="After a downgrade, an older version finds each unfinished record.",
         needs="A downgrade while a key has a backlog.",
-        edits=(edit(f"{POSITIONS}.fit_level", "7b3101a46a4e", ("without_backlogs(progress)", "progress")),),
+        edits=(edit(f"{POSITIONS}.fit_level", ("without_backlogs(progress)", "progress")),),
         judge="unit",
     ),
 )

@@ -13,7 +13,6 @@ SICKNESS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.replication.isr_updates:IsrUpdates._admitted",
-                "db6b9be01d06",
                 ("if state is not None and can_spare(", "if state is None and can_spare("),
             ),
         ),
@@ -24,7 +23,7 @@ SICKNESS: tuple[Mutant, ...] = (
         name="judges-only-the-in-sync",
         breaks="A node stays on probation for as long as it is slow.",
         needs="A sickness that lasts longer than the first probation.",
-        edits=(edit(f"{DELAYS}:Delays._is_judged", "16c54872e3ef", (" or self._is_on_trial(partition, node_id)", "")),),
+        edits=(edit(f"{DELAYS}:Delays._is_judged", (" or self._is_on_trial(partition, node_id)", "")),),
         seeds=20,
         judge="sick",
     ),
@@ -35,7 +34,6 @@ SICKNESS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 f"{DELAYS}:_Sample.age_max",
-                "7df9ffa65c53",
                 (" if self.majority_age is not None else self.age + 1", ""),
                 ("max(late_rounds, LATE_FACTOR * self.majority_age)", "late_rounds"),
             ),
@@ -47,7 +45,7 @@ SICKNESS: tuple[Mutant, ...] = (
         name="blames-an-overloaded-machine",
         breaks="A leader that waits for a CPU gives the other nodes more time.",
         needs="All nodes wait for a CPU, in uneven bursts.",
-        edits=(edit(f"{DELAYS}:Delays._slowdown", "b75ac20ce7a5", ("took_s - waited_s", "took_s")),),
+        edits=(edit(f"{DELAYS}:Delays._slowdown", ("took_s - waited_s", "took_s")),),
         seeds=20,
         judge="sick",
     ),
@@ -55,7 +53,7 @@ SICKNESS: tuple[Mutant, ...] = (
         name="takes-overload-for-pauses",
         breaks="Waits for a CPU are no evidence if the other nodes wait, too.",
         needs="A leader that waits long for a CPU, twice.",
-        edits=(edit(f"{DELAYS}:Delays.on_round", "c222f47e0d75", ("is_pause=took_s - waited_s", "is_pause=took_s")),),
+        edits=(edit(f"{DELAYS}:Delays.on_round", ("is_pause=took_s - waited_s", "is_pause=took_s")),),
         seeds=20,
         judge="sick",
     ),
@@ -63,7 +61,7 @@ SICKNESS: tuple[Mutant, ...] = (
         name="spares-the-majority",
         breaks="A probation leaves a majority of the replicas in sync, also if `min.insync.replicas` is lower.",
         needs="A slow node with one of two replicas, and a minimum of one.",
-        edits=(edit(f"{PROBATIONS}:can_spare", "62db86ffac03", ("max(min_isr, len(state.original) // 2 + 1)", "min_isr")),),
+        edits=(edit(f"{PROBATIONS}:can_spare", ("max(min_isr, len(state.original) // 2 + 1)", "min_isr")),),
         seeds=20,
         judge="sick",
     ),
@@ -73,9 +71,7 @@ SICKNESS: tuple[Mutant, ...] = (
         needs="A sick node that leads a partition.",
         edits=(
             edit(
-                f"{PROBATIONS}:Probations._may_lead",
-                "f86f5b3ff3b9",
-                ("reports.last_at - reports.first_at", "reports.first_at - reports.last_at"),
+                f"{PROBATIONS}:Probations._may_lead", ("reports.last_at - reports.first_at", "reports.first_at - reports.last_at")
             ),
         ),
         seeds=20,
@@ -85,7 +81,7 @@ SICKNESS: tuple[Mutant, ...] = (
         name="probation-for-ever",
         breaks="A probation ends when the reports do.",
         needs="A sickness that ends without a restart.",
-        edits=(edit(f"{PROBATIONS}:Probations.end_expired", "bba9db78f26d", ("if now >= self", "if now == self")),),
+        edits=(edit(f"{PROBATIONS}:Probations.end_expired", ("if now >= self", "if now == self")),),
         seeds=20,
         judge="sick",
     ),

@@ -13,7 +13,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="skips-the-fsync",
         breaks="What is said to be flushed is on the disk.",
         needs="Any record, if the disk is asked; for clients, power cuts of all, or of one that leads afterwards.",
-        edits=(edit(f"{FLUSH}:sync_together", "f8ac364a501c", ("in flush.files}", "in flush.files[:0]}")),),
+        edits=(edit(f"{FLUSH}:sync_together", ("in flush.files}", "in flush.files[:0]}")),),
         seeds=40,
     ),
     Mutant(
@@ -21,11 +21,7 @@ STORAGE: tuple[Mutant, ...] = (
         breaks="A new segment is durable when its name is, too.",
         needs="A partition that was just made, or a log that just rolled; for clients, a power cut then.",
         edits=(
-            edit(
-                f"{FLUSH}:sync_together",
-                "f8ac364a501c",
-                ("for directory in flush.directories)", "for directory in flush.directories[:0])"),
-            ),
+            edit(f"{FLUSH}:sync_together", ("for directory in flush.directories)", "for directory in flush.directories[:0])")),
         ),
         seeds=40,
     ),
@@ -36,7 +32,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.open_files:OpenFiles.take_unsynced",
-                "b198bd18bcb7",
                 ("in self._unsynced]", "in list(self._unsynced)[-1:]]"),
             ),
         ),
@@ -50,7 +45,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.flushing:Flushes.end",
-                "6aea5129d884",
                 (
                     "    if not self._status.is_closed:\n",
                     "    batch, mark = WriteBatch(), self._replica.high_watermark\n"
@@ -67,7 +61,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="recovery-skips-the-crc",
         breaks="After a crash only batches whose CRC matches are taken for sound.",
         needs="A power cut that tears an unsynced tail in the middle of a batch (batches larger than a sector), on a follower.",
-        edits=(edit("quorumlog.partitions.log.scan:_check_crc", "bcbdd037260b", ("if crc != header.crc:", "if False:")),),
+        edits=(edit("quorumlog.partitions.log.scan:_check_crc", ("if crc != header.crc:", "if False:")),),
         judge="unit",
     ),
     Mutant(
@@ -77,7 +71,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._scan_from",
-                "80c07edd2508",
                 (
                     "            self._note(found,",
                     "            if found.header.base_offset >= self.recovery_point:\n"
@@ -95,7 +88,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._save_scanned",
-                "f479f3326ace",
                 ("segment.file.sync()", "segment.file.size()"),
                 ("self.unsaved.files.append(self.segments[-1].file)", "pass"),
             ),
@@ -107,7 +99,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="shared-recovery-does-not-sync",
         breaks="The files of logs that are recovered together are synced before their checkpoints are written.",
         needs="kill -9 between an append and its sync, and a new start; for clients, a power cut soon after.",
-        edits=(edit("quorumlog.partitions.log.unsaved:Unsaved.save", "2ac90e312e41", ("sync_all(self.files,", "sync_all([],")),),
+        edits=(edit("quorumlog.partitions.log.unsaved:Unsaved.save", ("sync_all(self.files,", "sync_all([],")),),
         seeds=70,
         judge="trio",
     ),
@@ -115,14 +107,14 @@ STORAGE: tuple[Mutant, ...] = (
         name="takes-every-log-for-blank",
         breaks="A log is opened without recovery only if its partition was created after this process had registered.",
         needs="A node that starts again with records on its disk.",
-        edits=(edit(f"{REPLICAS}._open_some", "d2d56edcd5bc", ("is_blank=is_blank[key]", "is_blank=True")),),
+        edits=(edit(f"{REPLICAS}._open_some", ("is_blank=is_blank[key]", "is_blank=True")),),
         seeds=40,
     ),
     Mutant(
         name="leads-before-its-logs-are-open",
         breaks="A broker is unfenced only when all its logs are recovered: one that waits may be damaged.",
         needs="A start whose recovery takes longer than a heartbeat, and a damaged replica that is elected meanwhile.",
-        edits=(edit("quorumlog.node.node:Node._make_session", "69cecaed377f", ("self.replicas.is_opening or ", "")),),
+        edits=(edit("quorumlog.node.node:Node._make_session", ("self.replicas.is_opening or ", "")),),
         judge="unit",
     ),
     Mutant(
@@ -133,12 +125,10 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._end_at",
-                "c72683d0258e",
                 ("if not is_damage and is_half_written(bad, self.segment_bytes):", "if True:"),
             ),
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._open_segments",
-                "d2c9fc54d570",
                 ("if self.end_offset < self.promised_end and self.damage is None:", "if False:"),
             ),
         ),
@@ -148,31 +138,21 @@ STORAGE: tuple[Mutant, ...] = (
         name="takes-rot-for-a-torn-tail",
         breaks="Only the beginning of a batch is truncated after a crash; other bytes may have been acknowledged.",
         needs="A flipped bit in what was synced in the last tenth of a second before a crash, of a replica that stays eligible.",
-        edits=(
-            edit(
-                "quorumlog.partitions.log.half_written:is_half_written",
-                "db8ff2a52af7",
-                ("if size < HEADER_SIZE:", "if size >= 0:"),
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.log.half_written:is_half_written", ("if size < HEADER_SIZE:", "if size >= 0:")),),
         judge="unit",
     ),
     Mutant(
         name="elects-any-replica-in-doubt",
         breaks="If all complete replicas may have lost the ends of their logs, the one with the longest log leads.",
         needs="A power failure of all nodes that tears the logs of several replicas, and a flipped bit in one of them.",
-        edits=(edit("quorumlog.metadata.doubts:judged", "d5acd58011a8", ("best = max(", "best = min(")),),
+        edits=(edit("quorumlog.metadata.doubts:judged", ("best = max(", "best = min(")),),
         judge="unit",
     ),
     Mutant(
         name="leads-before-it-reports-damage",
         breaks="A broker is unfenced only when the controller knows which of its replicas may lack records.",
         needs="A replica in doubt that is elected in the milliseconds before its report arrives.",
-        edits=(
-            edit(
-                "quorumlog.node.controller.broker_session:BrokerSession._heartbeat", "3a98bcbb7b02", (" and self._is_ready()", "")
-            ),
-        ),
+        edits=(edit("quorumlog.node.controller.broker_session:BrokerSession._heartbeat", (" and self._is_ready()", "")),),
         judge="unit",
     ),
     Mutant(
@@ -180,11 +160,7 @@ STORAGE: tuple[Mutant, ...] = (
         breaks="A broker that is not a voter stays in service while it reaches the controller.",
         needs="A change of the metadata while the broker's voter is silent, or cut off from the quorum.",
         edits=(
-            edit(
-                "quorumlog.node.controller.metadata_stream:MetadataObserver.change_to",
-                "fbf8e9761e61",
-                ("await self._stream.close()", "pass"),
-            ),
+            edit("quorumlog.node.controller.metadata_stream:MetadataObserver.change_to", ("await self._stream.close()", "pass")),
         ),
         judge="unit",
     ),
@@ -195,7 +171,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.scan:cut_to_batches",
-                "2f7fdae4eaee",
                 (": behind]) != crc:", ": behind]) != crc and offset < following <= limit:"),
             ),
         ),
@@ -207,9 +182,7 @@ STORAGE: tuple[Mutant, ...] = (
         needs="A flipped bit in a leader epoch, and a reader, a follower or a start after a crash that comes to it.",
         edits=(
             edit(
-                "quorumlog.partitions.log.scan:cut_to_batches",
-                "2f7fdae4eaee",
-                ("elif leader_epoch != epoch != UNDEFINED_EPOCH:", "elif False:"),
+                "quorumlog.partitions.log.scan:cut_to_batches", ("elif leader_epoch != epoch != UNDEFINED_EPOCH:", "elif False:")
             ),
         ),
         judge="unit",
@@ -221,7 +194,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.replication.repairs:Repairs.on_damaged",
-                "b7c34cd176b0",
                 ("self._may_repair(partition, state)", "partition in self._reported and self._may_repair(partition, state)"),
             ),
         ),
@@ -231,20 +203,14 @@ STORAGE: tuple[Mutant, ...] = (
         name="cuts-before-its-leader-agrees",
         breaks="A damaged replica is cut only when its leader counts it nowhere, also not in an ISR that it asked for.",
         needs="Damage that is met while the replica is about to join the ISR.",
-        edits=(
-            edit(
-                "quorumlog.node.replication.repairs:Repairs._begin",
-                "86c0f13ee9dc",
-                ("partition.leader_id < 0", "True"),
-            ),
-        ),
+        edits=(edit("quorumlog.node.replication.repairs:Repairs._begin", ("partition.leader_id < 0", "True")),),
         judge="unit",
     ),
     Mutant(
         name="forgets-the-name-of-a-new-log",
         breaks="The directory of a log is durable when its first record is.",
         needs="A power failure after the first record of a partition.",
-        edits=(edit("quorumlog.partitions.log.log:Log._create_files", "8572a05890bc", ("self.durable.on_created()", "pass")),),
+        edits=(edit("quorumlog.partitions.log.log:Log._create_files", ("self.durable.on_created()", "pass")),),
         seeds=40,
     ),
     Mutant(
@@ -254,7 +220,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.replication.replica:ReplicaCore.release",
-                "f59cefe71d4e",
                 ("seen.is_fetching = seen.is_awaited = False", "seen.is_fetching = follower in self.effective_isr"),
             ),
         ),
@@ -264,13 +229,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="compares-only-where-epochs-end",
         breaks="A follower whose last epoch began before the leader's has a log that is none of the leader's.",
         needs="A store that is lost, and a flipped bit in a leader epoch besides: what is fetched then falls below it, for ever.",
-        edits=(
-            edit(
-                "quorumlog.partitions.replication.leading:Leader.on_position",
-                "0b16d7024002",
-                (" or self._misplaced(position)", ""),
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.replication.leading:Leader.on_position", (" or self._misplaced(position)", "")),),
         judge="unit",
     ),
     Mutant(
@@ -281,7 +240,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.index:_Block.floor",
-                "88820b515b22",
                 (
                     "bisect_right(self.deltas, offset - self.segment_base) - 1",
                     "min(bisect_right(self.deltas, offset - self.segment_base), len(self.deltas) - 1)",
@@ -295,11 +253,7 @@ STORAGE: tuple[Mutant, ...] = (
         breaks="A follower's index says where in the segment's file a batch lies, not where in the message.",
         needs="A follower that took several messages into one segment, then leads, and is read from the middle of its log.",
         edits=(
-            edit(
-                "quorumlog.partitions.log.log:Log._append_run",
-                "d9a83dcf974a",
-                ("active.size + at - start", "at - start + bool(active.size)"),
-            ),
+            edit("quorumlog.partitions.log.log:Log._append_run", ("active.size + at - start", "at - start + bool(active.size)")),
         ),
         seeds=40,
     ),
@@ -308,11 +262,7 @@ STORAGE: tuple[Mutant, ...] = (
         breaks="Epochs whose records are cut are forgotten: they tell where logs part.",
         needs="A follower whose whole last epoch is cut: a leader that falls soon after its election with records nobody has.",
         edits=(
-            edit(
-                "quorumlog.partitions.log.epochs:LeaderEpochs.forget_from",
-                "761baf2cdc56",
-                ("self.truncate(cut.epochs_from, batch)", "pass"),
-            ),
+            edit("quorumlog.partitions.log.epochs:LeaderEpochs.forget_from", ("self.truncate(cut.epochs_from, batch)", "pass")),
         ),
         seeds=40,
     ),
@@ -324,7 +274,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.retention:retained_from",
-                "2484f7dfd049",
                 ("segment.next_offset > high_watermark or not (is_too_many", "not (is_too_many"),
             ),
         ),
@@ -337,7 +286,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "cbbb8def4329",
                 ("self._send_back_once(header)", "_check_sequence(header, NO_SEQUENCE, is_pipelined=False)"),
             ),
         ),
@@ -350,7 +298,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "cbbb8def4329",
                 ("header.base_sequence != 0", "header.base_sequence == 0"),
                 ("if checks_sequence and is_pipelined:", "if False:"),
             ),
@@ -364,7 +311,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "cbbb8def4329",
                 (
                     "if batch.first_sequence == header.base_sequence and batch.last_sequence == header.last_sequence:\n"
                     "                self._check_same_transaction(header, batch)\n"
@@ -383,7 +329,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.history:ProducerHistory.restore",
-                "61b21e70dfcf",
                 ("self._states.restore(snapshot.encoded)", "pass"),
             ),
         ),
@@ -393,13 +338,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="begins-without-the-earlier-producers",
         breaks="A replica that begins at its leader's log start knows the producers of the deleted records.",
         needs="A batch that is deleted while its producer resends it, and a replica that begins behind it and then leads.",
-        edits=(
-            edit(
-                "quorumlog.partitions.replication.following:Follower.position",
-                "ff9269195143",
-                ("self._lacks_producers()", "False"),
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.replication.following:Follower.position", ("self._lacks_producers()", "False")),),
         judge="unit",
     ),
     Mutant(
@@ -409,7 +348,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._scan",
-                "f715d73c3f01",
                 ("max(self.recovery_point, self.start_offset)", "self.recovery_point"),
             ),
         ),
@@ -421,33 +359,21 @@ STORAGE: tuple[Mutant, ...] = (
         needs="A leader that falls out of favour with several batches of one producer that nobody has, is cut, and leads "
         "again before the producer has sent them all to the leader between. Leaders that move often, producers with "
         "requests under way.",
-        edits=(edit("quorumlog.partitions.log.log:Log.truncate", "12dec376198a", ("self._restore_producers()", "pass")),),
+        edits=(edit("quorumlog.partitions.log.log:Log.truncate", ("self._restore_producers()", "pass")),),
         seeds=140,
     ),
     Mutant(
         name="remembers-a-failed-append",
         breaks="No snapshot of the producers knows a batch that the log lacks: its retry would count as a duplicate.",
         needs="A write error, a pipelined batch that rolls the segment before the process exits, and a retry after the restart.",
-        edits=(
-            edit(
-                "quorumlog.partitions.log.derived:Derived.on_append_failed",
-                "41e124d14bd2",
-                ("self._failure or ", "self._failure and "),
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.log.derived:Derived.on_append_failed", ("self._failure or ", "self._failure and ")),),
         judge="unit",
     ),
     Mutant(
         name="reuses-a-directory",
         breaks="A topic that is made again shares nothing with the deleted one of that name.",
         needs="A topic with records that is deleted and made again at once, or while a node is down.",
-        edits=(
-            edit(
-                "quorumlog.partitions.log.directory:directory_name",
-                "badb1731a63a",
-                ("{tp.partition}-{topic_id.hex}", "{tp.partition}"),
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.log.directory:directory_name", ("{tp.partition}-{topic_id.hex}", "{tp.partition}")),),
         seeds=40,
     ),
     Mutant(
@@ -457,7 +383,6 @@ STORAGE: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.checks.inspection:_corrected",
-                "2eaaa25d5409",
                 ("if newest == header.max_timestamp and not header", "if not header"),
             ),
         ),
@@ -467,26 +392,14 @@ STORAGE: tuple[Mutant, ...] = (
         name="takes-records-that-do-not-end",
         breaks="A record takes the bytes that its length says, or its batch is refused: no consumer could read on.",
         needs="A client library that writes lengths wrongly, under a right checksum.",
-        edits=(
-            edit(
-                "quorumlog.wire.records.walks:_read",
-                "ff81ee38827b",
-                ("if position != end or end > size or length & 1:", "if False:"),
-            ),
-        ),
+        edits=(edit("quorumlog.wire.records.walks:_read", ("if position != end or end > size or length & 1:", "if False:")),),
         judge="unit",
     ),
     Mutant(
         name="sets-aside-what-is-being-deleted",
         breaks="Files stay where they are until no sync uses them.",
         needs="A node that starts, opens a partition, and learns during a sync of it that the topic was deleted.",
-        edits=(
-            edit(
-                "quorumlog.node.replication.replicas:Replicas._is_in_use",
-                "3328d5ff64ff",
-                (" or key in self._deleting", ""),
-            ),
-        ),
+        edits=(edit("quorumlog.node.replication.replicas:Replicas._is_in_use", (" or key in self._deleting", "")),),
         judge="unit",
     ),
 )

@@ -10,7 +10,6 @@ TENANTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.security.authorizer:Authorizer._current_rules",
-                "78b094a39e34",
                 ("self._tenants = tenants\n        self._remembered.clear()", "self._tenants = tenants"),
             ),
         ),
@@ -21,7 +20,7 @@ TENANTS: tuple[Mutant, ...] = (
         name="counts-topics-for-partitions",
         breaks="A tenant has at most partitions.max partitions.",
         needs="A tenant near its limit that creates or grows a topic.",
-        edits=(edit("quorumlog.metadata.tenants:partitions_by_tenant", "e6e477c03527", ("len(topic.partitions)", "1")),),
+        edits=(edit("quorumlog.metadata.tenants:partitions_by_tenant", ("len(topic.partitions)", "1")),),
         seeds=20,
         judge="tenants",
     ),
@@ -31,9 +30,7 @@ TENANTS: tuple[Mutant, ...] = (
         needs="A user that deletes a setting of retention.",
         edits=(
             edit(
-                "quorumlog.metadata.tenants:settle_topic",
-                "f4289c4e6fa5",
-                ("_fix_retention(draft,", "before is None and _fix_retention(draft,"),
+                "quorumlog.metadata.tenants:settle_topic", ("_fix_retention(draft,", "before is None and _fix_retention(draft,")
             ),
         ),
         seeds=20,
@@ -45,9 +42,7 @@ TENANTS: tuple[Mutant, ...] = (
         needs="A tenant that fills partitions on several nodes.",
         edits=(
             edit(
-                "quorumlog.node.features.tenants.feature:TenantStorage._round",
-                "bc4d0e289439",
-                ("(self._node_id, *others)", "(self._node_id,)"),
+                "quorumlog.node.features.tenants.feature:TenantStorage._round", ("(self._node_id, *others)", "(self._node_id,)")
             ),
         ),
         seeds=20,
@@ -60,7 +55,6 @@ TENANTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.metadata.machine:records_that_make",
-                "4ad69791f6c1",
                 ("sorted(image.access.tenants)", "sorted(image.access.tenants)[1:]"),
             ),
         ),
@@ -71,7 +65,7 @@ TENANTS: tuple[Mutant, ...] = (
         name="snapshot-drops-the-pseudonym-key",
         breaks="The key of the pseudonyms is the same in each image that has tenants.",
         needs="A node that starts from a snapshot.",
-        edits=(edit("quorumlog.metadata.machine:_pieces_of", "58367b9a063d", (", pseudonym_key=image.pseudonym_key", "")),),
+        edits=(edit("quorumlog.metadata.machine:_pieces_of", (", pseudonym_key=image.pseudonym_key", "")),),
         seeds=40,
         judge="tenants",
     ),
@@ -82,7 +76,6 @@ TENANTS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.tenants.feature:usage_of",
-                "469066fe51c3",
                 (
                     "sum(remote.size for remote in remotes.values())",
                     "max((remote.size for remote in remotes.values()), default=0)",
@@ -97,9 +90,7 @@ TENANTS: tuple[Mutant, ...] = (
         needs="A delayed record in a replicated topic of a tenant.",
         edits=(
             edit(
-                "quorumlog.node.features.tenants.feature:TenantStorage._measure",
-                "08e1f6cbb5af",
-                ("if partition.role is Role.LEADER else ()", ""),
+                "quorumlog.node.features.tenants.feature:TenantStorage._measure", ("if partition.role is Role.LEADER else ()", "")
             ),
         ),
         judge="unit",
@@ -110,9 +101,7 @@ TENANTS: tuple[Mutant, ...] = (
         needs="A batch that arrives while a round waits for another node.",
         edits=(
             edit(
-                "quorumlog.node.features.tenants.feature:TenantStorage._round",
-                "bc4d0e289439",
-                ("self._taken -= measured", "self._taken.clear()"),
+                "quorumlog.node.features.tenants.feature:TenantStorage._round", ("self._taken -= measured", "self._taken.clear()")
             ),
         ),
         judge="unit",

@@ -100,6 +100,15 @@ def test_the_seed_that_found_a_bug_is_tried_first(tmp_path: Path, monkeypatch: p
     assert "gone" not in cases.KNOWN_SEEDS.read_text()
 
 
+def test_the_cache_of_seeds_may_be_missing_or_torn(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cases, "KNOWN_SEEDS", tmp_path / "build" / "seeds.json")
+    assert cases.cases_of(MUTANT)[0] == 0
+    cases.remember([Outcome(MUTANT.name, 2, "", 1, 0.0)])
+    assert cases.cases_of(MUTANT)[0] == 2
+    cases.KNOWN_SEEDS.write_text('{"skips')
+    assert cases.cases_of(MUTANT)[0] == 0
+
+
 def test_a_bug_of_the_judge_unit_gets_only_its_own_test() -> None:
     assert cases.cases_of(find("takes-late-writes")) == [UNIT_TESTS["takes-late-writes"]]
 

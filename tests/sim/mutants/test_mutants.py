@@ -1,10 +1,8 @@
 """Each planted bug can be planted, goes away again, and leaves a quiet cluster running; code that moved is reported."""
 
-import inspect
 import random
 from collections.abc import Callable
 from dataclasses import replace
-from textwrap import dedent
 from uuid import UUID
 
 import pytest
@@ -17,7 +15,7 @@ from tests.partitions.trio import NODES, Trio
 from tests.raft.cluster import Cluster
 from tests.sim.mutants import CATALOGUE, Moved, Mutant, find
 from tests.sim.mutants.judges import JUDGES, TESTS
-from tests.sim.mutants.mutant import digest_of, edit, function_at
+from tests.sim.mutants.mutant import edit, function_at
 from tests.sim.mutants.unit_tests import UNIT_TESTS
 
 
@@ -111,6 +109,14 @@ class Sample:
     def shown(self) -> int:
         return super().__hash__() * 0 + 1
 
+    def explained(self) -> int:
+        """Add two numbers, and
+        return total."""
+        total = 1  # return total
+        # A comment between two statements.
+        total += 2
+        return total
+
     @staticmethod
     def doubled(number: int, *, times: int = 2) -> int:
         return number * times
@@ -121,8 +127,7 @@ HERE = f"{__name__}:Sample"
 
 def planted_in(path: str, *changes: tuple[str, str]) -> Mutant:
     target = f"{HERE}.{path}"
-    digest = digest_of(dedent(inspect.getsource(function_at(target))))
-    return Mutant("sample", "A rule.", "Nothing.", (edit(target, digest, *changes),), seeds=1)
+    return Mutant("sample", "A rule.", "Nothing.", (edit(target, *changes),), seeds=1)
 
 
 @pytest.mark.parametrize(
@@ -148,12 +153,12 @@ def test_methods_of_every_kind_can_be_changed(path: str, change: tuple[str, str]
     assert ask() == healthy
 
 
-def test_code_that_changed_is_reported() -> None:
-    """The digest of the whole function counts, not only the text that is replaced."""
-    mutant = planted_in("reveal", ("+ 1", "+ 5"))
-    moved = replace(mutant, edits=(replace(mutant.edits[0], digest="0" * 12),))
-    with pytest.raises(Moved, match=rf"sample: {HERE}.reveal has changed; it is {mutant.edits[0].digest} now"), moved.planted():
-        pass
+def test_docstrings_and_comments_do_not_count() -> None:
+    """They may repeat the text that is replaced, or stand in the middle of it."""
+    with planted_in("explained", ("total = 1\n    total += 2", "total = 5")).planted():
+        assert Sample().explained() == 5
+    with planted_in("explained", ("return total", "return -total")).planted():
+        assert Sample().explained() == -3
 
 
 @pytest.mark.parametrize(
@@ -179,7 +184,7 @@ def test_text_that_is_not_there_just_once_is_reported() -> None:
 def test_nothing_is_planted_if_one_part_cannot_be() -> None:
     """A mutant of two functions, of which the second moved, leaves the first as it is."""
     whole = planted_in("reveal", ("+ 1", "+ 5"))
-    half = replace(whole, edits=(*whole.edits, edit(f"{HERE}.doubled", "0" * 12, ("*", "+"))))
+    half = replace(whole, edits=(*whole.edits, edit(f"{HERE}.doubled", ("nowhere", ""))))
     with pytest.raises(Moved), half.planted():
         pass
     assert Sample().reveal() == 2

@@ -18,7 +18,6 @@ TIERING: tuple[Mutant, ...] = (
         "Local retention that is shorter than the upload.",
         edit(
             "quorumlog.partitions.partition:Partition._apply_local_retention",
-            "e9dbc8e2603c",
             ("min(self.tier.safe_to, self.kept_from)", "self.kept_from"),
         ),
     ),
@@ -28,7 +27,6 @@ TIERING: tuple[Mutant, ...] = (
         "An upload while a transaction is open.",
         edit(
             "quorumlog.node.features.tiering.packing:pack_local",
-            "a8266fbdf6ff",
             ("start, end, view", "start, end := partition.high_watermark, View.READABLE"),
             ("dict.fromkeys(read.aborted)", "dict.fromkeys(partition.reader.aborted_between(start, read.next_offset))"),
         ),
@@ -37,11 +35,7 @@ TIERING: tuple[Mutant, ...] = (
         "keeps-only-aborts-that-end-inside",
         "An object lists each aborted transaction that overlaps it.",
         "An aborted transaction whose marker is in a later object than its records.",
-        edit(
-            "quorumlog.node.features.tiering.packing:pack_local",
-            "a8266fbdf6ff",
-            ("one.first_offset < end", "one.last_offset < scan.offset"),
-        ),
+        edit("quorumlog.node.features.tiering.packing:pack_local", ("one.first_offset < end", "one.last_offset < scan.offset")),
         seeds=40,
     ),
     _in_cluster(
@@ -50,7 +44,6 @@ TIERING: tuple[Mutant, ...] = (
         "A limit of size, and records that are both on the disk and in the store.",
         edit(
             "quorumlog.partitions.remote.retention:total_start",
-            "aa2b8b42b89a",
             ("sum(size for _, size, _ in local)", "sum(one.size for one in segments)"),
         ),
     ),
@@ -60,7 +53,6 @@ TIERING: tuple[Mutant, ...] = (
         "A limit of size, and uploads that fail.",
         edit(
             "quorumlog.node.features.tiering.led_log:LedLog._put_object",
-            "25a740e1c16f",
             (
                 "    await self._catalog.put(",
                 "    self.vain = getattr(self, 'vain', 0) + packed.segment.size\n    await self._catalog.put(",
@@ -68,7 +60,6 @@ TIERING: tuple[Mutant, ...] = (
         ),
         edit(
             "quorumlog.node.features.tiering.led_log:LedLog._upload",
-            "7924c729caae",
             ("    del objects\n", ""),
             (
                 "new, expired)",
@@ -77,7 +68,6 @@ TIERING: tuple[Mutant, ...] = (
         ),
         edit(
             "quorumlog.node.features.tiering.led_log:LedLog._retained_from",
-            "abc4aabdc234",
             (
                 "(manifest, limit=",
                 "(manifest and replace(manifest, paged_size=manifest.paged_size + getattr(self, 'vain', 0)), limit=",
@@ -91,7 +81,6 @@ TIERING: tuple[Mutant, ...] = (
         "A change of the leader.",
         edit(
             "quorumlog.partitions.remote.orphans:unlisted",
-            "098a23e4bbe2",
             ("key.name not in names", "(key.name not in names or key.stamp[0] < recorded.stamp[0])"),
         ),
     ),
@@ -101,7 +90,6 @@ TIERING: tuple[Mutant, ...] = (
         "Objects that end at other offsets than the leader's segments.",
         edit(
             "quorumlog.partitions.remote.retention:total_start",
-            "aa2b8b42b89a",
             ("if is_active or", "if all(local.next_offset != end_offset for local in segments) or is_active or"),
         ),
     ),
@@ -111,7 +99,6 @@ TIERING: tuple[Mutant, ...] = (
         "A leader whose clock is behind that of the producers.",
         edit(
             "quorumlog.partitions.remote.retention:_local_until_ms",
-            "792aa1602930",
             ("min(segment.newest_ms, segment.written_ms)", "segment.newest_ms"),
         ),
     ),
@@ -119,59 +106,39 @@ TIERING: tuple[Mutant, ...] = (
         "followers-keep-their-active-segment",
         "A follower frees its disk although it has rolled at other offsets than its leader.",
         "Local retention by age.",
-        edit(
-            "quorumlog.partitions.partition:Partition._apply_local_retention",
-            "e9dbc8e2603c",
-            ("log.active.base_offset < offset", "False"),
-        ),
+        edit("quorumlog.partitions.partition:Partition._apply_local_retention", ("log.active.base_offset < offset", "False")),
     ),
     _in_cluster(
         "deleted-records-return-with-an-upload",
         "An upload does not lower the start of the log.",
         "DeleteRecords during an upload.",
-        edit(
-            "quorumlog.metadata.remote_logs:_extended",
-            "b3307c111f21",
-            ("_starting_at(request.remote, held.start_offset)", "request.remote"),
-        ),
+        edit("quorumlog.metadata.remote_logs:_extended", ("_starting_at(request.remote, held.start_offset)", "request.remote")),
         seeds=80,
     ),
     _in_cluster(
         "leaves-orphans",
         "What a failed upload has written is deleted.",
         "A store that fails.",
-        edit(
-            "quorumlog.partitions.remote.orphans:unlisted",
-            "098a23e4bbe2",
-            ("key.stamp < recorded.stamp", "key.stamp[0] < recorded.stamp[0]"),
-        ),
+        edit("quorumlog.partitions.remote.orphans:unlisted", ("key.stamp < recorded.stamp", "key.stamp[0] < recorded.stamp[0]")),
     ),
     _in_cluster(
         "horizons-pass-the-uploads",
         "A horizon covers only transactions whose markers are uploaded.",
         "A transaction that ends between two uploads.",
-        edit(
-            "quorumlog.node.features.tiering.goal:Goal.is_reached", "791d53cc5158", (" and self._upload.saved_to >= self.end", "")
-        ),
+        edit("quorumlog.node.features.tiering.goal:Goal.is_reached", (" and self._upload.saved_to >= self.end", "")),
         seeds=40,
     ),
     _in_unit_test(
         "cuts-only-once",
         "A transaction that loses records to the cut is removed from its other partitions.",
         "A restore, and a transaction after an incomplete one.",
-        edit(
-            "quorumlog.node.recovery.cut:find_cut", "5687cb7ec552", ("waiting.append(whole[place].pop())", "whole[place].pop()")
-        ),
+        edit("quorumlog.node.recovery.cut:find_cut", ("waiting.append(whole[place].pop())", "whole[place].pop()")),
     ),
     _in_unit_test(
         "deletes-timers-before-their-copies-are-uploaded",
         "The bucket keeps a waiting record until it has the moved copy.",
         "A deletion while uploads fail.",
-        edit(
-            "quorumlog.partitions.remote.tier:Tier.kept_from",
-            "1b2347b96104",
-            ("min(self.upload_offset, high_watermark)", "high_watermark"),
-        ),
+        edit("quorumlog.partitions.remote.tier:Tier.kept_from", ("min(self.upload_offset, high_watermark)", "high_watermark")),
     ),
     _in_unit_test(
         "downloads-one-partition-at-a-time",
@@ -179,7 +146,6 @@ TIERING: tuple[Mutant, ...] = (
         "A slow store, and a measurement of the time.",
         edit(
             "quorumlog.node.features.tiering.cache:Cache._begin",
-            "f40a825af415",
             (" and self._downloading_bytes + segment.object_size > DOWNLOAD_BYTES_MAX", ""),
         ),
     ),
@@ -189,7 +155,6 @@ TIERING: tuple[Mutant, ...] = (
         "A slow store, and a measurement of the time.",
         edit(
             "quorumlog.partitions.remote.reading:read_remote",
-            "d33ffa137451",
             (
                 "    while True:\n",
                 "    for later in tier.manifest.segments:\n"
@@ -203,13 +168,13 @@ TIERING: tuple[Mutant, ...] = (
         "a-former-leader-records",
         "The controller accepts a manifest only from the present leader epoch.",
         "A late request that also continues the recorded manifest.",
-        edit("quorumlog.metadata.remote_logs:_held", "835072ce614d", ("leader_epoch != state.leader_epoch", "False")),
+        edit("quorumlog.metadata.remote_logs:_held", ("leader_epoch != state.leader_epoch", "False")),
     ),
     _in_cluster(
         "believes-the-store",
         "An object is verified before it counts.",
         "A store that gets other bytes than were sent.",
-        edit("quorumlog.node.features.tiering.catalog:Catalog.put", "ca5e99621956", ("put_verified", "put")),
+        edit("quorumlog.node.features.tiering.catalog:Catalog.put", ("put_verified", "put")),
         seeds=40,
     ),
     _in_cluster(
@@ -218,7 +183,6 @@ TIERING: tuple[Mutant, ...] = (
         "A merge.",
         edit(
             "quorumlog.node.features.tiering.catalog:Catalog.exchange",
-            "62426104cbd5",
             (
                 "await self.commit(old, new, names)",
                 "await self._shared.bucket.delete([self.directory + name for name in names]); await self.commit(old, new)",
@@ -229,49 +193,47 @@ TIERING: tuple[Mutant, ...] = (
         "merges-forget-aborts",
         "A merged object lists the aborted transactions of all its parts.",
         "A merge of aborted records.",
-        edit("quorumlog.partitions.remote.merging:merged", "4970ef547cac", ("in reversed(parts)", "in parts[:1]")),
+        edit("quorumlog.partitions.remote.merging:merged", ("in reversed(parts)", "in parts[:1]")),
         seeds=40,
     ),
     _in_cluster(
         "merged-objects-get-early-stamps",
         "A new object has a greater stamp than the recorded manifest, and a key of its own.",
         "A merge.",
-        edit("quorumlog.node.features.tiering.catalog:Catalog.put_again", "07bf01e057cb", ("self.new_stamp().sequence", "0")),
+        edit("quorumlog.node.features.tiering.catalog:Catalog.put_again", ("self.new_stamp().sequence", "0")),
     ),
     _in_cluster(
         "merges-only-complete-groups",
         "The number of objects follows the bytes.",
         "A slow partition.",
-        edit("quorumlog.partitions.remote.merging:next_merge", "94ed4d6a6e08", ("2 * last[first].size <= size", "False")),
+        edit("quorumlog.partitions.remote.merging:next_merge", ("2 * last[first].size <= size", "False")),
         seeds=40,
     ),
     _in_cluster(
         "pages-keep-their-size",
         "The recorded size omits the deleted records of a page.",
         "Retention in a manifest with pages.",
-        edit("quorumlog.node.features.tiering.catalog:Catalog.without_deleted", "d3bd6b04a052", (" - size_of(gone)", "")),
+        edit("quorumlog.node.features.tiering.catalog:Catalog.without_deleted", (" - size_of(gone)", "")),
     ),
     _in_cluster(
         "orphans-by-one-page",
         "An object is an orphan only if no page lists it.",
         "A manifest with pages.",
         edit(
-            "quorumlog.node.features.tiering.inventory:Inventory._compare",
-            "ed3a52f6a831",
-            ("offset = segments[-1].end_offset", "offset = end"),
+            "quorumlog.node.features.tiering.inventory:Inventory._compare", ("offset = segments[-1].end_offset", "offset = end")
         ),
     ),
     _in_unit_test(
         "sweeps-below-an-unrecorded-manifest",
         "The newest manifest in the bucket keeps its objects.",
         "A merge that is recorded after the next manifest was written.",
-        edit("quorumlog.node.features.tiering.inventory:Inventory._settle", "d1a1ae93f83e", ("not catalog.is_newest", "False")),
+        edit("quorumlog.node.features.tiering.inventory:Inventory._settle", ("not catalog.is_newest", "False")),
     ),
     _in_unit_test(
         "merges-across-a-lost-marker",
         "An aborted transaction hides no records after an unclean election.",
         "The loss of a marker whose records were uploaded.",
-        edit("quorumlog.node.features.tiering.merger:Merger._merge", "42ea91e79a03", ("not after.continues(before)", "False")),
+        edit("quorumlog.node.features.tiering.merger:Merger._merge", ("not after.continues(before)", "False")),
     ),
     _in_unit_test(
         "an-unclean-leader-reuses-remote-offsets",
@@ -279,7 +241,6 @@ TIERING: tuple[Mutant, ...] = (
         "An unclean election of a replica with a longer log.",
         edit(
             "quorumlog.partitions.remote.tier:Tier.is_continued",
-            "635ca26c2191",
             ("log.epochs.epoch_at(recorded.end_offset - 1) == recorded.last_epoch", "True"),
         ),
     ),

@@ -11,13 +11,7 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         name="reads-open-transactions",
         breaks="Whoever reads what is committed reads below the last stable offset.",
         needs="A reader at a transaction that is open, and aborts.",
-        edits=(
-            edit(
-                "quorumlog.partitions.log.log:Log.last_stable_offset",
-                "fd4acda192e1",
-                ("if first is None else min(", "if True else min("),
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.log.log:Log.last_stable_offset", ("if first is None else min(", "if True else min(")),),
         seeds=20,
         judge="transactions",
     ),
@@ -25,13 +19,7 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         name="tells-no-aborted-transactions",
         breaks="Readers of committed records are told which transactions were aborted.",
         needs="A transaction that is aborted.",
-        edits=(
-            edit(
-                "quorumlog.partitions.reading:Reader.aborted_between",
-                "16ce4214db74",
-                ("self._log.aborted.between(start, end)", "()"),
-            ),
-        ),
+        edits=(edit("quorumlog.partitions.reading:Reader.aborted_between", ("self._log.aborted.between(start, end)", "()")),),
         seeds=10,
         judge="transactions",
     ),
@@ -42,7 +30,6 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.coordination.led_shard:LedShard._perform_committed",
-                "771ae95cd62e",
                 ("self._effects[0][0] <= self.partition.high_watermark", "True"),
             ),
         ),
@@ -53,7 +40,7 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         name="forgets-what-was-decided",
         breaks="The next coordinator carries out what was decided.",
         needs="A coordinator that falls between the decision and the last marker.",
-        edits=(edit(f"{DECISIONS}.on_loaded", "ac55b27b3485", ("if transaction.state.is_ending:", "if False:")),),
+        edits=(edit(f"{DECISIONS}.on_loaded", ("if transaction.state.is_ending:", "if False:")),),
         seeds=40,
         judge="transactions",
     ),
@@ -61,7 +48,7 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         name="fences-nobody",
         breaks="A producer whose transaction the coordinator aborts is shut out by the next epoch.",
         needs="A second instance of a transactional id, or a transaction that takes too long, and a first that goes on.",
-        edits=(edit(f"{STATE}.fenced", "04630c8f24c9", ("epoch=self.epoch + 1,", "")),),
+        edits=(edit(f"{STATE}.fenced", ("epoch=self.epoch + 1,", "")),),
         seeds=40,
         judge="transactions",
     ),
@@ -72,7 +59,6 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.coordinators.groups.offsets:Offsets.replay_pending",
-                "39d1aa799f82",
                 ("self._note_group(record.group_id)", "self.replay(record)"),
             ),
         ),
@@ -86,7 +72,6 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.checks.verification:Verifications.on_marker",
-                "75c508cc7a65",
                 ("(verifying.epoch < epoch or (verifying.epoch == epoch and not is_strict))", "True"),
             ),
         ),
@@ -97,13 +82,7 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         name="believes-its-wall-clock",
         breaks="A transaction is aborted after its timeout, whatever the wall clock of its coordinator says.",
         needs="A coordinator that falls, a successor whose clock is far behind, and a producer that is gone.",
-        edits=(
-            edit(
-                f"{DECISIONS}._watch",
-                "406dcc2fae9d",
-                ("(passed_ms if 0 <= passed_ms < transaction.timeout_ms else 0)", "passed_ms"),
-            ),
-        ),
+        edits=(edit(f"{DECISIONS}._watch", ("(passed_ms if 0 <= passed_ms < transaction.timeout_ms else 0)", "passed_ms")),),
         judge="unit",
     ),
     Mutant(
@@ -113,7 +92,6 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.appending:Appender.append",
-                "2e393f4a5908",
                 ("if header.is_transactional and not self._is_in_transaction(header):", "if False:"),
             ),
         ),
@@ -126,7 +104,6 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.handlers.shared.produce_answer:Answer._stored",
-                "91a80e5b7a8f",
                 ("outcome.stored is not None]", "outcome.stored is not None and not outcome.stored.done()]"),
             ),
         ),
@@ -139,7 +116,6 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.coordination.verifier:_deliver",
-                "3a2d4d00ad7a",
                 ("on_answer(code)", "asyncio.get_running_loop().call_soon(on_answer, code)"),
             ),
         ),
@@ -152,7 +128,6 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.log.recovery:_Recovery._scan",
-                "f715d73c3f01",
                 ("max(entry.offset, snapshot_offset), max(", "entry.offset, max("),
             ),
         ),
@@ -165,7 +140,6 @@ TRANSACTIONS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.partitions.producers.states:ProducerStates.check",
-                "cbbb8def4329",
                 ("self._check_same_transaction(header, batch)", "pass"),
             ),
         ),
