@@ -2,8 +2,7 @@
 PYTHON ?= python3
 BIN := .venv/bin
 INSTALLED := .venv/.installed
-# uv needs a tenth of pip's time.
-INSTALL := $(if $(shell command -v uv),uv pip install --python $(BIN)/python,$(BIN)/pip install --disable-pip-version-check --use-pep517) --quiet
+INSTALL := PYTHON="$(PYTHON)" tools/install.sh
 # Generated code needs a protobuf at least as new as its generator. This one is of 4.25, the lower bound in pyproject.toml.
 # It has no wheel from Python 3.13 on, so `make proto` needs an earlier Python.
 OLDEST_PROTOC := grpcio-tools==1.62.3
@@ -20,7 +19,7 @@ unexport PYTHONDONTWRITEBYTECODE
 help: ## say what can be made
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1	\2/p' Makefile | expand -t 20
 
-demo: $(INSTALLED) ## three nodes, a stream of orders, kill -9 in the middle, nothing lost; EVENTS=path.csv.gz streams a file
+demo: .venv/.product ## three nodes, a stream of orders, kill -9 in the middle, nothing lost; EVENTS=path.csv.gz streams a file
 	$(BIN)/quorumlog demo $(if $(EVENTS),--events "$(EVENTS)")
 
 shop: $(INSTALLED) ## a shop on PostgreSQL and its services: outbox, change capture, schemas, a rewind; ARGS="--orders 5000"
@@ -127,15 +126,15 @@ clean: ## remove what make made, .venv included
 	find . -name __pycache__ -prune -exec rm -rf {} +
 
 .venv/.docs: $(INSTALLED)
-	$(INSTALL) -c constraints.txt -e '.[docs]'
+	@$(INSTALL) -c constraints.txt -e '.[docs]'
+	@touch $@
+
+# Only what `pip install .` installs, so that the demo starts soon.
+.venv/.product: pyproject.toml constraints.txt
+	@$(INSTALL) -c constraints.txt -e .
 	@touch $@
 
 $(INSTALLED): pyproject.toml constraints.txt
-	@$(PYTHON) -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 14))' \
-		|| { echo "make: $(PYTHON) must be Python 3.11 to 3.14; name another with make PYTHON=/path/to/python3.11" >&2; exit 1; }
-	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null \
-		|| { echo "make: $(PYTHON) cannot make virtual environments; on Debian and Ubuntu: apt-get install python3-venv" >&2; exit 1; }
-	test -x $(BIN)/python -a -x $(BIN)/pip || $(PYTHON) -m venv .venv
-	$(INSTALL) -c constraints.txt -e '.[test,dev]'
-	$(BIN)/python -c 'import sys; sys.exit(sys.version_info < (3, 13))' || $(INSTALL) --no-deps --upgrade --target .venv/protoc $(OLDEST_PROTOC)
-	@touch $@
+	@$(INSTALL) -c constraints.txt -e '.[test,dev]'
+	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info < (3, 13))' || $(INSTALL) --no-deps --upgrade --target .venv/protoc $(OLDEST_PROTOC)
+	@touch .venv/.product $@
