@@ -14,7 +14,7 @@ BY_FILE := --dist loadfile --no-loadscope-reorder
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help demo shop test test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients reactions streams foreign-suites million nightly compose-test docs tutorials pages wheels lowest release clean
+.PHONY: help demo shop test test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients reactions streams foreign-suites million nightly weekly compose-test docs tutorials pages wheels lowest release clean
 
 help: ## say what can be made
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1	\2/p' Makefile | expand -t 20
@@ -96,8 +96,11 @@ million: $(INSTALLED) ## a million rows through change capture and the outbox wh
 	$(BIN)/python -m tests.streams --engine cdc,outbox --rows 1000000
 	$(BIN)/python -m tests.streams.pipelines.measure
 
-nightly: $(INSTALLED) ## the long jobs, each with a time limit and a result; JOB=chaos runs one, ARGS=--list names them
+nightly: $(INSTALLED) ## the six core long jobs; JOB=chaos,seeds chooses among all long jobs, ARGS=--list names them
 	@$(BIN)/python -m tools.jobs nightly $(JOB) $(ARGS)
+
+weekly: $(INSTALLED) ## the other long jobs; JOB and ARGS as for nightly
+	@$(BIN)/python -m tools.jobs weekly $(JOB) $(ARGS)
 
 compose-test: $(INSTALLED) ## build the image, run three containers, kill the leader's, lose nothing
 	$(BIN)/python -m tests.compose $(ARGS)

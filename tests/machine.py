@@ -99,11 +99,11 @@ def make_a_network() -> None:
 
 PROBES: Mapping[str, Probe] = {
     "actionlint": _programs("actionlint", source="conda-forge's package actionlint"),
-    "azurite": _programs("azurite-blob", source="`make nightly JOB=stores` installs it"),
+    "azurite": _programs("azurite-blob", source="`make weekly JOB=stores` installs it"),
     "cc": _programs("cc", source="Debian package gcc"),
     "chromium": lambda: "" if find_chromium() else "this machine lacks Chromium (Debian package chromium)",
     "events": lambda: "" if os.path.isfile(os.environ.get(REAL_EVENTS, "")) else f"{REAL_EVENTS} names no file of order lines",
-    "fake-gcs": _programs("fake-gcs-server", source="`make nightly JOB=stores` installs it"),
+    "fake-gcs": _programs("fake-gcs-server", source="`make weekly JOB=stores` installs it"),
     "helm": _programs("helm", source="conda-forge's package kubernetes-helm"),
     "java": _programs("java", "javac", source="Debian package default-jdk-headless"),
     "kcat": _programs("kcat", source="Debian package kcat"),
@@ -118,7 +118,7 @@ PROBES: Mapping[str, Probe] = {
     "postgres": _postgres,
     "promtool": _programs("promtool", "prometheus", source="Debian package prometheus"),
     "redis": _programs("redis-server", source="Debian package redis-server"),
-    "schemathesis": _programs("schemathesis", source="`make nightly JOB=openapi` installs it"),
+    "schemathesis": _programs("schemathesis", source="`make weekly JOB=openapi` installs it"),
     "seaweedfs": _programs("weed", source="conda-forge's package seaweedfs"),
     "systemd": _programs("systemd-analyze", source="Debian package systemd"),
 }

@@ -1,5 +1,5 @@
-# Runs the jobs of .ci/jobs.toml, each on a machine of its own: those of `.ci/run` for each change, and those of `make nightly`
-# each night or on request.
+# Runs the jobs of .ci/jobs.toml, each on a machine of its own: those of `.ci/run` for each change, the six core jobs of
+# `make nightly` each night, and those of `make weekly` on Saturdays. Each suite can also be started by hand.
 #
 # Some jobs need the real order lines. Set the repository's variable REAL_EVENTS_URL to the address of that file
 # (CONTRIBUTING.md describes it); without it, these jobs fail and say why. A pull request from a fork gets no variables, so there
@@ -12,13 +12,18 @@ on:
     branches: [main]
   schedule:
     - cron: "17 2 * * *"
+    - cron: "47 5 * * 6" # SUITE repeats this text
   workflow_dispatch:
+    inputs:
+      suite:
+        type: choice
+        options: [nightly, weekly, ci]
 
 permissions:
   contents: read
 
 env:
-  SUITE: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'nightly' || 'ci' }}
+  SUITE: ${{ inputs.suite || (github.event.schedule == '47 5 * * 6' && 'weekly') || (github.event.schedule && 'nightly') || 'ci' }}
 
 jobs:
   list:
@@ -64,13 +69,20 @@ jobs:
         env:
           URL: ${{ vars.REAL_EVENTS_URL }}
         run: curl --fail --silent --show-error --location --output "$QUORUMLOG_REAL_EVENTS" "$URL"
+      - name: Restore the seeds that have found the planted bugs
+        if: matrix.job == 'planted-bugs'
+        uses: actions/cache@v4
+        with:
+          path: build/planted-bugs
+          key: planted-bugs-${{ github.run_id }}
+          restore-keys: planted-bugs-
       # Root installs packages, and may create the mounts and networks of the chaos tests.
       - if: env.SUITE == 'ci'
         env:
           IS_STRICT: ${{ !github.event.pull_request.head.repo.fork }}
         run: sudo --preserve-env env PATH="$PATH" CI="$IS_STRICT" .ci/run "$JOB"
-      - if: env.SUITE == 'nightly'
-        run: sudo --preserve-env env PATH="$PATH" make nightly JOB="$JOB"
+      - if: env.SUITE != 'ci'
+        run: sudo --preserve-env env PATH="$PATH" make "$SUITE" JOB="$JOB"
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

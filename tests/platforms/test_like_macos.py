@@ -1,4 +1,4 @@
-"""The demo and local clusters without the functions that only Linux has: `make nightly JOB=macos`."""
+"""The demo and local clusters without the functions that only Linux has: `make weekly JOB=macos`."""
 
 import json
 import os

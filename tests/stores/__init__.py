@@ -1,1 +1,1 @@
-"""Object stores: their contract, and the real servers of `make nightly JOB=stores`."""
+"""Object stores: their contract, and the real servers of `make weekly JOB=stores`."""

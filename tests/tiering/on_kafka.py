@@ -1,4 +1,4 @@
-"""Kafka's own tools on a tiered topic must print the same on quorumlog as on Apache Kafka. `make nightly` runs this.
+"""Kafka's own tools on a tiered topic must print the same on quorumlog as on Apache Kafka. `make weekly` runs this.
 
 python -m tests.tiering.on_kafka
 """

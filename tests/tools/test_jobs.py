@@ -10,7 +10,7 @@ from click.testing import CliRunner
 from quorumlog.local.processes import wait_gone
 from tools.jobs import __main__ as command
 from tools.jobs import catalogue, needs
-from tools.jobs.catalogue import ROOT, read_jobs
+from tools.jobs.catalogue import LONG_SUITES, ROOT, read_jobs
 
 
 @pytest.fixture
@@ -45,6 +45,13 @@ def test_jobs_are_chosen_by_name(run):
     assert run(jobs, "nightly", "fourth") == (2, {})
 
 
+def test_a_long_suite_runs_its_own_jobs_or_any_named_long_job(run):
+    jobs = job("core", "true") + job("other", "true", suite="weekly") + job("check", "true", suite="ci")
+    assert [list(run(jobs, suite)[1]) for suite in ("nightly", "weekly")] == [["core"], ["other"]]
+    assert list(run(jobs, "nightly", "other,core")[1]) == ["other", "core"]
+    assert run(jobs, "weekly", "check") == (2, {})
+
+
 def test_a_job_ends_at_its_limit_with_all_its_processes(run, tmp_path):
     script = f"setsid sleep 600 & echo $! > {tmp_path}/pid; sleep 600"
     status, results = run(job("hangs", script, minutes=1 / 60) + job("next", "true"), "nightly")
@@ -62,7 +69,8 @@ def test_no_job_starts_after_the_limit_for_all(run):
 
 
 @pytest.mark.parametrize(
-    ("suite", "ci", "expected"), [("nightly", "", (1, "NOT RUN")), ("ci", "true", (1, "NOT RUN")), ("ci", "", (0, "passed"))]
+    ("suite", "ci", "expected"),
+    [("nightly", "", (1, "NOT RUN")), ("weekly", "", (1, "NOT RUN")), ("ci", "true", (1, "NOT RUN")), ("ci", "", (0, "passed"))],
 )
 def test_what_the_machine_lacks_is_named_and_fails_a_strict_run(run, monkeypatch, tmp_path, suite, ci, expected):
     monkeypatch.setenv("CI", ci)
@@ -80,19 +88,25 @@ def test_a_user_without_root_learns_which_packages_to_install(monkeypatch):
 
 
 def test_each_need_is_known_and_used():
-    assert {need for suite in ("ci", "nightly") for one in read_jobs(suite).values() for need in one.needs} == set(needs.NEEDS)
+    assert {need for suite in ("ci", *LONG_SUITES) for job in read_jobs(suite).values() for need in job.needs} == set(needs.NEEDS)
 
 
-def test_contributing_says_which_jobs_each_folder_needs():
-    section = (ROOT / "CONTRIBUTING.md").read_text().partition("## Long jobs")[2].partition("\n## ")[0]
-    rows = re.findall(r"^\| `([\w-]+)/` \| (.*) \|$", section, re.MULTILINE)
-    jobs = read_jobs("nightly").values()
-    folders = {folder for one in jobs for folder in one.folders}
-    assert {folder: re.findall(r"`([\w-]+)`", names) for folder, names in rows} == {
-        folder: [one.name for one in jobs if folder in one.folders] for folder in folders
-    }
-    assert folders >= {marker.parent.name for marker in ROOT.glob("*/py.typed")}
-    assert all(one.folders for one in jobs)
+def test_contributing_names_the_nightly_jobs():
+    [row] = re.findall(r"^\| each night \|.*", (ROOT / "CONTRIBUTING.md").read_text(), re.MULTILINE)
+    assert re.findall(r"`([\w-]+)`", row) == list(read_jobs("nightly"))
+
+
+def test_a_long_job_checks_each_package():
+    jobs = read_jobs(*LONG_SUITES).values()
+    assert len(jobs) == sum(len(read_jobs(suite)) for suite in LONG_SUITES), "two long jobs have the same name"
+    assert all(job.folders for job in jobs)
+    assert {folder for job in jobs for folder in job.folders} >= {marker.parent.name for marker in ROOT.glob("*/py.typed")}
+
+
+def test_the_workflow_recognizes_its_weekly_schedule():
+    workflow = (ROOT / ".github/workflows/checks.yml").read_text()
+    _nightly, weekly = re.findall(r'- cron: "(.*?)"', workflow)
+    assert f"github.event.schedule == '{weekly}' && 'weekly'" in workflow
 
 
 @pytest.mark.needs("actionlint")

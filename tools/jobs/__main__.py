@@ -1,4 +1,4 @@
-"""`python -m tools.jobs ci` is `.ci/run`, and `python -m tools.jobs nightly` is `make nightly`."""
+"""`python -m tools.jobs ci` is `.ci/run`. With `nightly` or `weekly` it is `make nightly` or `make weekly`."""
 
 import json
 import math
@@ -11,27 +11,28 @@ from dataclasses import asdict
 
 import click
 
-from tools.jobs.catalogue import ROOT, Job, read_jobs
+from tools.jobs.catalogue import LONG_SUITES, ROOT, Job, read_jobs
 from tools.jobs.running import Outcome, Result, run_job
 
 LOGS = ROOT / "build" / "jobs"
 
 
 @click.command()
-@click.argument("suite", type=click.Choice(["ci", "nightly"]))
+@click.argument("suite", type=click.Choice(["ci", *LONG_SUITES]))
 @click.argument("names", nargs=-1)
 @click.option("--list", "only_list", is_flag=True, help="Name the jobs, and run none.")
 @click.option("--minutes", type=click.FloatRange(min=0), help="The time limit for all jobs together.")
 @click.option("--output", type=click.Choice(["table", "json"]), default="table")
 def main(suite: str, names: Sequence[str], only_list: bool, minutes: float | None, output: str) -> None:
     """Run the jobs with these NAMES, or all jobs of the suite. The exit status is 0 if each of them passed."""
-    jobs = _chosen(read_jobs(suite), [name for word in names for name in word.split(",")])
+    jobs = _chosen(suite, [name for word in names for name in word.split(",")])
     if only_list:
-        _print(jobs, [(job.name, f"{job.minutes:g} min", job.about) for job in jobs], ("job", "limit", "checks"), output)
+        listed = [(job.name, f"{job.minutes:g} min", job.about, " ".join(job.folders)) for job in jobs]
+        _print(jobs, listed, ("job", "limit", "checks", "" if suite == "ci" else "folders"), output)
         return
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     deadline = time.monotonic() + (math.inf if minutes is None else 60 * minutes)
-    is_strict = suite == "nightly" or os.environ.get("CI") == "true"
+    is_strict = suite in LONG_SUITES or os.environ.get("CI") == "true"
     results: list[Result] = []
     try:
         for number, job in enumerate(jobs, 1):
@@ -46,7 +47,9 @@ def main(suite: str, names: Sequence[str], only_list: bool, minutes: float | Non
     sys.exit(any(result.outcome is not Outcome.PASSED for result in results))
 
 
-def _chosen(jobs: dict[str, Job], names: Sequence[str]) -> list[Job]:
+def _chosen(suite: str, names: Sequence[str]) -> list[Job]:
+    """Return the named jobs, or all jobs of the suite. A long job can be named in either of the long suites."""
+    jobs = read_jobs(*LONG_SUITES) if names and suite in LONG_SUITES else read_jobs(suite)
     if unknown := [name for name in names if name not in jobs]:
         raise click.UsageError(f"there is no job {unknown[0]!r}; there are: {', '.join(jobs)}")
     return [jobs[name] for name in names or jobs]

@@ -7,6 +7,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 CATALOGUE = ROOT / ".ci" / "jobs.toml"
+LONG_SUITES = ("nightly", "weekly")
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +20,7 @@ class Job:
     folders: Sequence[str] = ()
 
 
-def read_jobs(suite: str) -> dict[str, Job]:
-    """The jobs of `ci` or `nightly`, in the order in which they run."""
-    return {name: Job(name, **fields) for name, fields in tomllib.loads(CATALOGUE.read_text(encoding="utf-8"))[suite].items()}
+def read_jobs(*suites: str) -> dict[str, Job]:
+    """Return the jobs of these suites by name, in the order in which they run."""
+    catalogue = tomllib.loads(CATALOGUE.read_text(encoding="utf-8"))
+    return {name: Job(name, **fields) for suite in suites for name, fields in catalogue.get(suite, {}).items()}

@@ -11,8 +11,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from tools.jobs.catalogue import ROOT
-
 PROGRAMS = Path("/var/tmp")  # not in a home directory: the user postgres must be able to read them
 INSTALL_TIMEOUT_S = 900
 STAND_IN_IMAGE = "quorumlog-base:bookworm"  # an engine's script builds it from Debian's packages, without an image registry
@@ -128,7 +126,7 @@ class GoModule:
 
 class RealEvents:
     def provide(self, environment: Environment) -> None:
-        path = Path(environment.get("QUORUMLOG_REAL_EVENTS") or ROOT / "../shared/data/online-retail.csv.gz")
+        path = Path(environment.get("QUORUMLOG_REAL_EVENTS", ""))
         if not path.is_file():
             raise Lacking("real order lines: QUORUMLOG_REAL_EVENTS names no file")
         environment["QUORUMLOG_REAL_EVENTS"] = str(path.resolve())
@@ -136,8 +134,8 @@ class RealEvents:
 
 class ContainerEngine:
     def provide(self, environment: Environment) -> None:
-        script = Path(environment.get("QUORUMLOG_DOCKER_ENGINE") or ROOT / "../shared/tools/docker-engine")
-        if os.access(script, os.X_OK):  # also if an engine runs: the script adds only what is missing, such as the base image
+        script = environment.get("QUORUMLOG_DOCKER_ENGINE")
+        if script:  # also if an engine runs: the script adds only what is missing, such as the base image
             environment.setdefault("BASE_IMAGE", STAND_IN_IMAGE)
             _run("env", f"BASE_IMAGE={environment['BASE_IMAGE']}", script)
         _run("sh", "-c", "docker info >/dev/null")
