@@ -47,7 +47,7 @@ verify: $(INSTALLED) ## judge style, types, import floors and generated code; wr
 	$(BIN)/ruff check --no-cache .
 	$(BIN)/ruff format --check --no-cache .
 	$(BIN)/mypy --cache-dir=/dev/null -p quorumlog -p examples.shop -p tools
-	$(BIN)/lint-imports --no-cache
+	PYTHONPATH=.typing $(BIN)/lint-imports --no-cache
 	$(BIN)/python -B -m pytest -q -p no:cacheprovider tests/packaging/test_generated.py
 
 fix: $(INSTALLED) ## tidy what can be tidied mechanically
