@@ -8,12 +8,12 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Kind, Resource
 from quorumlog.admin.errors import if_offered
 from quorumlog.admin.subscriptions.stored import visible_subscriptions
-from quorumlog.metadata.features.cargo import Cargo, Outcome, Way
+from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.core import STORAGE_SETTINGS, USERS
 from quorumlog.metadata.features.delays import WAITING_RECORDS
-from quorumlog.metadata.features.journeys import cargoes
 from quorumlog.metadata.features.mirror import MIRROR_STATE
 from quorumlog.metadata.features.shares import SUBSCRIPTION_HEADERS, SUBSCRIPTION_SECRETS
+from quorumlog.metadata.features.state_kind import CopyMethod, Outcome, StateKind
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE, TIERING
 from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC
 from quorumlog.wire.wording import NAMED_MAX, some_of
@@ -34,20 +34,20 @@ class Omission:
     is_loss: bool = False
 
 
-def left_behind(admin: Admin, way: Way, topics: Collection[str]) -> Iterator[str]:
+def left_behind(admin: Admin, method: CopyMethod, topics: Collection[str]) -> Iterator[str]:
     """A sentence for each kind that the cluster has, and shows to this user. Raises AdminError."""
-    return (one.message for cargo in cargoes(way, Outcome.LEFT) for one in find(admin, way, cargo, topics))
+    return (one.message for state_kind in state_kinds(method, Outcome.LEFT) for one in find(admin, method, state_kind, topics))
 
 
-def find(admin: Admin, way: Way, cargo: Cargo, topics: Collection[str]) -> list[Omission]:
+def find(admin: Admin, method: CopyMethod, state_kind: StateKind, topics: Collection[str]) -> list[Omission]:
     """The omission of one kind, if the cluster has such things. Raises AdminError."""
-    return omitted(way, cargo, sorted(if_offered(partial(FINDERS[cargo], admin, topics)) or ()))
+    return omitted(method, state_kind, sorted(if_offered(partial(FINDERS[state_kind], admin, topics)) or ()))
 
 
-def omitted(way: Way, cargo: Cargo, names: Collection[str], most: int = NAMED_MAX) -> list[Omission]:
+def omitted(method: CopyMethod, state_kind: StateKind, names: Collection[str], most: int = NAMED_MAX) -> list[Omission]:
     """The omission of these things, if there are any."""
-    message = f"{cargo.name} ({some_of(list(names), most)}): {cargo.fate(way).note}"
-    return [Omission(cargo.name, message, cargo in RECORDS)] if names else []
+    message = f"{state_kind.name} ({some_of(list(names), most)}): {state_kind.handling(method).note}"
+    return [Omission(state_kind.name, message, state_kind in RECORDS)] if names else []
 
 
 def _waiting(admin: Admin, topics: Collection[str]) -> list[str]:
@@ -71,7 +71,7 @@ def _with_authorization(admin: Admin, topics: Collection[str]) -> list[str]:
     return [one.name for one in visible_subscriptions(admin) if one.topic in topics and one.needs_authorization]
 
 
-FINDERS: Mapping[Cargo, Finder] = {
+FINDERS: Mapping[StateKind, Finder] = {
     STORAGE_SETTINGS: _with_storage_settings,
     TIERING: _tiered,
     USERS: lambda admin, _: admin.users.all(),

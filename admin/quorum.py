@@ -126,7 +126,7 @@ class Quorum:
 def members_of(response: Struct, in_service: Iterable[int]) -> list[Member]:
     """In the response, `nodes` has all configured voters, and those that do not count are observers."""
     (partition,) = response.topics[0].partitions
-    seats = {one.node_id: one.listeners for one in response.nodes}
+    listeners_by_voter = {one.node_id: one.listeners for one in response.nodes}
     counted, up = {one.replica_id for one in partition.current_voters}, {*in_service, partition.leader_id}
     nodes = sorted([*partition.current_voters, *partition.observers], key=lambda one: one.replica_id)
     end = max(one.log_end_offset for one in nodes)
@@ -134,7 +134,7 @@ def members_of(response: Struct, in_service: Iterable[int]) -> list[Member]:
     def role(one: Struct) -> Role:
         if one.replica_id in counted:
             return "leader" if one.replica_id == partition.leader_id else "voter"
-        if one.replica_id in seats:
+        if one.replica_id in listeners_by_voter:
             return "uncounted"
         return "learner" if one.log_end_offset >= 0 else "observer"
 
@@ -143,7 +143,9 @@ def members_of(response: Struct, in_service: Iterable[int]) -> list[Member]:
             id=one.replica_id,
             role=role(one),
             entries_behind=end - one.log_end_offset if one.log_end_offset >= 0 else None,
-            address=next((join_address(seat.host, seat.port) for seat in seats.get(one.replica_id, ())), None),
+            address=next(
+                (join_address(listener.host, listener.port) for listener in listeners_by_voter.get(one.replica_id, ())), None
+            ),
             storage_id=str(one.replica_directory_id),
             state="up" if one.replica_id in up else "down",
         )

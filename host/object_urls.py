@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from quorumlog.host.objects import TIMEOUT_S, ObjectStore, ObjectStoreError, check_folder
+from quorumlog.host.objects import ObjectStoreError, check_folder
 
 OPTIONS: Mapping[str, tuple[str, ...]] = {
     "s3": (
@@ -93,21 +93,6 @@ def parse_object_url(text: str) -> ObjectUrl:
     except ObjectStoreError:
         raise ObjectStoreError("a prefix consists of letters, digits and _.=+-, with / between its names") from None
     return ObjectUrl(parts.scheme, parts.netloc, prefix, options)
-
-
-def open_object_store(url: str, credentials: Mapping[str, str] | None = None, *, timeout_s: float = TIMEOUT_S) -> ObjectStore:
-    """Sends no request. `credentials` have obstore's names, such as `access_key_id`.
-
-    If there are any, the environment provides only the region and the CA: no key, token, account or endpoint.
-    """
-    parsed = parse_object_url(url)
-    if not parsed.scheme:
-        from quorumlog.host.object_directory import DirectoryObjects
-
-        return DirectoryObjects(parsed.path, timeout_s=timeout_s)
-    from quorumlog.host.object_bucket import BucketObjects
-
-    return BucketObjects(parsed, credentials or {}, timeout_s=timeout_s)
 
 
 def _without_slash_before_drive(path: str) -> str:

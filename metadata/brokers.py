@@ -14,7 +14,7 @@ from .draft import Draft
 from .features.conflicts import why_level_is_needed
 from .features.shares import DROPPED_SUBSCRIPTION_SETTINGS, SUBSCRIPTION_ADDITIONS
 from .image import CLUSTER_DEFAULT, FIRST_BROKER_EPOCH, NO_LEADER, Broker
-from .levels import FEATURE, HOSTS, JOURNEYS, SUPPORTED
+from .levels import DISASTER_RECOVERY, FEATURE, HOSTS, SUPPORTED
 from .records import BrokerChange, ConfigRecord, LevelRecord, ProducerIds, ResourceKind
 from .requests import (
     NOT_YET,
@@ -183,7 +183,7 @@ def _why_not(draft: Draft, sessions: Sessions, request: UpdateLevel) -> str | No
         return f"level {wanted} has no hosts, and replicas could share one; nodes {hosts} have a host. Choose an unsafe downgrade"
     if (reason := why_level_is_needed(draft.image, wanted, draft.state)) is not None:
         return reason
-    if request.direction is Direction.SAFE_DOWNGRADE and wanted < JOURNEYS and (moved := sorted(draft.image.lineages)):
+    if request.direction is Direction.SAFE_DOWNGRADE and wanted < DISASTER_RECOVERY and (moved := sorted(draft.image.lineages)):
         loss = f"clients could not continue the positions that they stored before {some_of(moved)} moved here"
         return f"level {wanted} has no lineages, so {loss}. Choose an unsafe downgrade"
     owned = sorted(name for name, given in draft.image.subscription_configs.items() if OWNER in given)

@@ -16,11 +16,11 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
 from .configs.maintenance import drained_nodes
-from .doubts import is_in_doubt, judged, resolved
 from .draft import Draft
 from .image import NO_LEADER, PartitionState
 from .records import PartitionChange
 from .requests import ElectionResult, ElectLeaders, ElectLeadersReply, TopicPartitions
+from .torn_tails import has_torn_tail, judged, resolved
 
 _OF_ONE_PARTITION = ("topic_id", "partition", "leader_epoch", "partition_epoch")
 _CASE = attrgetter(*(field.name for field in fields(PartitionState) if field.name not in _OF_ONE_PARTITION))
@@ -58,7 +58,7 @@ def elected(state: PartitionState, candidates: tuple[int, ...], min_isr: int, *,
 
     A replica in doubt about its log is elected only uncleanly, and before those that are known to lack records.
     """
-    sure = [candidate for candidate in candidates if not is_in_doubt(state, candidate)]
+    sure = [candidate for candidate in candidates if not has_torn_tail(state, candidate)]
     if state.leader in state.isr and state.leader in sure:
         return state
     for candidate in sure:
@@ -69,7 +69,7 @@ def elected(state: PartitionState, candidates: tuple[int, ...], min_isr: int, *,
             return replace(with_isr(state, {candidate}, min_isr), leader=candidate)
     if unclean and candidates:
         # Its log is the valid one from now on. A replica with more records has to truncate them.
-        chosen = next((candidate for candidate in candidates if is_in_doubt(state, candidate)), candidates[0])
+        chosen = next((candidate for candidate in candidates if has_torn_tail(state, candidate)), candidates[0])
         return replace(state, leader=chosen, isr=(chosen,), elr=())
     return replace(state, leader=NO_LEADER)
 
@@ -100,7 +100,7 @@ def change_between(old: PartitionState, new: PartitionState) -> PartitionChange 
         replicas=new.replicas if new.replicas != old.replicas else None,
         adding=new.adding if new.adding != old.adding else None,
         removing=new.removing if new.removing != old.removing else None,
-        doubts=new.doubts if new.doubts != old.doubts else None,
+        torn_tails=new.torn_tails if new.torn_tails != old.torn_tails else None,
     )
 
 
@@ -173,7 +173,7 @@ def _same_change(change: PartitionChange, state: PartitionState) -> PartitionCha
         replicas=change.replicas,
         adding=change.adding,
         removing=change.removing,
-        doubts=change.doubts,
+        torn_tails=change.torn_tails,
     )
 
 
@@ -185,7 +185,7 @@ def _candidates(draft: Draft, state: PartitionState, shunned: int | None) -> tup
         return able
     drained = tuple(node for node in able if node in out_of_service)
     others = tuple(node for node in able if node not in drained)
-    is_enough = any(node in state.isr and not is_in_doubt(state, node) for node in others)
+    is_enough = any(node in state.isr and not has_torn_tail(state, node) for node in others)
     return others if is_enough else (*others, *drained)
 
 
@@ -250,7 +250,7 @@ def move_to_preferred(draft: Draft, moves_max: int) -> bool:
 
 def _preferred_can_lead(draft: Draft, state: PartitionState) -> bool:
     preferred = state.replicas[0]
-    is_able = preferred in state.isr and draft.may_lead(preferred) and not is_in_doubt(state, preferred)
+    is_able = preferred in state.isr and draft.may_lead(preferred) and not has_torn_tail(state, preferred)
     return is_able and not draft.is_drained(preferred)
 
 

@@ -88,8 +88,8 @@ class Broker:
 
 
 @dataclass(frozen=True, slots=True)
-class Doubt:
-    """A complete replica that may have lost the end of its log: after a crash its last bytes were not sound. See `doubts.py`."""
+class TornTail:
+    """A complete replica's report that the last bytes of its log were invalid after a crash. See `torn_tails.py`."""
 
     node_id: NodeId
     last_epoch: LeaderEpoch  # of the last sound batch
@@ -110,7 +110,7 @@ class PartitionState:
     partition_epoch: PartitionEpoch  # rises with each change of this state
     adding: tuple[NodeId, ...] = ()  # sorted; replicas that a reassignment brings (KIP-455)
     removing: tuple[NodeId, ...] = ()  # sorted; replicas that go once all others are in sync
-    doubts: tuple[Doubt, ...] = ()  # sorted by node; of members of the ISR and the ELR, while nobody leads
+    torn_tails: tuple[TornTail, ...] = ()  # sorted by node; of members of the ISR and the ELR, while nobody leads
 
     @property
     def is_moving(self) -> bool:

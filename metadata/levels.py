@@ -32,11 +32,11 @@ class Levels:
 FIRST = 1  # of version 0.1, which knows no levels: its nodes do not say what they support
 LEVEL_RECORDS = HOSTS = ADDRESSES = 2  # of version 0.2: the metadata log contains the level, hosts of nodes, addresses of voters
 SERVICES = PROBATIONS = 3  # of version 0.3: nodes use the methods of proto/peers.proto, and report slow nodes
-JOURNEYS = 4  # of version 0.4: topics have lineages, and mirrors and buckets carry the state of all features
+DISASTER_RECOVERY = 4  # of version 0.4: topics have lineages, and mirrors and buckets carry the state of all features
 ONLY_CHANGES = 4  # reports of load leave out idle partitions, and an observer that reconnects needs no snapshot
 JOURNAL = 4  # small batches are synced in one file of the node
 QUEUES = 4  # positions of share groups are stored as changes, and have locks, backlogs of keys and replays
 PSEUDONYMS = 4  # /metrics without a login hides the names of tenants
 EVENT_SCOPES = 4  # gateways send the scope of an event id
-SUPPORTED = Levels(FIRST, JOURNEYS)
+SUPPORTED = Levels(FIRST, DISASTER_RECOVERY)
 OF_UNSTATED = Levels(FIRST, FIRST)

@@ -17,7 +17,7 @@ from .access.records import records_that_make_access
 from .codec import decode_batch, record_messages, records_of
 from .dataclass_protobuf import parse
 from .image import Image
-from .levels import JOURNEYS, PSEUDONYMS, SUPPORTED, Levels
+from .levels import DISASTER_RECOVERY, PSEUDONYMS, SUPPORTED, Levels
 from .persistent import Map
 from .records import (
     BrokerRecord,
@@ -66,7 +66,7 @@ class MetadataMachine:
         image = replay_all(self.image, records, index, time_ms)
         if image.level not in self._supported:
             raise UnsupportedLevel(image.level, self._supported)
-        if self.image.level < JOURNEYS <= image.level and image.bucket is not None:
+        if self.image.level < DISASTER_RECOVERY <= image.level and image.bucket is not None:
             image = replace(image, notes_from=index)
         if image.level >= PSEUDONYMS and image.access.tenants and not image.pseudonym_key:
             image = replace(image, pseudonym_key=pseudonym_key_of(image))

@@ -14,19 +14,19 @@ from .configs.mirror import ENDED, RUNNING, mirror_config, state_of
 from .configs.setting import SettingType, setting_named, split_list
 from .configs.topic import TOPIC_SETTINGS, check_topic_config
 from .draft import Draft
-from .features.cargo import Outcome, Way
+from .features.all_state_kinds import state_kinds
 from .features.conflicts import needed_settings
-from .features.journeys import cargoes
 from .features.mirror import MIRRORS
+from .features.state_kind import CopyMethod, Outcome
 from .image import Image, Mirrored, MirrorStop
-from .levels import JOURNEYS
+from .levels import DISASTER_RECOVERY
 from .records import ConfigRecord, CopiedRecord, LineageRecord, MirroredRecord, ResourceKind
 from .requests import ConfigEntry, CreateTopics, Done, MirrorReport, MirrorTopic, NewTopic, NoteCopied, ReportMirrored
 from .tenants import settle_topic
 from .topics import USE_DEFAULT, Partitions, create_topics
 
 REASON_LENGTH_MAX = 500
-_ARRIVING = {name for one in cargoes(Way.MIRROR, Outcome.CARRIED, Outcome.INCLUDED) for name in one.stored_in}
+_ARRIVING = {name for one in state_kinds(CopyMethod.MIRROR, Outcome.CARRIED, Outcome.INCLUDED) for name in one.stored_in}
 FOLLOWED = tuple(name for name in TOPIC_SETTINGS if name in _ARRIVING)
 """The settings that a mirror copies."""
 
@@ -80,7 +80,7 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
     _follow_partitions(draft, request)
     topic_id, mirrored = draft.image.topics[name].topic_id, draft.image.mirrored[name]
     added = range(len(before.topics[name].partitions) if name in before.topics else 0, request.partitions)
-    if added and draft.image.level >= JOURNEYS:
+    if added and draft.image.level >= DISASTER_RECOVERY:
         draft.add(MirroredRecord(topic_id, replace(mirrored, beginning=(*mirrored.beginning, *added))))
     if (lineage := _lineage(draft.image, request)) != draft.image.lineages.get(name, ()):
         draft.add(LineageRecord(topic_id, lineage))
@@ -89,7 +89,7 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
 
 def _lineage(image: Image, request: MirrorTopic) -> tuple[Fork, ...]:
     """The source's lineage, and the source itself. A topic keeps its own ancestors if the source names none."""
-    if image.level < JOURNEYS:
+    if image.level < DISASTER_RECOVERY:
         return ()
     source_id = image.mirrored[request.name].source_id
     own = [one for one in image.lineages.get(request.name, ()) if one.is_restore or one.topic_id not in (source_id, NO_TOPIC_ID)]
@@ -129,7 +129,7 @@ def on_report(draft: Draft, request: ReportMirrored) -> Done:
         one for one in request.partitions if one.partition in states and states[one.partition].leader_epoch == one.leader_epoch
     ]
     new = _with_progress(old, reports, len(states))
-    if draft.image.level < JOURNEYS:
+    if draft.image.level < DISASTER_RECOVERY:
         new = replace(new, source_epochs=())
     if state_of(draft.image, old.mirror, name) == ENDED:
         ended = {one.partition: one for one in reports if one.has_ended and one.partition not in old.ended}
@@ -171,8 +171,8 @@ def _end_lineage(draft: Draft, topic: str, reports: Iterable[MirrorReport]) -> N
 
 def note_copied(draft: Draft, request: NoteCopied) -> Done:
     """Raises ClusterError."""
-    if state_of(draft.image, request.mirror) != RUNNING or draft.image.level < JOURNEYS:
-        raise _refused(f"mirror {request.mirror} is not running at level {JOURNEYS}")
+    if state_of(draft.image, request.mirror) != RUNNING or draft.image.level < DISASTER_RECOVERY:
+        raise _refused(f"mirror {request.mirror} is not running at level {DISASTER_RECOVERY}")
     copied = draft.image.copied
     draft.add_all([CopiedRecord(key, request.mirror) for key in request.added if key not in copied])
     draft.add_all([CopiedRecord(key, None) for key in request.removed if copied.get(key) == request.mirror])

@@ -11,7 +11,7 @@ from quorumlog.wire.lineage import Fork
 from quorumlog.wire.values import Value
 
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord
-from .image import Bucket, Doubt, Endpoint, Evidence, Listener, Mirrored, PartitionState, RemoteLog
+from .image import Bucket, Endpoint, Evidence, Listener, Mirrored, PartitionState, RemoteLog, TornTail
 
 
 class CorruptRecord(Exception):
@@ -104,7 +104,7 @@ class PartitionChange(Value, frozen=True):
     replicas: tuple[NodeId, ...] | None = None
     adding: tuple[NodeId, ...] | None = None
     removing: tuple[NodeId, ...] | None = None
-    doubts: tuple[Doubt, ...] | None = None
+    torn_tails: tuple[TornTail, ...] | None = None
 
 
 class ConfigRecord(Value, frozen=True):

@@ -17,7 +17,7 @@ from quorumlog.wire.ids import BrokerEpoch, NodeId
 from .access.records import AclRecord, CredentialRecord, QuotaRecord, TokenRecord, replay_access
 from .features.tiering import TIERS
 from .image import NO_LEADER, Broker, Image, PartitionState, RemoteLog, Topic
-from .levels import FIRST, HOSTS, JOURNEYS, PROBATIONS
+from .levels import DISASTER_RECOVERY, FIRST, HOSTS, PROBATIONS
 from .persistent import Map
 from .records import (
     BrokerChange,
@@ -109,11 +109,11 @@ def check_partition(state: PartitionState) -> None:
         raise CorruptRecord(f"{flaw}: {state}")
     _demand(state.leader == NO_LEADER or state.leader in state.isr, state, "the leader is not in the isr")
     _demand(min(state.leader_epoch, state.partition_epoch, state.partition) >= 0, state, "a number is negative")
-    if state.doubts:
-        doubtful = [doubt.node_id for doubt in state.doubts]
-        _demand(doubtful == sorted(set(doubtful)), state, "doubts are not sorted")
-        _demand({*state.isr, *state.elr}.issuperset(doubtful), state, "a doubt about a replica that is not complete anyway")
-        _demand(state.leader == NO_LEADER, state, "a doubt beside a leader")
+    if state.torn_tails:
+        torn_replicas = [torn_tail.node_id for torn_tail in state.torn_tails]
+        _demand(torn_replicas == sorted(set(torn_replicas)), state, "torn tails are not sorted")
+        _demand({*state.isr, *state.elr}.issuperset(torn_replicas), state, "a torn tail of a replica that is not complete anyway")
+        _demand(state.leader == NO_LEADER, state, "a torn tail beside a leader")
 
 
 @lru_cache(maxsize=1024)  # thousands of partitions have the same few combinations
@@ -152,7 +152,7 @@ def _with_level(image: Image, level: int) -> Image:
         brokers = {node: replace(broker, host=None) for node, broker in brokers.items()}
     if level < PROBATIONS:
         brokers = {node: replace(broker, probation=None) for node, broker in brokers.items()}
-    if level < JOURNEYS:
+    if level < DISASTER_RECOVERY:
         mirrored = {name: replace(one, source_epochs=(), beginning=()) for name, one in sorted(image.mirrored.items())}
         image = replace(image, lineages=Map(), copied=Map(), mirrored=Map(mirrored), notes_from=0, pseudonym_key=b"")
     return replace(image, level=level, brokers=Map(brokers), bucket=image.bucket if level >= TIERS.level else None)
@@ -265,7 +265,7 @@ def _changed(old: PartitionState | None, record: PartitionChange) -> PartitionSt
         partition_epoch=record.partition_epoch,
         adding=old.adding if record.adding is None else record.adding,
         removing=old.removing if record.removing is None else record.removing,
-        doubts=old.doubts if record.doubts is None else record.doubts,
+        torn_tails=old.torn_tails if record.torn_tails is None else record.torn_tails,
     )
     if new.partition_epoch <= old.partition_epoch:
         raise CorruptRecord(f"partition epoch {old.partition_epoch} is held: {record}")

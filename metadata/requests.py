@@ -22,7 +22,7 @@ from .access.requests import (
     ItemResults,
     PutToken,
 )
-from .image import Bucket, Doubt, Endpoint, Evidence, Listener, PartitionState, RemoteLog
+from .image import Bucket, Endpoint, Evidence, Listener, PartitionState, RemoteLog, TornTail
 from .levels import Levels
 from .records import ResourceKind
 from .replicas.requests import DescribeBalance, DescribeBalanceReply, ReportLoads
@@ -269,14 +269,14 @@ class AlterIsrReply(Value, frozen=True):
 class ReportDamage(Value, frozen=True):
     """This replica found committed bytes that fail their CRC, and must not count as complete any more.
 
-    With `doubt` it does not know whether the bytes that are not sound had been committed.
+    With `torn_tail` it does not know whether the bytes that are not sound had been committed.
     """
 
     node_id: NodeId
     broker_epoch: BrokerEpoch
     topic_id: UUID
     partition: int
-    doubt: Doubt | None = None
+    torn_tail: TornTail | None = None
 
 
 class ReportDamageReply(Value, frozen=True):

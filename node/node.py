@@ -78,7 +78,6 @@ from .leading.forwarding import Forwarder
 from .leading.leading import Leading
 from .machine import Host
 from .peers.levelled import LevelledPeers
-from .replication.agenda import Changes
 from .replication.cold_reads import ColdReads
 from .replication.disk_space import DiskSpace
 from .replication.follower_side import FollowerSide
@@ -89,6 +88,7 @@ from .replication.load_reports import LoadReports
 from .replication.messages import SERVICE as REPLICATION
 from .replication.replicas import Replicas
 from .replication.retention import Retention
+from .replication.schedule import Changes
 from .replication.scrubber import Scrubber
 from .replication.slow_nodes import SlowNodes
 from .replication.write_back import WriteBack

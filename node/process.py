@@ -18,7 +18,7 @@ from quorumlog.host.grpc_peers import GrpcPeers
 from quorumlog.host.limits import allow_enough_open_files
 from quorumlog.host.loop import run as run_loop
 from quorumlog.host.malloc import release_freed_memory, tune_malloc
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore, ObjectStoreError
 from quorumlog.host.peer_identity import Refused
 from quorumlog.host.ports import StorageError

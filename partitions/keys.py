@@ -104,7 +104,7 @@ class Keys:
     def floor(self, offset: Offset) -> bytes:
         return self.prefix + b"f" + _OFFSET.pack(offset)
 
-    def doubt(self) -> bytes:
+    def torn_tail(self) -> bytes:
         return self.prefix + b"j"
 
     def end_of(self, kind: bytes) -> bytes:
@@ -207,12 +207,12 @@ def read_log_start(store: KVStore, keys: Keys) -> int:
     return offset
 
 
-def put_doubt(batch: WriteBatch, keys: Keys, reason: str) -> None:
-    batch.put(keys.doubt(), reason.encode())
+def put_torn_tail(batch: WriteBatch, keys: Keys, reason: str) -> None:
+    batch.put(keys.torn_tail(), reason.encode())
 
 
-def read_doubt(store: KVStore, keys: Keys) -> str | None:
-    stored = store.get(keys.doubt())
+def read_torn_tail(store: KVStore, keys: Keys) -> str | None:
+    stored = store.get(keys.torn_tail())
     return None if stored is None else stored.decode()
 
 

@@ -66,10 +66,10 @@ class Copy:
 
     @property
     def is_compared(self) -> bool:
-        """Whether the source has been found to continue this log, since the last `doubt`."""
+        """Whether the source has been found to continue this log, since the last `require_comparison`."""
         return self._is_compared
 
-    def doubt(self) -> None:
+    def require_comparison(self) -> None:
         """The source may have truncated its log: the next fetch begins with the last batch that was copied."""
         self._is_compared, self._held = False, None
 

@@ -279,7 +279,7 @@ class Partition:
             status.continue_epoch(state, now)
             return
         if role is Role.LEADER:
-            self.follower.end_doubt()
+            self.follower.truncate_torn_tail()
             self._continue_remote_log()
         self.appender.verifications.clear()
         status.begin_epoch(state, now)

@@ -324,18 +324,18 @@ class AlterIsrReply(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[IsrResult, _Mapping]]] = ...) -> None: ...
 
 class ReportDamage(_message.Message):
-    __slots__ = ("node_id", "broker_epoch", "topic_id", "partition", "doubt")
+    __slots__ = ("node_id", "broker_epoch", "topic_id", "partition", "torn_tail")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
-    DOUBT_FIELD_NUMBER: _ClassVar[int]
+    TORN_TAIL_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     broker_epoch: int
     topic_id: bytes
     partition: int
-    doubt: _metadata_pb2.Doubt
-    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., doubt: _Optional[_Union[_metadata_pb2.Doubt, _Mapping]] = ...) -> None: ...
+    torn_tail: _metadata_pb2.TornTail
+    def __init__(self, node_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., torn_tail: _Optional[_Union[_metadata_pb2.TornTail, _Mapping]] = ...) -> None: ...
 
 class ReportSlowNode(_message.Message):
     __slots__ = ("node_id", "broker_epoch", "evidence", "lacks_cpu")

@@ -30,7 +30,7 @@ class Listener(_message.Message):
     port: int
     def __init__(self, name: _Optional[str] = ..., host: _Optional[str] = ..., port: _Optional[int] = ...) -> None: ...
 
-class Doubt(_message.Message):
+class TornTail(_message.Message):
     __slots__ = ("node_id", "last_epoch", "end_offset")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     LAST_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -40,14 +40,14 @@ class Doubt(_message.Message):
     end_offset: int
     def __init__(self, node_id: _Optional[int] = ..., last_epoch: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
-class Doubts(_message.Message):
+class TornTails(_message.Message):
     __slots__ = ("items",)
     ITEMS_FIELD_NUMBER: _ClassVar[int]
-    items: _containers.RepeatedCompositeFieldContainer[Doubt]
-    def __init__(self, items: _Optional[_Iterable[_Union[Doubt, _Mapping]]] = ...) -> None: ...
+    items: _containers.RepeatedCompositeFieldContainer[TornTail]
+    def __init__(self, items: _Optional[_Iterable[_Union[TornTail, _Mapping]]] = ...) -> None: ...
 
 class PartitionState(_message.Message):
-    __slots__ = ("topic_id", "partition", "replicas", "isr", "elr", "leader", "leader_epoch", "partition_epoch", "adding", "removing", "doubts")
+    __slots__ = ("topic_id", "partition", "replicas", "isr", "elr", "leader", "leader_epoch", "partition_epoch", "adding", "removing", "torn_tails")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
@@ -58,7 +58,7 @@ class PartitionState(_message.Message):
     PARTITION_EPOCH_FIELD_NUMBER: _ClassVar[int]
     ADDING_FIELD_NUMBER: _ClassVar[int]
     REMOVING_FIELD_NUMBER: _ClassVar[int]
-    DOUBTS_FIELD_NUMBER: _ClassVar[int]
+    TORN_TAILS_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     replicas: _containers.RepeatedScalarFieldContainer[int]
@@ -69,8 +69,8 @@ class PartitionState(_message.Message):
     partition_epoch: int
     adding: _containers.RepeatedScalarFieldContainer[int]
     removing: _containers.RepeatedScalarFieldContainer[int]
-    doubts: _containers.RepeatedCompositeFieldContainer[Doubt]
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., elr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., adding: _Optional[_Iterable[int]] = ..., removing: _Optional[_Iterable[int]] = ..., doubts: _Optional[_Iterable[_Union[Doubt, _Mapping]]] = ...) -> None: ...
+    torn_tails: _containers.RepeatedCompositeFieldContainer[TornTail]
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., isr: _Optional[_Iterable[int]] = ..., elr: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., adding: _Optional[_Iterable[int]] = ..., removing: _Optional[_Iterable[int]] = ..., torn_tails: _Optional[_Iterable[_Union[TornTail, _Mapping]]] = ...) -> None: ...
 
 class Evidence(_message.Message):
     __slots__ = ("reporter", "symptom", "delay_ms", "others_ms")
@@ -165,7 +165,7 @@ class PartitionRecord(_message.Message):
     def __init__(self, state: _Optional[_Union[PartitionState, _Mapping]] = ...) -> None: ...
 
 class PartitionChange(_message.Message):
-    __slots__ = ("topic_id", "partition", "partition_epoch", "isr", "elr", "leader", "leader_epoch", "replicas", "adding", "removing", "doubts")
+    __slots__ = ("topic_id", "partition", "partition_epoch", "isr", "elr", "leader", "leader_epoch", "replicas", "adding", "removing", "torn_tails")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     PARTITION_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -176,7 +176,7 @@ class PartitionChange(_message.Message):
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     ADDING_FIELD_NUMBER: _ClassVar[int]
     REMOVING_FIELD_NUMBER: _ClassVar[int]
-    DOUBTS_FIELD_NUMBER: _ClassVar[int]
+    TORN_TAILS_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     partition_epoch: int
@@ -187,8 +187,8 @@ class PartitionChange(_message.Message):
     replicas: NodeIds
     adding: NodeIds
     removing: NodeIds
-    doubts: Doubts
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., isr: _Optional[_Union[NodeIds, _Mapping]] = ..., elr: _Optional[_Union[NodeIds, _Mapping]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Union[NodeIds, _Mapping]] = ..., adding: _Optional[_Union[NodeIds, _Mapping]] = ..., removing: _Optional[_Union[NodeIds, _Mapping]] = ..., doubts: _Optional[_Union[Doubts, _Mapping]] = ...) -> None: ...
+    torn_tails: TornTails
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., isr: _Optional[_Union[NodeIds, _Mapping]] = ..., elr: _Optional[_Union[NodeIds, _Mapping]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Union[NodeIds, _Mapping]] = ..., adding: _Optional[_Union[NodeIds, _Mapping]] = ..., removing: _Optional[_Union[NodeIds, _Mapping]] = ..., torn_tails: _Optional[_Union[TornTails, _Mapping]] = ...) -> None: ...
 
 class ConfigRecord(_message.Message):
     __slots__ = ("kind", "name", "key", "value")

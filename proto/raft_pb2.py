@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aquorumlog/proto/raft.proto\x12\x0equorumlog.raft\"\xe9\x05\n\x08\x45nvelope\x12\x0e\n\x06source\x18\x01 \x01(\r\x12\x13\n\x0b\x64\x65stination\x18\x02 \x01(\r\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\r\n\x05round\x18\x04 \x01(\x04\x12\x0f\n\x07storage\x18\x05 \x01(\t\x12\x14\n\x07\x65xpects\x18\x06 \x01(\tH\x01\x88\x01\x01\x12\x12\n\nlast_index\x18\x07 \x01(\x04\x12\x13\n\x0bheld_by_all\x18\x08 \x01(\x04\x12+\n\x08pre_vote\x18\n \x01(\x0b\x32\x17.quorumlog.raft.PreVoteH\x00\x12\x36\n\x0epre_vote_reply\x18\x0b \x01(\x0b\x32\x1c.quorumlog.raft.PreVoteReplyH\x00\x12\x33\n\x0crequest_vote\x18\x0c \x01(\x0b\x32\x1b.quorumlog.raft.RequestVoteH\x00\x12$\n\x04vote\x18\r \x01(\x0b\x32\x14.quorumlog.raft.VoteH\x00\x12\x37\n\x0e\x61ppend_entries\x18\x0e \x01(\x0b\x32\x1d.quorumlog.raft.AppendEntriesH\x00\x12\x33\n\x0c\x61ppend_reply\x18\x0f \x01(\x0b\x32\x1b.quorumlog.raft.AppendReplyH\x00\x12.\n\theartbeat\x18\x10 \x01(\x0b\x32\x19.quorumlog.raft.HeartbeatH\x00\x12\x37\n\x0esnapshot_chunk\x18\x11 \x01(\x0b\x32\x1d.quorumlog.raft.SnapshotChunkH\x00\x12\x37\n\x0esnapshot_reply\x18\x12 \x01(\x0b\x32\x1d.quorumlog.raft.SnapshotReplyH\x00\x12\x31\n\x0bhigher_term\x18\x13 \x01(\x0b\x32\x1a.quorumlog.raft.HigherTermH\x00\x12\x31\n\x0btimeout_now\x18\x14 \x01(\x0b\x32\x1a.quorumlog.raft.TimeoutNowH\x00\x42\t\n\x07messageB\n\n\x08_expects\"8\n\x07PreVote\x12\x16\n\x0elast_log_index\x18\x01 \x01(\x04\x12\x15\n\rlast_log_term\x18\x02 \x01(\x04\"6\n\x0cPreVoteReply\x12\x15\n\rproposed_term\x18\x01 \x01(\x04\x12\x0f\n\x07granted\x18\x02 \x01(\x08\"<\n\x0bRequestVote\x12\x16\n\x0elast_log_index\x18\x01 \x01(\x04\x12\x15\n\rlast_log_term\x18\x02 \x01(\x04\"\x06\n\x04Vote\"t\n\rAppendEntries\x12\x12\n\nprev_index\x18\x01 \x01(\x04\x12\x11\n\tprev_term\x18\x02 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x03 \x01(\x04\x12&\n\x07\x65ntries\x18\x04 \x03(\x0b\x32\x15.quorumlog.raft.Entry\"&\n\x05\x45ntry\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07\x63ommand\x18\x02 \x01(\x0c\"\xe7\x01\n\x08\x41\x64mitted\x12.\n\x06voters\x18\x01 \x03(\x0b\x32\x1e.quorumlog.raft.Admitted.Voter\x12\r\n\x05seats\x18\x02 \x03(\r\x12\x33\n\taddresses\x18\x03 \x03(\x0b\x32 .quorumlog.raft.Admitted.Address\x12\x0f\n\x07time_ms\x18\x04 \x01(\x04\x1a)\n\x05Voter\x12\x0f\n\x07node_id\x18\x01 \x01(\r\x12\x0f\n\x07storage\x18\x02 \x01(\t\x1a+\n\x07\x41\x64\x64ress\x12\x0f\n\x07node_id\x18\x01 \x01(\r\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\"\xa4\x01\n\x0b\x41ppendReply\x12\x12\n\nnext_index\x18\x01 \x01(\x04\x12\x34\n\x07outcome\x18\x02 \x01(\x0e\x32#.quorumlog.raft.AppendReply.Outcome\"K\n\x07Outcome\x12\x17\n\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x0b\n\x07MATCHES\x10\x01\x12\x0b\n\x07MISSING\x10\x02\x12\r\n\tCONFLICTS\x10\x03\"\x0b\n\tHeartbeat\"h\n\rSnapshotChunk\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x15\n\rsnapshot_term\x18\x02 \x01(\x04\x12\x0e\n\x06offset\x18\x03 \x01(\x04\x12\x13\n\x0btotal_bytes\x18\x04 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x05 \x01(\x0c\"6\n\rSnapshotReply\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\"\x0c\n\nHigherTerm\"\x0c\n\nTimeoutNowb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aquorumlog/proto/raft.proto\x12\x0equorumlog.raft\"\xe9\x05\n\x08\x45nvelope\x12\x0e\n\x06source\x18\x01 \x01(\r\x12\x13\n\x0b\x64\x65stination\x18\x02 \x01(\r\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\r\n\x05round\x18\x04 \x01(\x04\x12\x0f\n\x07storage\x18\x05 \x01(\t\x12\x14\n\x07\x65xpects\x18\x06 \x01(\tH\x01\x88\x01\x01\x12\x12\n\nlast_index\x18\x07 \x01(\x04\x12\x13\n\x0bheld_by_all\x18\x08 \x01(\x04\x12+\n\x08pre_vote\x18\n \x01(\x0b\x32\x17.quorumlog.raft.PreVoteH\x00\x12\x36\n\x0epre_vote_reply\x18\x0b \x01(\x0b\x32\x1c.quorumlog.raft.PreVoteReplyH\x00\x12\x33\n\x0crequest_vote\x18\x0c \x01(\x0b\x32\x1b.quorumlog.raft.RequestVoteH\x00\x12$\n\x04vote\x18\r \x01(\x0b\x32\x14.quorumlog.raft.VoteH\x00\x12\x37\n\x0e\x61ppend_entries\x18\x0e \x01(\x0b\x32\x1d.quorumlog.raft.AppendEntriesH\x00\x12\x33\n\x0c\x61ppend_reply\x18\x0f \x01(\x0b\x32\x1b.quorumlog.raft.AppendReplyH\x00\x12.\n\theartbeat\x18\x10 \x01(\x0b\x32\x19.quorumlog.raft.HeartbeatH\x00\x12\x37\n\x0esnapshot_chunk\x18\x11 \x01(\x0b\x32\x1d.quorumlog.raft.SnapshotChunkH\x00\x12\x37\n\x0esnapshot_reply\x18\x12 \x01(\x0b\x32\x1d.quorumlog.raft.SnapshotReplyH\x00\x12\x31\n\x0bhigher_term\x18\x13 \x01(\x0b\x32\x1a.quorumlog.raft.HigherTermH\x00\x12\x31\n\x0btimeout_now\x18\x14 \x01(\x0b\x32\x1a.quorumlog.raft.TimeoutNowH\x00\x42\t\n\x07messageB\n\n\x08_expects\"8\n\x07PreVote\x12\x16\n\x0elast_log_index\x18\x01 \x01(\x04\x12\x15\n\rlast_log_term\x18\x02 \x01(\x04\"6\n\x0cPreVoteReply\x12\x15\n\rproposed_term\x18\x01 \x01(\x04\x12\x0f\n\x07granted\x18\x02 \x01(\x08\"<\n\x0bRequestVote\x12\x16\n\x0elast_log_index\x18\x01 \x01(\x04\x12\x15\n\rlast_log_term\x18\x02 \x01(\x04\"\x06\n\x04Vote\"t\n\rAppendEntries\x12\x12\n\nprev_index\x18\x01 \x01(\x04\x12\x11\n\tprev_term\x18\x02 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x03 \x01(\x04\x12&\n\x07\x65ntries\x18\x04 \x03(\x0b\x32\x15.quorumlog.raft.Entry\"&\n\x05\x45ntry\x12\x0c\n\x04term\x18\x01 \x01(\x04\x12\x0f\n\x07\x63ommand\x18\x02 \x01(\x0c\"\xeb\x01\n\x08\x41\x64mitted\x12.\n\x06voters\x18\x01 \x03(\x0b\x32\x1e.quorumlog.raft.Admitted.Voter\x12\x11\n\tvoter_ids\x18\x02 \x03(\r\x12\x33\n\taddresses\x18\x03 \x03(\x0b\x32 .quorumlog.raft.Admitted.Address\x12\x0f\n\x07time_ms\x18\x04 \x01(\x04\x1a)\n\x05Voter\x12\x0f\n\x07node_id\x18\x01 \x01(\r\x12\x0f\n\x07storage\x18\x02 \x01(\t\x1a+\n\x07\x41\x64\x64ress\x12\x0f\n\x07node_id\x18\x01 \x01(\r\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\"\xa4\x01\n\x0b\x41ppendReply\x12\x12\n\nnext_index\x18\x01 \x01(\x04\x12\x34\n\x07outcome\x18\x02 \x01(\x0e\x32#.quorumlog.raft.AppendReply.Outcome\"K\n\x07Outcome\x12\x17\n\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x0b\n\x07MATCHES\x10\x01\x12\x0b\n\x07MISSING\x10\x02\x12\r\n\tCONFLICTS\x10\x03\"\x0b\n\tHeartbeat\"h\n\rSnapshotChunk\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x15\n\rsnapshot_term\x18\x02 \x01(\x04\x12\x0e\n\x06offset\x18\x03 \x01(\x04\x12\x13\n\x0btotal_bytes\x18\x04 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x05 \x01(\x0c\"6\n\rSnapshotReply\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x16\n\x0ereceived_bytes\x18\x02 \x01(\x04\"\x0c\n\nHigherTerm\"\x0c\n\nTimeoutNowb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,23 +36,23 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _globals['_ENTRY']._serialized_start=1096
   _globals['_ENTRY']._serialized_end=1134
   _globals['_ADMITTED']._serialized_start=1137
-  _globals['_ADMITTED']._serialized_end=1368
-  _globals['_ADMITTED_VOTER']._serialized_start=1282
-  _globals['_ADMITTED_VOTER']._serialized_end=1323
-  _globals['_ADMITTED_ADDRESS']._serialized_start=1325
-  _globals['_ADMITTED_ADDRESS']._serialized_end=1368
-  _globals['_APPENDREPLY']._serialized_start=1371
-  _globals['_APPENDREPLY']._serialized_end=1535
-  _globals['_APPENDREPLY_OUTCOME']._serialized_start=1460
-  _globals['_APPENDREPLY_OUTCOME']._serialized_end=1535
-  _globals['_HEARTBEAT']._serialized_start=1537
-  _globals['_HEARTBEAT']._serialized_end=1548
-  _globals['_SNAPSHOTCHUNK']._serialized_start=1550
-  _globals['_SNAPSHOTCHUNK']._serialized_end=1654
-  _globals['_SNAPSHOTREPLY']._serialized_start=1656
-  _globals['_SNAPSHOTREPLY']._serialized_end=1710
-  _globals['_HIGHERTERM']._serialized_start=1712
-  _globals['_HIGHERTERM']._serialized_end=1724
-  _globals['_TIMEOUTNOW']._serialized_start=1726
-  _globals['_TIMEOUTNOW']._serialized_end=1738
+  _globals['_ADMITTED']._serialized_end=1372
+  _globals['_ADMITTED_VOTER']._serialized_start=1286
+  _globals['_ADMITTED_VOTER']._serialized_end=1327
+  _globals['_ADMITTED_ADDRESS']._serialized_start=1329
+  _globals['_ADMITTED_ADDRESS']._serialized_end=1372
+  _globals['_APPENDREPLY']._serialized_start=1375
+  _globals['_APPENDREPLY']._serialized_end=1539
+  _globals['_APPENDREPLY_OUTCOME']._serialized_start=1464
+  _globals['_APPENDREPLY_OUTCOME']._serialized_end=1539
+  _globals['_HEARTBEAT']._serialized_start=1541
+  _globals['_HEARTBEAT']._serialized_end=1552
+  _globals['_SNAPSHOTCHUNK']._serialized_start=1554
+  _globals['_SNAPSHOTCHUNK']._serialized_end=1658
+  _globals['_SNAPSHOTREPLY']._serialized_start=1660
+  _globals['_SNAPSHOTREPLY']._serialized_end=1714
+  _globals['_HIGHERTERM']._serialized_start=1716
+  _globals['_HIGHERTERM']._serialized_end=1728
+  _globals['_TIMEOUTNOW']._serialized_start=1730
+  _globals['_TIMEOUTNOW']._serialized_end=1742
 # @@protoc_insertion_point(module_scope)

@@ -98,7 +98,7 @@ class Entry(_message.Message):
     def __init__(self, term: _Optional[int] = ..., command: _Optional[bytes] = ...) -> None: ...
 
 class Admitted(_message.Message):
-    __slots__ = ("voters", "seats", "addresses", "time_ms")
+    __slots__ = ("voters", "voter_ids", "addresses", "time_ms")
     class Voter(_message.Message):
         __slots__ = ("node_id", "storage")
         NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -114,14 +114,14 @@ class Admitted(_message.Message):
         address: str
         def __init__(self, node_id: _Optional[int] = ..., address: _Optional[str] = ...) -> None: ...
     VOTERS_FIELD_NUMBER: _ClassVar[int]
-    SEATS_FIELD_NUMBER: _ClassVar[int]
+    VOTER_IDS_FIELD_NUMBER: _ClassVar[int]
     ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     TIME_MS_FIELD_NUMBER: _ClassVar[int]
     voters: _containers.RepeatedCompositeFieldContainer[Admitted.Voter]
-    seats: _containers.RepeatedScalarFieldContainer[int]
+    voter_ids: _containers.RepeatedScalarFieldContainer[int]
     addresses: _containers.RepeatedCompositeFieldContainer[Admitted.Address]
     time_ms: int
-    def __init__(self, voters: _Optional[_Iterable[_Union[Admitted.Voter, _Mapping]]] = ..., seats: _Optional[_Iterable[int]] = ..., addresses: _Optional[_Iterable[_Union[Admitted.Address, _Mapping]]] = ..., time_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, voters: _Optional[_Iterable[_Union[Admitted.Voter, _Mapping]]] = ..., voter_ids: _Optional[_Iterable[int]] = ..., addresses: _Optional[_Iterable[_Union[Admitted.Address, _Mapping]]] = ..., time_ms: _Optional[int] = ...) -> None: ...
 
 class AppendReply(_message.Message):
     __slots__ = ("next_index", "outcome")

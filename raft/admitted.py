@@ -32,16 +32,16 @@ class Admitted:
     """The voters that count and their storage ids, by ascending voter. A seat that is missing among them counts as down."""
 
     voters: tuple[tuple[int, str], ...]
-    seats: tuple[int, ...] = ()
+    voter_ids: tuple[int, ...] = ()
     """All voters, ascending. Empty: the ones that the disks were formatted for."""
     addresses: tuple[tuple[int, str], ...] = ()
     """Of the voters whose address was changed, by ascending voter."""
 
     @classmethod
     def of(
-        cls, storages: Mapping[int, str], seats: Iterable[int] = (), addresses: Mapping[int, str] = MappingProxyType({})
+        cls, storages: Mapping[int, str], voter_ids: Iterable[int] = (), addresses: Mapping[int, str] = MappingProxyType({})
     ) -> "Admitted":
-        return cls(tuple(sorted(storages.items())), tuple(sorted(seats)), tuple(sorted(addresses.items())))
+        return cls(tuple(sorted(storages.items())), tuple(sorted(voter_ids)), tuple(sorted(addresses.items())))
 
     def storage_of(self, voter: int) -> str:
         """Empty if the voter does not count."""
@@ -54,9 +54,9 @@ class Admitted:
     def including(self, voter: int, storage: str) -> "Admitted":
         return replace(self, voters=tuple(sorted({**dict(self.voters), voter: storage}.items())))
 
-    def seating(self, seats: Iterable[int]) -> "Admitted":
+    def with_voter_ids(self, voter_ids: Iterable[int]) -> "Admitted":
         """With these seats. The disks and the addresses of other nodes do not count."""
-        held = set(seats)
+        held = set(voter_ids)
         voters, addresses = (tuple(pair for pair in pairs if pair[0] in held) for pairs in (self.voters, self.addresses))
         return Admitted(voters, tuple(sorted(held)), addresses)
 
@@ -69,7 +69,7 @@ def encode_admitted(admitted: Admitted, *, time_ms: int = 0) -> bytes:
     """`time_ms` is the wall time at which the entry is appended."""
     return pb.Admitted(
         voters=[pb.Admitted.Voter(node_id=voter, storage=storage) for voter, storage in admitted.voters],
-        seats=admitted.seats,
+        voter_ids=admitted.voter_ids,
         addresses=[pb.Admitted.Address(node_id=voter, address=address) for voter, address in admitted.addresses],
         time_ms=time_ms,
     ).SerializeToString(deterministic=True)
@@ -86,12 +86,12 @@ def parse_admitted(data: bytes) -> Admitted:
         parsed = pb.Admitted.FromString(data)
     except DecodeError as error:
         raise ValueError(f"{len(data)} bytes that do not name the admitted voters") from error
-    voters, seats = [(voter.node_id, voter.storage) for voter in parsed.voters], tuple(parsed.seats)
+    voters, voter_ids = [(voter.node_id, voter.storage) for voter in parsed.voters], tuple(parsed.voter_ids)
     if len(dict(voters)) != len(voters) or not all(0 < len(storage) <= STORAGE_ID_CHARACTERS_MAX for _, storage in voters):
         raise ValueError(f"these are no admitted voters: {voters[:10]}")
-    if seats and (seats != tuple(sorted(set(seats))) or not set(dict(voters)) <= set(seats)):
-        raise ValueError(f"the voters {voters[:10]} do not belong to the seats {seats[:10]}")
+    if voter_ids and (voter_ids != tuple(sorted(set(voter_ids))) or not set(dict(voters)) <= set(voter_ids)):
+        raise ValueError(f"the voters {voters[:10]} do not belong to the voter set {voter_ids[:10]}")
     addresses = tuple((one.node_id, one.address) for one in parsed.addresses)
-    if not {node for node, _ in addresses} <= set(seats) or any(len(one) > ADDRESS_CHARACTERS_MAX for _, one in addresses):
-        raise ValueError(f"these are no addresses of the voters {seats[:10]}: {addresses[:10]}")
-    return Admitted(tuple(sorted(voters)), seats, tuple(sorted(addresses)))
+    if not {node for node, _ in addresses} <= set(voter_ids) or any(len(one) > ADDRESS_CHARACTERS_MAX for _, one in addresses):
+        raise ValueError(f"these are no addresses of the voters {voter_ids[:10]}: {addresses[:10]}")
+    return Admitted(tuple(sorted(voters)), voter_ids, tuple(sorted(addresses)))

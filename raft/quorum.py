@@ -150,5 +150,5 @@ def _began_alone(identity: StorageIdentity, journal: Journal) -> bool:
 
     If others are configured, it belongs to them, and has begun a cluster of its own by mistake: it must not disturb them.
     """
-    has_changed = journal.admitted is not None and bool(journal.admitted.seats)
+    has_changed = journal.admitted is not None and bool(journal.admitted.voter_ids)
     return identity.voters == (identity.node_id,) and not has_changed

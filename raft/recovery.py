@@ -40,7 +40,7 @@ def stored_voter(store: KVStore) -> StoredVoter:
 
 def _voters(identity: StorageIdentity, journal: Journal) -> tuple[int, ...]:
     admitted = journal.admitted
-    return admitted.seats if admitted is not None and admitted.seats else identity.voters
+    return admitted.voter_ids if admitted is not None and admitted.voter_ids else identity.voters
 
 
 def admit_disks(store: KVStore, storages: Mapping[int, str], *, dry_run: bool = False) -> Admitted:
@@ -53,7 +53,7 @@ def admit_disks(store: KVStore, storages: Mapping[int, str], *, dry_run: bool = 
     if journal.is_blank:
         raise StorageRefused("this voter has an empty disk itself: run the command on one that has kept its data")
     held = journal.admitted or Admitted.of({})
-    admitted = Admitted.of({**storages, identity.node_id: identity.storage_id}, held.seats, dict(held.addresses))
+    admitted = Admitted.of({**storages, identity.node_id: identity.storage_id}, held.voter_ids, dict(held.addresses))
     if dry_run:
         return admitted
     # A term of its own: no other leader can have written another entry of this term at this place.

@@ -16,7 +16,7 @@ LAST_IDS, GONE_IDS = "lastIds", "goneIds"  # in the value of NOOP, which Conflue
 GONE_MAX = 1_000  # schemas whose ids are remembered after their deletion
 
 K = TypeVar("K")
-Place = tuple[str, int]  # subject and version
+SubjectVersion = tuple[str, int]  # subject and version
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,9 +25,9 @@ class State:
 
     subjects: Map[str, Map[int, Version]] = field(default_factory=Map)
     ids: Map[tuple[str, Schema], int] = field(default_factory=Map)
-    places: Map[tuple[str, int], Map[Place, None]] = field(default_factory=Map)
+    places: Map[tuple[str, int], Map[SubjectVersion, None]] = field(default_factory=Map)
     guids: Map[str, Map[tuple[str, int], None]] = field(default_factory=Map)
-    referring: Map[Place, Map[Place, None]] = field(default_factory=Map)
+    referring: Map[SubjectVersion, Map[SubjectVersion, None]] = field(default_factory=Map)
     last_ids: Map[str, int] = field(default_factory=Map)  # also of schemas that are deleted for good: an id is never given twice
     gone_ids: Map[str, int] = field(default_factory=Map)  # of these, as far as remembered: see `_gone_key`
     configs: Map[str, Mapping[str, Any]] = field(default_factory=Map)
@@ -170,7 +170,7 @@ def _gone_key(context: str, schema_type: str, guid: str) -> str:
     return f"{context} {schema_type} {guid}"
 
 
-def _referenced(version: Version) -> list[Place]:
+def _referenced(version: Version) -> list[SubjectVersion]:
     """Each once, although two references of different names may lead to one version."""
     return sorted({(beside(version.subject, one.subject), one.version) for one in version.schema.references})
 

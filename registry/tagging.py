@@ -9,7 +9,7 @@ TAGS = "confluent:tags"  # the property of Avro and JSON schemas
 RECORD, FIELD = "sr_record", "sr_field"
 
 
-class Place(Value, frozen=True):
+class TagTarget(Value, frozen=True):
     """`path` is the name of a type, or of a field within it: `shop.Order.id`."""
 
     path: str
@@ -17,7 +17,7 @@ class Place(Value, frozen=True):
 
 
 class Tagged(Value, frozen=True):
-    place: Place
+    place: TagTarget
     tags: tuple[str, ...]
 
     @property
@@ -25,24 +25,24 @@ class Tagged(Value, frozen=True):
         return {"schemaEntity": {"entityPath": self.place.path, "entityType": self.place.kind}, "tags": list(self.tags)}
 
 
-Tags = Mapping[Place, Iterable[str]]
+Tags = Mapping[TagTarget, Iterable[str]]
 
 
-def requested_tags(value: Any) -> dict[Place, tuple[str, ...]]:
+def requested_tags(value: Any) -> dict[TagTarget, tuple[str, ...]]:
     """What a request names. Raises ValueError, KeyError, TypeError or AttributeError."""
-    found: dict[Place, tuple[str, ...]] = {}
+    found: dict[TagTarget, tuple[str, ...]] = {}
     for one in value or ():
         entity, tags = one["schemaEntity"], one.get("tags") or []
         if not isinstance(tags, list) or not all(isinstance(tag, str) for tag in tags):
             raise ValueError("tags must be a list of texts")
-        place = Place(str(entity["entityPath"]), str(entity["entityType"]).lower())
+        place = TagTarget(str(entity["entityPath"]), str(entity["entityType"]).lower())
         if place.kind not in (RECORD, FIELD) or not place.path:
             raise ValueError(f"entityType must be {RECORD} or {FIELD}, not {place.kind!r:.99}")
         found[place] = found.get(place, ()) + tuple(tags)
     return found
 
 
-def changed(present: Iterable[str], place: Place, added: Tags, removed: Tags) -> list[str]:
+def changed(present: Iterable[str], place: TagTarget, added: Tags, removed: Tags) -> list[str]:
     """The tags of a place: each once, in the order in which they were added."""
     left = set(removed.get(place, ()))
     return [tag for tag in dict.fromkeys((*present, *added.get(place, ()))) if tag not in left]

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore, ObjectStoreError
 from tests.machine import require
 

@@ -1,4 +1,4 @@
-"""The lineage of a topic: the topics whose records it continues at the same offsets (docs/architecture/journeys.md).
+"""The lineage of a topic: the topics whose records it continues at the same offsets (docs/architecture/disaster-recovery.md).
 
 A mirror gives a topic another id and other leader epochs. A restore keeps the id, and gives the offsets of lost records to new
 ones. Each adds a *fork*, from which a reader learns how much of what it has read is still in the log.

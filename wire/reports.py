@@ -176,14 +176,14 @@ class NodeFacts(TypedDict):
     http: Http
 
 
-class Place(TypedDict):
+class NodeLocation(TypedDict):
     host: str | None
     rack: str | None
 
 
 STORE = Report[Store]("quorumlog.remote.store")
 FACTS = Report[NodeFacts]("quorumlog.node.facts")
-PLACES = Report[dict[str, Place]]("quorumlog.node.places")  # by node id
+PLACES = Report[dict[str, NodeLocation]]("quorumlog.node.places")  # by node id
 DAMAGE = Report[dict[str, int]]("quorumlog.node.damage")  # "led": the number of damaged partitions that the node leads
 LOST_REPLICAS = Report[dict[str, int]]("quorumlog.node.lost.replicas")  # the original replication factor, by topic
 PROBATIONS = Report[dict[str, str]]("quorumlog.node.probations")  # the evidence, by node id

@@ -17,8 +17,8 @@ from quorumlog.admin.records.gapless import TopicReading, stable_spans
 from quorumlog.admin.records.positions import Span
 from quorumlog.admin.shares import SHARE, Start
 from quorumlog.admin.units import size_text
-from quorumlog.metadata.features.cargo import Outcome, Way
-from quorumlog.metadata.features.journeys import cargoes
+from quorumlog.metadata.features.all_state_kinds import state_kinds
+from quorumlog.metadata.features.state_kind import CopyMethod, Outcome
 from quorumlog.wire.ids import TopicPartition
 
 from . import generations
@@ -123,9 +123,9 @@ class Creation:
     def _find_left_out(self, subject: str, topics: Sequence[str]) -> None:
         """Records are noted for their topic, so that the restore of another topic does not fail."""
         known = self.left_out.setdefault(subject, [])
-        for cargo in cargoes(Way.FILES, Outcome.LEFT):
-            if (cargo in RECORDS) == (subject != CLUSTER):
-                for one in find(self._admin, Way.FILES, cargo, topics):
+        for state_kind in state_kinds(CopyMethod.FILES, Outcome.LEFT):
+            if (state_kind in RECORDS) == (subject != CLUSTER):
+                for one in find(self._admin, CopyMethod.FILES, state_kind, topics):
                     if not self._has_advised:
                         self._has_advised = True
                         self._notify("the advice below on what is left out applies after a restore, not now")

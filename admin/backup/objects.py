@@ -13,7 +13,7 @@ from typing import Any, BinaryIO, TypeVar
 
 from quorumlog.admin.errors import AdminError
 from quorumlog.host.object_retries import Retries
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectStore, ObjectStoreError
 
 T = TypeVar("T")

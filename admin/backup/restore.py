@@ -16,11 +16,11 @@ from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.targets import NewTarget
 from quorumlog.admin.wording import counted, utc_text
-from quorumlog.metadata.features.cargo import Way
 from quorumlog.metadata.features.core import USERS
 from quorumlog.metadata.features.delays import DELAY_ENABLE, WAITING_RECORDS
 from quorumlog.metadata.features.growth import GROWTHS
 from quorumlog.metadata.features.shares import AUTHORIZATION_REQUIRED, SUBSCRIPTION_HEADERS, SUBSCRIPTION_SECRETS
+from quorumlog.metadata.features.state_kind import CopyMethod
 from quorumlog.metadata.growth import GROWTH
 
 from . import files, generations, retention
@@ -83,8 +83,10 @@ class Restoration:
         """Older backups also have the names of users. Only a subscription that this run creates needs a secret."""
         known = {USERS: list(self.backup.users), SUBSCRIPTION_SECRETS: list(self._subscriptions)}
         known[SUBSCRIPTION_HEADERS] = [name for name, one in self._subscriptions.items() if AUTHORIZATION_REQUIRED in one]
-        stored = [one for one in self._settings.left_out.get(CLUSTER, ()) if all(one.kind != cargo.name for cargo in known)]
-        named = [one for cargo, names in known.items() for one in omitted(Way.FILES, cargo, names, len(names))]
+        stored = [
+            one for one in self._settings.left_out.get(CLUSTER, ()) if all(one.kind != state_kind.name for state_kind in known)
+        ]
+        named = [one for state_kind, names in known.items() for one in omitted(CopyMethod.FILES, state_kind, names, len(names))]
         return [*stored, *(replace(one, message=f"left out: {one.message}") for one in named)]
 
     def _plan_settings(self, topics: Sequence[str], groups: Sequence[str]) -> None:

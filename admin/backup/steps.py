@@ -6,11 +6,11 @@ from functools import partial
 from quorumlog.admin.errors import AdminError
 from quorumlog.admin.groups import Commit
 from quorumlog.admin.records import targets
-from quorumlog.metadata.features.cargo import Cargo, Outcome, Way
+from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.core import ACLS, CLUSTER_SETTINGS, GROUP_OFFSETS, GROUP_SETTINGS, QUOTAS, TOPICS
 from quorumlog.metadata.features.growth import GROWTHS
-from quorumlog.metadata.features.journeys import cargoes
 from quorumlog.metadata.features.shares import SHARE_POSITIONS, SUBSCRIPTION_STATE
+from quorumlog.metadata.features.state_kind import CopyMethod, Outcome, StateKind
 from quorumlog.metadata.features.tenants import TENANT_STATE
 from quorumlog.wire.ids import TopicPartition
 
@@ -27,9 +27,9 @@ OF_GROUPS = (GROUP_SETTINGS, GROUP_OFFSETS, SHARE_POSITIONS, SUBSCRIPTION_STATE)
 
 def run_steps(job: Job) -> None:
     """Raises AdminError. ACLs come last, because they can take a permission from the user who restores them."""
-    for cargo in sorted(cargoes(Way.FILES, Outcome.CARRIED), key=lambda one: one is ACLS):
-        if (job.choice.rules or cargo not in RULES) and (job.choice.groups or cargo not in OF_GROUPS):
-            STEPS[cargo](job)
+    for state_kind in sorted(state_kinds(CopyMethod.FILES, Outcome.CARRIED), key=lambda one: one is ACLS):
+        if (job.choice.rules or state_kind not in RULES) and (job.choice.groups or state_kind not in OF_GROUPS):
+            STEPS[state_kind](job)
     for target in job.unfinished():
         state = job.states[target.topic.name]
         if not (job.choice.groups and state["groups"]):
@@ -95,7 +95,7 @@ def _offsets(job: Job, *, of_shares: bool) -> None:
             job.save()
 
 
-STEPS: Mapping[Cargo, Callable[[Job], None]] = {
+STEPS: Mapping[StateKind, Callable[[Job], None]] = {
     TOPICS: _topics,
     TENANT_STATE: lambda job: job.exceeded_limits.extend(restore_tenants(job.admin, job.settings.tenants)),
     CLUSTER_SETTINGS: partial(_settings, of_groups=False),

@@ -17,8 +17,8 @@ from quorumlog.admin.suggest import unknown
 from quorumlog.admin.topics import Watermarks
 from quorumlog.admin.transport import in_parallel
 from quorumlog.admin.wording import some_of
-from quorumlog.metadata.features.cargo import Way
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.features.state_kind import CopyMethod
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.regex import compiled
@@ -101,7 +101,7 @@ def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observ
         _refuse_same_cluster(here, there)
         chosen = _chosen(there, spec)
         marks = _examine(source, chosen)
-        if min(admin.features.level(), source.features.level() or JOURNEYS) < JOURNEYS:
+        if min(admin.features.level(), source.features.level() or DISASTER_RECOVERY) < DISASTER_RECOVERY:
             _refuse_delays(source, chosen)
         if spec.rules:
             source.acls.describe()
@@ -113,7 +113,7 @@ def plan_mirror(admin: Admin, source: Admin, name: str, spec: MirrorSpec, observ
     omissions = [*omitted_topics(there.topics.keys() - names, spec.topics_pattern)]
     omissions += omitted_rules(admin, source, names, spec.groups_pattern, copies_acls=spec.acls, copies_rules=spec.rules)
     omissions += omitted_groups(source, spec.groups_pattern) if spec.groups_pattern else ()
-    omissions += left_behind(source, Way.MIRROR, names)
+    omissions += left_behind(source, CopyMethod.MIRROR, names)
     topics = [_planned_again(admin, source, one, here.topics.get(one.name), marks, observer) for one in chosen]
     check_plan(admin, source, plan := Plan(name, spec, topics, omissions))
     return plan
@@ -186,7 +186,9 @@ def _refuse_delays(source: Admin, topics: Sequence[Topic]) -> None:
         if DELAYS in settings and (
             settings[DELAYS].value == "true" or any(one.waiting for one in source.delays.counts(topic.name))
         ):
-            raise InvalidInput(f"{topic} has delayed records ({DELAYS}), whose mirror needs level {JOURNEYS} in both clusters")
+            raise InvalidInput(
+                f"{topic} has delayed records ({DELAYS}), whose mirror needs level {DISASTER_RECOVERY} in both clusters"
+            )
 
 
 def _refuse_same_cluster(here: Metadata, there: Metadata) -> None:

@@ -9,7 +9,7 @@ from quorumlog.metadata.configs.broker import AUDIT_TOPIC
 from quorumlog.metadata.configs.protection import holds_state
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC
 from quorumlog.metadata.configs.topic import ALLOW_UNSAFE
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.wire.acls import Operation, lacks
 from quorumlog.wire.codes import ApiKey
 
@@ -37,7 +37,7 @@ def _protected(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
 
 
 def _with_dead_letters(admin: Admin, topics: Sequence[str]) -> Iterator[str]:
-    for group, topic in dead_letter_topics(admin).items() if admin.features.level() < JOURNEYS else ():
+    for group, topic in dead_letter_topics(admin).items() if admin.features.level() < DISASTER_RECOVERY else ():
         if topic in topics:
             yield f"topic {topic} cannot be mirrored while it is the {DEAD_LETTER_TOPIC} of group {group}"
 

@@ -21,7 +21,7 @@ from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.records.record import Record, records_at
 
-__all__ = ["Acknowledgment", "Answer", "Locked", "Member", "Place", "Record", "Session"]
+__all__ = ["Acknowledgment", "Answer", "Locked", "Member", "Record", "RecordPosition", "Session"]
 
 CLIENT_ID = "quorumlog-push"
 JOIN_EPOCH, LEAVE_EPOCH = 0, -1
@@ -39,7 +39,7 @@ class Acknowledgment(IntEnum):
     RENEW = 4
 
 
-class Place(NamedTuple):
+class RecordPosition(NamedTuple):
     partition: int
     offset: int
 
@@ -48,7 +48,7 @@ class Place(NamedTuple):
 class Locked:
     """A record that the member holds. `attempt` counts from 1."""
 
-    place: Place
+    place: RecordPosition
     attempt: int
     record: Record
 
@@ -68,7 +68,7 @@ class Answer:
 
     lock_s: float
     locked: list[Locked] = field(default_factory=list)
-    settled: dict[Place, Acknowledgment] = field(default_factory=dict)
+    settled: dict[RecordPosition, Acknowledgment] = field(default_factory=dict)
     errors: dict[int, Refused] = field(default_factory=dict)
 
 
@@ -132,7 +132,12 @@ class Session:
         return self._epoch > 0
 
     def exchange(
-        self, partitions: Collection[int], acknowledgments: Mapping[Place, Acknowledgment], *, records_max: int, wait_s: float
+        self,
+        partitions: Collection[int],
+        acknowledgments: Mapping[RecordPosition, Acknowledgment],
+        *,
+        records_max: int,
+        wait_s: float,
     ) -> Answer:
         """Acknowledge, and lock more records, unless locks are renewed. After an AdminError, the session must be closed."""
         if self._connection.is_login_due:
@@ -163,7 +168,7 @@ class Session:
         self._connection.close()
 
 
-def _batches(partition: int, acknowledgments: Mapping[Place, Acknowledgment]) -> Iterator[dict[str, object]]:
+def _batches(partition: int, acknowledgments: Mapping[RecordPosition, Acknowledgment]) -> Iterator[dict[str, object]]:
     """One for each run of adjacent offsets with the same acknowledgment."""
     ordered = sorted((place.offset, kind) for place, kind in acknowledgments.items() if place.partition == partition)
     for (_, kind), run in groupby(enumerate(ordered), lambda item: (item[1][0] - item[0], item[1][1])):
@@ -192,8 +197,10 @@ def _add_records(answer: Answer, partition: int, data: bytes, acquired: Sequence
             for record in (
                 () if header.is_control else records_at(batch, header, attempts, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
             ):
-                answer.locked.append(Locked(Place(partition, record.offset), attempts.pop(record.offset), record))
+                answer.locked.append(Locked(RecordPosition(partition, record.offset), attempts.pop(record.offset), record))
         except BatchError:
             absence = Acknowledgment.REJECT
-        answer.settled |= {Place(partition, offset): absence for offset in inside if attempts.pop(offset, None) is not None}
-    answer.settled |= {Place(partition, offset): Acknowledgment.GAP for offset in attempts}
+        answer.settled |= {
+            RecordPosition(partition, offset): absence for offset in inside if attempts.pop(offset, None) is not None
+        }
+    answer.settled |= {RecordPosition(partition, offset): Acknowledgment.GAP for offset in attempts}

@@ -38,7 +38,7 @@ NAME_MAX = 200
 log = logging.getLogger(__name__)
 
 Fill = Callable[[Connection, Mapping[str, Table], Sequence[Message]], object]
-Place = tuple[str, int]
+TopicAndPartition = tuple[str, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +126,7 @@ class _Build:
     def __init__(self, projection: Projection, engine: Engine, settings: Mapping[str, Any]) -> None:
         self._projection, self._engine = projection, engine
         self._topics = [Topics(topic, settings) for topic in projection.topics]
-        self._samples: list[tuple[float, dict[Place, int]]] = []
+        self._samples: list[tuple[float, dict[TopicAndPartition, int]]] = []
         self._progress, self._succeeded_at = Progress(0, 0, is_live=False), time.monotonic()
         found = versions.versions_of(engine, projection.name)
         self.is_over = any(one.is_complete and one.number == projection.version for one in found)
@@ -157,7 +157,7 @@ class _Build:
         return Progress(done, sum(ends.values()), self.is_over)
 
 
-def has_reached(positions: Mapping[Place, int], ends: Mapping[Place, int]) -> bool:
+def has_reached(positions: Mapping[TopicAndPartition, int], ends: Mapping[TopicAndPartition, int]) -> bool:
     """Whether every partition is processed up to these ends."""
     return all(positions.get(place, 0) >= end for place, end in ends.items())
 

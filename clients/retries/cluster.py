@@ -31,7 +31,7 @@ from quorumlog.clients.retries.names import RetriesError, retry_topic
 from quorumlog.clients.retries.records import Message, Output, Spot, record_of
 from quorumlog.clients.retries.topics import SourceTopic, prepare
 from quorumlog.clients.retries.transactions import FINAL, Transactions, problem
-from quorumlog.clients.retries.worker import GroupOffset, LaneId, Opened, Refused, Unready, Worker, log
+from quorumlog.clients.retries.worker import ChainId, GroupOffset, Opened, Refused, Unready, Worker, log
 
 REQUEST_TIMEOUT_S = 10.0
 LATEST = OffsetSpec.latest()  # type: ignore[no-untyped-call]
@@ -82,14 +82,14 @@ class KafkaCluster:
         return persist(lambda: prepare(self._admin, self._group, self._topics, self._levels), START_TIMEOUT_S, may_pass)
 
     def start(self, worker: Worker) -> None:
-        def lanes(partitions: Sequence[TopicPartition]) -> list[LaneId]:
+        def chains(partitions: Sequence[TopicPartition]) -> list[ChainId]:
             return [(one.topic, one.partition) for one in partitions]
 
         self._source.subscribe(
             list(self._topics),
-            on_assign=lambda _consumer, partitions: worker.on_assigned(lanes(partitions)),
-            on_revoke=lambda _consumer, partitions: worker.on_revoked(lanes(partitions)),
-            on_lost=lambda _consumer, partitions: worker.on_lost(lanes(partitions)),
+            on_assign=lambda _consumer, partitions: worker.on_assigned(chains(partitions)),
+            on_revoke=lambda _consumer, partitions: worker.on_revoked(chains(partitions)),
+            on_lost=lambda _consumer, partitions: worker.on_lost(chains(partitions)),
         )
 
     def close(self) -> None:
@@ -157,12 +157,12 @@ class KafkaCluster:
 
     # --- partitions and offsets
 
-    def open(self, lanes: Sequence[LaneId]) -> Mapping[LaneId, Opened]:
+    def open(self, chains: Sequence[ChainId]) -> Mapping[ChainId, Opened]:
         """Raises Unready for errors that may pass, and RetriesError for others."""
         try:
-            if any(partition >= self._sources[topic].partitions for topic, partition in lanes):
+            if any(partition >= self._sources[topic].partitions for topic, partition in chains):
                 self._sources = prepare(self._admin, self._group, self._topics, self._levels)
-            spots = [Spot(*lane, level) for lane in lanes for level in range(self._sources[lane[0]].levels + 1)]
+            spots = [Spot(*chain, level) for chain in chains for level in range(self._sources[chain[0]].levels + 1)]
             self._transactions.ready_producer()  # otherwise the next request waits for an open transaction
             committed = self._committed([self._place(spot) for spot in spots])
             positions = {
@@ -176,21 +176,25 @@ class KafkaCluster:
         except KafkaException as error:
             raise problem(error) from error
         return {
-            lane: Opened(
-                {spot: position for spot, position in positions.items() if spot[:2] == lane},
-                [(message.key, record_of(message).offset, message.spot.level) for message in waiting if message.spot[:2] == lane],
+            chain: Opened(
+                {spot: position for spot, position in positions.items() if spot[:2] == chain},
+                [
+                    (message.key, record_of(message).offset, message.spot.level)
+                    for message in waiting
+                    if message.spot[:2] == chain
+                ],
             )
-            for lane in lanes
+            for chain in chains
         }
 
-    def release(self, lanes: Sequence[LaneId]) -> None:
+    def release(self, chains: Sequence[ChainId]) -> None:
         """librdkafka keeps a pause beyond the assignment. A partition that returns would never be read again."""
-        for spot in [spot for spot in self._paused if spot[:2] in lanes]:
+        for spot in [spot for spot in self._paused if spot[:2] in chains]:
             self.resume(spot)
-        gone = [one for one in self._retries.assignment() if self._spot(one.topic, one.partition)[:2] in lanes]
+        gone = [one for one in self._retries.assignment() if self._spot(one.topic, one.partition)[:2] in chains]
         if gone:
             self._retries.incremental_unassign(gone)
-        self._early = deque(message for message in self._early if message.spot[:2] not in lanes)
+        self._early = deque(message for message in self._early if message.spot[:2] not in chains)
 
     def commit(self, outputs: Sequence[Output], positions: Mapping[Spot, GroupOffset]) -> Refused | None:
         places = [self._place(spot, position.offset, position.note) for spot, position in positions.items()]

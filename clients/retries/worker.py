@@ -18,7 +18,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from quorumlog.clients.retries.lane import Lane
+from quorumlog.clients.retries.chain import RetryChain
 from quorumlog.clients.retries.names import RetriesError, dead_topic, retry_topic
 from quorumlog.clients.retries.records import (
     Crash,
@@ -35,7 +35,7 @@ from quorumlog.clients.retries.records import (
 
 log = logging.getLogger("quorumlog.retries")
 
-LaneId = tuple[str, int]  # topic and partition
+ChainId = tuple[str, int]  # topic and partition
 RECORDS_MAX = 500  # in one transaction
 BYTES_MAX = 16 * 2**20  # of what is produced in one transaction
 WARY_MAX = 20  # ... after a crash
@@ -54,10 +54,10 @@ class GroupOffset(NamedTuple):
 
 
 class Opened(NamedTuple):
-    """What the cluster knows of a lane."""
+    """What the cluster knows of a retry chain."""
 
     positions: Mapping[Spot, GroupOffset]  # without an entry, the group has not committed an offset
-    waiting: Sequence[tuple[bytes | None, int, int]]  # as `Lane` takes them
+    waiting: Sequence[tuple[bytes | None, int, int]]  # as `RetryChain` takes them
 
 
 class Refused(NamedTuple):
@@ -79,10 +79,10 @@ class Cluster(Protocol):
     def attend(self) -> None:
         """Remain a member of the group for a short time, without receiving records."""
 
-    def open(self, lanes: Sequence[LaneId]) -> Mapping[LaneId, Opened]:
+    def open(self, chains: Sequence[ChainId]) -> Mapping[ChainId, Opened]:
         """Raises Unready."""
 
-    def release(self, lanes: Sequence[LaneId]) -> None: ...
+    def release(self, chains: Sequence[ChainId]) -> None: ...
     def commit(self, outputs: Sequence[Output], positions: Mapping[Spot, GroupOffset]) -> Refused | None:
         """All or nothing. Raises Unready."""
 
@@ -126,10 +126,10 @@ class Worker:
 
     def __init__(self, cluster: Cluster, policy: Policy, handle: Callable[[Record], None]) -> None:
         self._cluster, self._policy, self._handle = cluster, policy, handle
-        self._new: list[LaneId] = []
-        self._lanes: dict[LaneId, Lane] = {}
+        self._new: list[ChainId] = []
+        self._chains: dict[ChainId, RetryChain] = {}
         self._places: dict[Spot, _Place] = {}
-        self._full: set[LaneId] = set()  # their source partitions are paused
+        self._full: set[ChainId] = set()  # their source partitions are paused
         self._due_ms = math.inf  # of the first held message
         self._fates: list[_Fate] = []
         self._positions: dict[Spot, GroupOffset] = {}  # to be committed with them
@@ -152,7 +152,7 @@ class Worker:
                 self._commit()  # the same outputs as before, so that the cluster can say whether it has them
             if message is None and is_idle:
                 self._suspects.clear()
-            if message is not None and message.spot[:2] in self._lanes:
+            if message is not None and message.spot[:2] in self._chains:
                 self._receive(message)
         if message is None or self._is_enough():
             self._refresh()
@@ -160,31 +160,31 @@ class Worker:
 
     def close(self) -> None:
         """Commit what is done. Another member continues from there."""
-        self.on_revoked(list(self._lanes))
+        self.on_revoked(list(self._chains))
 
     # --- partitions come and go
 
-    def on_assigned(self, lanes: Sequence[LaneId]) -> None:
-        self._new += lanes
+    def on_assigned(self, chains: Sequence[ChainId]) -> None:
+        self._new += chains
 
-    def on_revoked(self, lanes: Sequence[LaneId]) -> None:
+    def on_revoked(self, chains: Sequence[ChainId]) -> None:
         for spot, place in self._places.items():
             # If the handler ends the process, the note about its record remains.
-            if spot[:2] in lanes and place.is_noted and place.position is not None and spot != self._handling:
+            if spot[:2] in chains and place.is_noted and place.position is not None and spot != self._handling:
                 self._positions[spot] = GroupOffset(place.position.offset)
         try:
             self._commit_once()
         except Unready as error:
-            log.warning("the last records of %s may be handled again: %s", lanes, error)
+            log.warning("the last records of %s may be handled again: %s", chains, error)
             self._is_unsettled = True
-        self.on_lost(lanes)
+        self.on_lost(chains)
 
-    def on_lost(self, lanes: Sequence[LaneId]) -> None:
+    def on_lost(self, chains: Sequence[ChainId]) -> None:
         """Another member may handle their records already. What is not committed has not happened."""
-        gone = set(lanes)
-        self._cluster.release([lane for lane in lanes if lane in self._lanes])
-        self._new = [lane for lane in self._new if lane not in gone]
-        self._lanes = {lane: found for lane, found in self._lanes.items() if lane not in gone}
+        gone = set(chains)
+        self._cluster.release([chain for chain in chains if chain in self._chains])
+        self._new = [chain for chain in self._new if chain not in gone]
+        self._chains = {chain: found for chain, found in self._chains.items() if chain not in gone}
         self._places = {spot: place for spot, place in self._places.items() if spot[:2] not in gone}
         self._positions = {spot: position for spot, position in self._positions.items() if spot[:2] not in gone}
         self._fates = [fate for fate in self._fates if fate.spot[:2] not in gone]
@@ -199,20 +199,20 @@ class Worker:
                 self._cluster.attend()
                 continue
             self._new.clear()
-            for lane, (positions, waiting) in opened.items():
-                self._lanes[lane] = Lane(waiting)
+            for chain, (positions, waiting) in opened.items():
+                self._chains[chain] = RetryChain(waiting)
                 self._places |= {spot: _Place(position) for spot, position in positions.items()}
-                self._limit(lane)
+                self._limit(chain)
 
-    def _limit(self, lane: LaneId) -> None:
+    def _limit(self, chain: ChainId) -> None:
         """While too many records wait, the source partition is paused: an outage does not move a whole topic."""
-        source, count = Spot(*lane, 0), self._lanes[lane].count
-        if lane not in self._full and count >= self._policy.waiting_max:
-            log.warning("%s-%d is paused: %d of its records wait for a retry", *lane, count)
-            self._full.add(lane)
+        source, count = Spot(*chain, 0), self._chains[chain].count
+        if chain not in self._full and count >= self._policy.waiting_max:
+            log.warning("%s-%d is paused: %d of its records wait for a retry", *chain, count)
+            self._full.add(chain)
             self._cluster.pause(source)
-        elif lane in self._full and count <= self._policy.waiting_max // 2:
-            self._full.remove(lane)
+        elif chain in self._full and count <= self._policy.waiting_max // 2:
+            self._full.remove(chain)
             self._cluster.resume(source)
 
     # --- messages
@@ -243,7 +243,7 @@ class Worker:
     def _receive(self, message: Message, *, is_due: bool = False) -> None:
         spot, record = message.spot, record_of(message)
         place = self._places.setdefault(spot, _Place(None))
-        level = self._lanes[spot[:2]].level_ahead(record.key, record.offset)
+        level = self._chains[spot[:2]].level_ahead(record.key, record.offset)
         if not is_due and (place.held or (level is None and due_ms(message) > self._cluster.now() * 1000)):
             self._hold(message, place)
         elif level is not None and not message.flaw:
@@ -265,7 +265,7 @@ class Worker:
         except Exception as error:
             self._fail(message, record, error)
         else:
-            self._lanes[message.spot[:2]].remove(record.key, record.offset)
+            self._chains[message.spot[:2]].remove(record.key, record.offset)
             self._finish(message, record, tuple(record.outputs))
         self._handling = None
 
@@ -273,7 +273,7 @@ class Worker:
         policy, place = self._policy, _name(record)
         if isinstance(error, (GiveUp, Crash, *policy.give_up)) or record.attempt > len(policy.delays_s):
             log.error("%s goes to the dead-letter topic after %d attempts: %r", place, record.attempt, error)
-            self._lanes[message.spot[:2]].remove(record.key, record.offset)
+            self._chains[message.spot[:2]].remove(record.key, record.offset)
             self._finish(message, record, [self._letter(message.spot.partition, record, error)], is_dead=True)
             return
         delay_s = policy.delays_s[record.attempt - 1]
@@ -285,7 +285,7 @@ class Worker:
         attempts = record.attempt if error else record.attempt - 1
         headers = moving_headers(record, group=self._policy.group, attempts=attempts, due_ms=due_ms, error=error)
         topic = retry_topic(self._policy.group, record.topic, level)
-        self._lanes[message.spot[:2]].put(record.key, record.offset, level)
+        self._chains[message.spot[:2]].put(record.key, record.offset, level)
         self._finish(message, record, [Output(topic, message.spot.partition, record.key, record.value, headers)])
 
     def _letter(self, partition: int, record: Record, error: Exception) -> Output:
@@ -375,7 +375,7 @@ class Worker:
             self._fates[number] = _Fate(spot, record, parts, is_dead=True)
             return
         log.error("%s goes to the dead-letter topic: %r", _name(record), reason)
-        self._lanes[spot[:2]].remove(record.key, record.offset)
+        self._chains[spot[:2]].remove(record.key, record.offset)
         self._fates[number] = _Fate(spot, record, [self._letter(spot.partition, record, reason)], is_dead=True)
 
 

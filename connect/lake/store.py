@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import PAGE_KEYS_MAX, NoSuchObject, ObjectExists, ObjectStoreError
 
 from .errors import LakeError, StoreFailure

@@ -19,7 +19,7 @@ from .classic.consumer_protocol import PROTOCOL_TYPE
 from .classic.group import ClassicGroup, State
 from .classic.timers import begin_session
 from .context import Context, Group
-from .pending_offsets import PendingOffsets, Place
+from .pending_offsets import GroupPartition, PendingOffsets
 from .records import CommittedOffset, OffsetCommit
 from .share.group import SHARE, ShareGroup
 
@@ -256,10 +256,10 @@ class Offsets:
             return None
         return committed.offset if committed.leader_epoch != GIVEN or _has_own(partitions) else None
 
-    def in_topics(self, topics: Container[str]) -> dict[Place, int]:
+    def in_topics(self, topics: Container[str]) -> dict[GroupPartition, int]:
         """The committed offsets of all groups in these topics."""
         return {
-            Place(group_id, topic, partition): offset
+            GroupPartition(group_id, topic, partition): offset
             for group_id, of_group in self._committed.items()
             for topic, partitions in of_group.items()
             if topic in topics
@@ -274,12 +274,12 @@ class Offsets:
         return topic in self._committed.get(group_id, ())
 
     def _all_of(
-        self, group_id: str, committed: dict[str, Partitions], unstable: frozenset[Place], with_ids: bool
+        self, group_id: str, committed: dict[str, Partitions], unstable: frozenset[GroupPartition], with_ids: bool
     ) -> Iterator[Body]:
         for name in sorted(committed):
             topic = self._context.image.topics.get(name)
             partitions = [
-                _offset_body(index, offset, is_unstable=Place(group_id, name, index) in unstable)
+                _offset_body(index, offset, is_unstable=GroupPartition(group_id, name, index) in unstable)
                 for index, offset in sorted(committed[name].items())
             ]
             if not with_ids:
@@ -288,7 +288,12 @@ class Offsets:
                 yield {"topic_id": topic.topic_id, "partitions": partitions}
 
     def _fetched(
-        self, group_id: str, committed: dict[str, Partitions], topic: WantedTopic, unstable: frozenset[Place], version: int
+        self,
+        group_id: str,
+        committed: dict[str, Partitions],
+        topic: WantedTopic,
+        unstable: frozenset[GroupPartition],
+        version: int,
     ) -> Body:
         """A topic that does not exist (any more) has no offsets, which is no error; an unknown id is."""
         name = self._name_of(topic, version)
@@ -297,7 +302,7 @@ class Offsets:
             return _named(topic, "", [_offset_body(index, None) | unknown for index in topic.partition_indexes])
         partitions = committed.get(name, {})
         found = [
-            _offset_body(index, partitions.get(index), is_unstable=Place(group_id, name, index) in unstable)
+            _offset_body(index, partitions.get(index), is_unstable=GroupPartition(group_id, name, index) in unstable)
             for index in topic.partition_indexes
         ]
         return _named(topic, name, found)
@@ -315,7 +320,7 @@ class Offsets:
 
         def one(topic: str, item: requests.OffsetDeleteTopicPartition) -> Body:
             code = ErrorCode.group_subscribed_to_topic if _reads(group, topic) else ErrorCode.none
-            if code is ErrorCode.none and self._has(Place(message.group_id, topic, item.partition_index)):
+            if code is ErrorCode.none and self._has(GroupPartition(message.group_id, topic, item.partition_index)):
                 self._context.journal.log(OffsetCommit(message.group_id, topic, item.partition_index, None))
             return {"partition_index": item.partition_index, "error_code": code}
 
@@ -332,13 +337,15 @@ class Offsets:
         self._delete_empty(group)
         self._context.journal.reply(waiter, {"group_id": group_id, "error_code": ErrorCode.none})
 
-    def _has(self, place: Place) -> bool:
+    def _has(self, place: GroupPartition) -> bool:
         return place.partition in self._committed.get(place.group_id, {}).get(place.topic, {}) or place in self._pending
 
-    def _places_of(self, group_id: str) -> list[Place]:
+    def _places_of(self, group_id: str) -> list[GroupPartition]:
         """Where the group has committed, or is about to."""
         topics = self._committed.get(group_id, {})
-        committed = [Place(group_id, topic, partition) for topic, partitions in topics.items() for partition in partitions]
+        committed = [
+            GroupPartition(group_id, topic, partition) for topic, partitions in topics.items() for partition in partitions
+        ]
         return list(dict.fromkeys([*committed, *self._pending.places(group_id)]))
 
     def _existing(self, group_id: str) -> Group:
@@ -355,7 +362,7 @@ class Offsets:
 
     def give_start(self, group_id: str, topic: str, partition: int) -> None:
         """Offset 0 in a new partition, unless the group has an offset there."""
-        if not self._has(Place(group_id, topic, partition)):
+        if not self._has(GroupPartition(group_id, topic, partition)):
             given = CommittedOffset(0, GIVEN, "", self._context.image.time_ms, -1)
             self._context.journal.log(OffsetCommit(group_id, topic, partition, given))
 
@@ -394,7 +401,7 @@ class Offsets:
             if since is not None and not _reads(group, topic)
             for partition, offset in ((partition, _committed(stored)) for partition, stored in partitions.items())
             if _is_expired(offset, since(offset), retention_ms, wall_ms)
-            and Place(group.group_id, topic, partition) not in self._pending
+            and GroupPartition(group.group_id, topic, partition) not in self._pending
         ]
         expired += [
             (topic, partition)
@@ -402,7 +409,7 @@ class Offsets:
             if _reads(group, topic) and not _has_own(partitions)
             for partition, stored in partitions.items()
             if wall_ms - _committed(stored).commit_timestamp_ms >= GIVEN_KEPT_MS
-            and Place(group.group_id, topic, partition) not in self._pending
+            and GroupPartition(group.group_id, topic, partition) not in self._pending
         ]
         for topic, partition in expired:
             self._context.journal.log(OffsetCommit(group.group_id, topic, partition, None))
@@ -472,8 +479,8 @@ def _committed(stored: Stored) -> CommittedOffset:
     return CommittedOffset(offset, leader_epoch, "", commit_timestamp_ms, -1)
 
 
-def _place(record: OffsetCommit) -> Place:
-    return Place(record.group_id, record.topic, record.partition)
+def _place(record: OffsetCommit) -> GroupPartition:
+    return GroupPartition(record.group_id, record.topic, record.partition)
 
 
 def _offset_body(partition: int, stored: Stored | None, *, is_unstable: bool = False) -> Body:

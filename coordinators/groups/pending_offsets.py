@@ -13,7 +13,7 @@ from typing import Generic, NamedTuple, TypeVar
 StoredT = TypeVar("StoredT")
 
 
-class Place(NamedTuple):
+class GroupPartition(NamedTuple):
     group_id: str
     topic: str
     partition: int
@@ -23,38 +23,38 @@ class PendingOffsets(Generic[StoredT]):
     """Owned by the offsets of a shard."""
 
     def __init__(self) -> None:
-        self._by_producer: dict[int, dict[Place, tuple[int, StoredT | None]]] = {}  # order and offset; None: outdone
+        self._by_producer: dict[int, dict[GroupPartition, tuple[int, StoredT | None]]] = {}  # order and offset; None: outdone
         self._producers: dict[str, dict[int, None]] = {}  # with something pending, by group
         self._order = 0
 
     def __bool__(self) -> bool:
         return bool(self._by_producer)
 
-    def __contains__(self, place: Place) -> bool:
+    def __contains__(self, place: GroupPartition) -> bool:
         return any(place in self._by_producer[producer_id] for producer_id in self._producers.get(place.group_id, ()))
 
     def has_group(self, group_id: str) -> bool:
         return group_id in self._producers
 
-    def places(self, group_id: str | None = None) -> list[Place]:
+    def places(self, group_id: str | None = None) -> list[GroupPartition]:
         """All, or those of a group."""
         producers = self._by_producer if group_id is None else self._producers.get(group_id, ())
         found = {place: None for producer_id in producers for place in self._by_producer[producer_id]}
         return [place for place in found if group_id in (None, place.group_id)]
 
-    def add(self, producer_id: int, place: Place, stored: StoredT) -> None:
+    def add(self, producer_id: int, place: GroupPartition, stored: StoredT) -> None:
         self._order += 1
         self._by_producer.setdefault(producer_id, {})[place] = (self._order, stored)
         self._producers.setdefault(place.group_id, {})[producer_id] = None
 
-    def outdo(self, place: Place, *, before: int | None = None) -> None:
+    def outdo(self, place: GroupPartition, *, before: int | None = None) -> None:
         """A newer offset counts: of those that are pending, none that is older (than the one of this order) ever will."""
         for producer_id in self._producers.get(place.group_id, ()):
             offsets = self._by_producer[producer_id]
             if place in offsets and (before is None or offsets[place][0] < before):
                 offsets[place] = (offsets[place][0], None)
 
-    def forget(self, place: Place) -> None:
+    def forget(self, place: GroupPartition) -> None:
         """The place was deleted."""
         for producer_id in list(self._producers.get(place.group_id, ())):
             offsets = self._by_producer[producer_id]
@@ -63,7 +63,7 @@ class PendingOffsets(Generic[StoredT]):
             if not offsets:
                 del self._by_producer[producer_id]
 
-    def end(self, producer_id: int, *, is_commit: bool) -> Iterator[tuple[Place, StoredT]]:
+    def end(self, producer_id: int, *, is_commit: bool) -> Iterator[tuple[GroupPartition, StoredT]]:
         """The producer's transaction has ended; what counts by that."""
         offsets = self._by_producer.pop(producer_id, {})
         for group_id in {place.group_id: None for place in offsets}:

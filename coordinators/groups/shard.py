@@ -34,7 +34,7 @@ from .records import GroupMetadata, OffsetCommit
 from .share.group import SHARE, ShareGroup
 from .share.groups import ShareGroups
 from .share.positions import LETTERS, Positions
-from .share.records import Place, ShareChange, ShareGroupEpoch, ShareMember, SharePosition
+from .share.records import ShareChange, ShareGroupEpoch, ShareMember, SharePosition, TopicIdPartition
 
 OFFSET_KEY = b"\0\1"
 OFFERED_RECORDS_MAX = 4  # a member may offer several protocols, of which one is logged
@@ -179,7 +179,7 @@ class GroupShard:
         """For a mirror."""
         self._offsets.copy(group_id, offsets, waiter, wall_ms)
 
-    def offsets_in(self, topics: Collection[str]) -> Mapping[pending_offsets.Place, int]:
+    def offsets_in(self, topics: Collection[str]) -> Mapping[pending_offsets.GroupPartition, int]:
         return self._offsets.in_topics(topics)
 
     @decides
@@ -216,10 +216,10 @@ class GroupShard:
         """For a mirror."""
         self._positions.copy(group_id, {TopicPartition(one.topic, one.partition): one.offset for one in offsets}, waiter)
 
-    def positions_in(self, topics: Collection[str]) -> Mapping[pending_offsets.Place, int]:
+    def positions_in(self, topics: Collection[str]) -> Mapping[pending_offsets.GroupPartition, int]:
         return self._positions.starts_in(topics)
 
-    def positions(self, group_id: str) -> dict[Place, shares_pb2.Progress | None]:
+    def positions(self, group_id: str) -> dict[TopicIdPartition, shares_pb2.Progress | None]:
         return self._positions.read(group_id)
 
     def describe_share(self, group_id: str) -> Body:

@@ -2,9 +2,9 @@
 
 from ..configs.setting import LONG_MAX, Setting, SettingType, long_setting
 from ..levels import FIRST
-from .cargo import CARRIED, INCLUDED, OWN, Cargo
 from .core import TOPICS
 from .declaration import Declaration, Switch
+from .state_kind import CARRIED, INCLUDED, OWN, StateKind
 
 CLEANUP_POLICY = "cleanup.policy"
 MIN_COMPACTION_LAG, MAX_COMPACTION_LAG = "min.compaction.lag.ms", "max.compaction.lag.ms"
@@ -59,7 +59,7 @@ SETTINGS = (
     ),
 )
 
-COMPACTION_SETTINGS = Cargo(
+COMPACTION_SETTINGS = StateKind(
     name="settings of compaction",
     stored_in=tuple(one.name for one in SETTINGS if one.name != COMPACTION_REQUEST),
     needs=(TOPICS,),
@@ -69,7 +69,7 @@ COMPACTION_SETTINGS = Cargo(
     translation=None,
 )
 
-COMPACTION_REQUESTS = Cargo(
+COMPACTION_REQUESTS = StateKind(
     name="requests for a compaction",
     stored_in=(COMPACTION_REQUEST,),
     needs=(TOPICS,),
@@ -89,5 +89,5 @@ COMPACTION = Declaration(
     state=None,
     conflicts={},
     downgrade=None,
-    cargoes=(COMPACTION_SETTINGS, COMPACTION_REQUESTS),
+    state_kinds=(COMPACTION_SETTINGS, COMPACTION_REQUESTS),
 )

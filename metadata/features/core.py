@@ -1,9 +1,9 @@
 """Declares what becomes of the state that belongs to no single feature when a cluster moves."""
 
-from .cargo import CARRIED, INCLUDED, OWN, Cargo, Fate, Outcome, carried, left
+from .state_kind import CARRIED, INCLUDED, OWN, Handling, Outcome, StateKind, carried, left
 from .tenants import TENANT_STATE
 
-TOPICS = Cargo(
+TOPICS = StateKind(
     name="topics, with their records and settings",
     stored_in=(
         *("TopicRecord", "RemoveTopic", "topic", "retention.bytes", "retention.ms", "segment.ms", "max.message.bytes"),
@@ -18,7 +18,7 @@ TOPICS = Cargo(
     translation="A mirror and a bucket keep the offsets. A file backup gives new ones. Only a bucket keeps the topic id.",
 )
 
-STORAGE_SETTINGS = Cargo(
+STORAGE_SETTINGS = StateKind(
     name="settings of topics for replication and disks",
     stored_in=(
         *("min.insync.replicas", "unclean.leader.election.enable", "quorumlog.allow.unsafe.changes", "quorumlog.scrub.request"),
@@ -33,17 +33,17 @@ STORAGE_SETTINGS = Cargo(
     translation=None,
 )
 
-LINEAGES = Cargo(
+LINEAGES = StateKind(
     name="lineages of topics",
     stored_in=("LineageRecord",),
     needs=(TOPICS,),
     mirror=INCLUDED,
     bucket=CARRIED,
-    files=Fate(Outcome.OWN, "positions outside the cluster become invalid"),
+    files=Handling(Outcome.OWN, "positions outside the cluster become invalid"),
     translation="The end of a mirror and a restore each record the former topic id, and where its records end.",
 )
 
-GROUP_SETTINGS = Cargo(
+GROUP_SETTINGS = StateKind(
     name="settings of groups",
     stored_in=("group",),
     needs=(TOPICS, TENANT_STATE),  # for the dead-letter topic
@@ -53,7 +53,7 @@ GROUP_SETTINGS = Cargo(
     translation=None,
 )
 
-GROUP_OFFSETS = Cargo(
+GROUP_OFFSETS = StateKind(
     name="offsets of consumer groups",
     stored_in=("OffsetCommit",),
     needs=(TOPICS,),
@@ -63,7 +63,7 @@ GROUP_OFFSETS = Cargo(
     translation="They are at most the end of the records that arrive. A file backup translates them.",
 )
 
-ACLS = Cargo(
+ACLS = StateKind(
     name="ACLs",
     stored_in=("AclRecord",),
     # An ACL for all users must not open a tenant's topics. ACLs can also take a permission from the user who restores them.
@@ -74,7 +74,7 @@ ACLS = Cargo(
     translation=None,
 )
 
-QUOTAS = Cargo(
+QUOTAS = StateKind(
     name="quotas",
     stored_in=("QuotaRecord",),
     needs=(),
@@ -85,7 +85,7 @@ QUOTAS = Cargo(
 )
 
 _NO_PASSWORDS = left("Kafka's protocol does not return passwords, so create these users again")
-USERS = Cargo(
+USERS = StateKind(
     name="users",
     stored_in=("CredentialRecord", "TokenRecord"),
     needs=(),
@@ -95,17 +95,17 @@ USERS = Cargo(
     translation=None,
 )
 
-CLUSTER_SETTINGS = Cargo(
+CLUSTER_SETTINGS = StateKind(
     name="settings of brokers and of client metrics",
     stored_in=("broker", "client-metrics"),
     needs=(),
-    mirror=Fate(Outcome.OWN, "a mirrored topic keeps the defaults that it had"),
+    mirror=Handling(Outcome.OWN, "a mirrored topic keeps the defaults that it had"),
     bucket=CARRIED,
     files=carried("with `--rules`"),
     translation=None,
 )
 
-CLIENTS = Cargo(
+CLIENTS = StateKind(
     name="members of groups, producers and open transactions",
     stored_in=(
         *("GroupMetadata", "ConsumerGroupMetadata", "PartitionMetadata", "GroupMember", "TargetEpoch", "TargetAssignment"),
@@ -118,7 +118,7 @@ CLIENTS = Cargo(
     translation=None,
 )
 
-NODES = Cargo(
+NODES = StateKind(
     name="nodes, the places of replicas, and the level",
     stored_in=(
         *("BrokerRecord", "BrokerChange", "UnregisterBroker", "ProbationRecord"),

@@ -10,7 +10,7 @@ from quorumlog.wire.ids import NodeId
 from ..configs.setting import Setting, Value, layers
 from ..image import Image
 from ..levels import FEATURE
-from .cargo import Cargo
+from .state_kind import StateKind
 
 
 class TopicView(NamedTuple):
@@ -57,7 +57,7 @@ class Declaration:
     state: str | None  # data that can outlast the switch. Only the leaders of the partitions know whether it exists
     conflicts: Mapping["Declaration", str | Until]  # features that a topic cannot have beside this one or its state, and why
     downgrade: Downgrade | None  # None for the first level
-    cargoes: tuple[Cargo, ...]  # what becomes of its settings and its state when the cluster moves
+    state_kinds: tuple[StateKind, ...]  # what becomes of its settings and its state when the cluster moves
 
     def is_on(self, topic: TopicView) -> bool:
         return self.switch is not None and self.switch.is_on(topic)

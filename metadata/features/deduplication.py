@@ -2,9 +2,9 @@
 
 from ..configs.setting import int_setting, long_setting
 from ..levels import FIRST
-from .cargo import Cargo, Fate, Outcome
 from .core import TOPICS
 from .declaration import Declaration, Switch
+from .state_kind import Handling, Outcome, StateKind
 
 WINDOW = long_setting(
     "quorumlog.dedup.window.ms",
@@ -27,13 +27,13 @@ SETTINGS = (
     ),
 )
 
-_OF_RECORDS = Fate(Outcome.INCLUDED, "those of the records that arrive")
-EVENT_IDS = Cargo(
+_OF_RECORDS = Handling(Outcome.INCLUDED, "those of the records that arrive")
+EVENT_IDS = StateKind(
     name="event ids",
     stored_in=tuple(one.name for one in SETTINGS),
     needs=(TOPICS,),
     mirror=_OF_RECORDS,
-    bucket=Fate(Outcome.INCLUDED, "except those of records that a tiered topic has deleted"),
+    bucket=Handling(Outcome.INCLUDED, "except those of records that a tiered topic has deleted"),
     files=_OF_RECORDS,
     translation=None,
 )
@@ -46,5 +46,5 @@ DEDUPLICATION = Declaration(
     state=None,
     conflicts={},
     downgrade=None,
-    cargoes=(EVENT_IDS,),
+    state_kinds=(EVENT_IDS,),
 )

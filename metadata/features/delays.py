@@ -1,12 +1,12 @@
 """Declares delayed records: consumers get a record only when it is due."""
 
 from ..configs.setting import flag_setting, int_setting, long_setting
-from ..levels import JOURNEYS
-from .cargo import INCLUDED, Cargo, Fate, Outcome, left
+from ..levels import DISASTER_RECOVERY
 from .core import TOPICS
 from .declaration import Declaration, Downgrade, Switch, Until, topics_with
 from .internal import INTERNAL
 from .mirror import MIRRORS
+from .state_kind import INCLUDED, Handling, Outcome, StateKind, left
 from .tiering import TIERS
 
 DELAY_ENABLE, DELAY_MAX, DELAY_WAITING_MAX = (f"quorumlog.delay.{name}" for name in ("enable", "max.ms", "waiting.max"))
@@ -41,11 +41,11 @@ BY_KEY = flag_setting(
     "topic with delayed records gets more partitions.",
 )
 
-WAITING_RECORDS = Cargo(
+WAITING_RECORDS = StateKind(
     name="delayed records that wait",
     stored_in=("Entry", CANCEL_BY_KEY, *(one.name for one in SETTINGS)),
     needs=(TOPICS,),
-    mirror=Fate(Outcome.INCLUDED, "the copy delivers none until the mirror ends"),
+    mirror=Handling(Outcome.INCLUDED, "the copy delivers none until the mirror ends"),
     bucket=INCLUDED,
     files=left("send them again, or move the topic with a mirror"),
     translation="A mirror and a bucket keep the offsets by which they can be cancelled.",
@@ -59,20 +59,20 @@ DELAYS = Declaration(
     state="records that still wait",
     conflicts={
         INTERNAL: "the nodes read each record of such a topic at once",
-        MIRRORS: Until(JOURNEYS, "the mirror would not copy the records that wait"),
-        TIERS: Until(JOURNEYS, "the object store would not get the records that wait"),
+        MIRRORS: Until(DISASTER_RECOVERY, "the mirror would not copy the records that wait"),
+        TIERS: Until(DISASTER_RECOVERY, "the object store would not get the records that wait"),
     },
     downgrade=Downgrade(topics_with(ENABLE), f"let the records be delivered, and remove {DELAY_ENABLE} from the topics"),
-    cargoes=(WAITING_RECORDS,),
+    state_kinds=(WAITING_RECORDS,),
 )
 
 CANCELLATIONS_BY_KEY = Declaration(
     name="cancellations across partitions",
-    level=JOURNEYS,
+    level=DISASTER_RECOVERY,
     settings=(BY_KEY,),
     switch=Switch(f"{CANCEL_BY_KEY}=true", lambda topic: bool(topic.value(BY_KEY)), {}),
     state=None,
     conflicts={},
     downgrade=Downgrade(topics_with(BY_KEY), f"remove {CANCEL_BY_KEY} from the topics"),
-    cargoes=(WAITING_RECORDS,),
+    state_kinds=(WAITING_RECORDS,),
 )

@@ -2,10 +2,10 @@
 
 from ..configs.setting import Setting, SettingType, long_setting
 from ..growth import GROWTH, GROWTH_WAIT, PATTERN, WAIT_MS, grown_topics
-from .cargo import CARRIED, INCLUDED, Cargo
 from .compaction import COMPACTION
 from .core import TOPICS
 from .declaration import Declaration, Downgrade, Switch
+from .state_kind import CARRIED, INCLUDED, StateKind
 
 STEPS = Setting(
     GROWTH,
@@ -27,7 +27,7 @@ SETTINGS = (
     ),
 )
 
-GROWTHS = Cargo(
+GROWTHS = StateKind(
     name="growths in order",
     stored_in=tuple(one.name for one in SETTINGS),
     needs=(TOPICS,),
@@ -45,5 +45,5 @@ ORDERED_GROWTH = Declaration(
     state=None,
     conflicts={COMPACTION: "the last value of a key would stay in its old partition for ever"},
     downgrade=Downgrade(grown_topics, f"remove {GROWTH} from the topics"),
-    cargoes=(GROWTHS,),
+    state_kinds=(GROWTHS,),
 )

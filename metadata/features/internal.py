@@ -14,5 +14,5 @@ INTERNAL = Declaration(
     state=None,
     conflicts={},
     downgrade=None,
-    cargoes=(),
+    state_kinds=(),
 )

@@ -1,11 +1,11 @@
 """Declares mirrors: the nodes copy topics of another cluster. `configs/mirror.py` has the settings of a mirror."""
 
-from ..levels import JOURNEYS
-from .cargo import OWN, Cargo, left
+from ..levels import DISASTER_RECOVERY
 from .declaration import Declaration, Downgrade, Switch
+from .state_kind import OWN, StateKind, left
 from .tiering import TIERS
 
-MIRROR_STATE = Cargo(
+MIRROR_STATE = StateKind(
     name="mirrors",
     stored_in=("mirror", "MirroredRecord", "CopiedRecord"),
     needs=(),
@@ -23,14 +23,14 @@ MIRRORS = Declaration(
     state=None,
     conflicts={TIERS: "a copy must begin where its source does, and not where its object store does"},
     downgrade=Downgrade(lambda image: image.mirror_configs, "end and delete the mirrors"),
-    cargoes=(MIRROR_STATE,),
+    state_kinds=(MIRROR_STATE,),
 )
 
 LATER_SETTINGS = ("rules", "topics.ended")
 
 MIRRORED_RULES = Declaration(
     name="mirrors of rules, and promotions of single topics",
-    level=JOURNEYS,
+    level=DISASTER_RECOVERY,
     settings=(),
     switch=None,
     state=None,
@@ -39,5 +39,5 @@ MIRRORED_RULES = Declaration(
         lambda image: (name for name, given in image.mirror_configs.items() if any(key in given for key in LATER_SETTINGS)),
         "end and delete the mirrors",
     ),
-    cargoes=(),
+    state_kinds=(),
 )

@@ -1,10 +1,10 @@
 """Generates `docs/combinations.md` from the declarations. A test compares the two."""
 
 from . import FEATURES
-from .cargo import Cargo, Fate, Outcome, Way
+from .all_state_kinds import STATE_KINDS
 from .conflicts import CONFLICTS
 from .declaration import Declaration
-from .journeys import CARGOES
+from .state_kind import CopyMethod, Handling, Outcome, StateKind
 
 HEAD = """# Combinations of features
 
@@ -32,7 +32,7 @@ while the feature is in use.
 |---|---|---|--:|
 """
 
-JOURNEYS = """
+STATE_KINDS_HEAD = """
 ## What travels
 
 The table has each kind of state for a [mirror](mirror.md), a [restore from a bucket](tiered-storage.md#restore-a-cluster)
@@ -53,7 +53,7 @@ WORDS = {
 def render() -> str:
     """The whole page, in Markdown."""
     pairs = "".join(f"| {one.feature.name} | {one.other.name} | {one.reason} |\n" for one in CONFLICTS)
-    return HEAD + pairs + MIDDLE + "".join(map(_row, FEATURES)) + JOURNEYS + "".join(map(_cargo_row, CARGOES))
+    return HEAD + pairs + MIDDLE + "".join(map(_row, FEATURES)) + STATE_KINDS_HEAD + "".join(map(_state_kind_row, STATE_KINDS))
 
 
 def _row(feature: Declaration) -> str:
@@ -61,9 +61,10 @@ def _row(feature: Declaration) -> str:
     return f"| {feature.name} | {switch} | {feature.state or ''} | {feature.level} |\n"
 
 
-def _cargo_row(cargo: Cargo) -> str:
-    return f"| {cargo.name} | {' | '.join(_cell(cargo.fate(way)) for way in Way)} | {cargo.translation or ''} |\n"
+def _state_kind_row(state_kind: StateKind) -> str:
+    cells = " | ".join(_cell(state_kind.handling(method)) for method in CopyMethod)
+    return f"| {state_kind.name} | {cells} | {state_kind.translation or ''} |\n"
 
 
-def _cell(fate: Fate) -> str:
-    return WORDS[fate.outcome] + (f" ({fate.note})" if fate.note else "")
+def _cell(handling: Handling) -> str:
+    return WORDS[handling.outcome] + (f" ({handling.note})" if handling.note else "")

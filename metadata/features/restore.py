@@ -2,7 +2,7 @@
 
 from ..configs.setting import int_setting
 from ..image import Image
-from ..levels import JOURNEYS
+from ..levels import DISASTER_RECOVERY
 from .core import STORAGE_SETTINGS
 from .declaration import Declaration, Downgrade, Switch, TopicView, topics_with
 
@@ -15,13 +15,13 @@ ORIGINAL_REPLICAS = int_setting(
 
 LOST_REPLICAS = Declaration(
     name="warnings about lost replicas",
-    level=JOURNEYS,
+    level=DISASTER_RECOVERY,
     settings=(ORIGINAL_REPLICAS,),
     switch=Switch(f"{ORIGINAL_REPLICAS.name} is set", lambda topic: bool(topic.value(ORIGINAL_REPLICAS)), {}),
     state=None,
     conflicts={},
     downgrade=Downgrade(topics_with(ORIGINAL_REPLICAS), f"remove {ORIGINAL_REPLICAS.name} from the topics"),
-    cargoes=(STORAGE_SETTINGS,),
+    state_kinds=(STORAGE_SETTINGS,),
 )
 
 

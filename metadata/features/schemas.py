@@ -2,9 +2,9 @@
 
 from ..configs.setting import Setting, SettingType, flag_setting
 from ..levels import FIRST
-from .cargo import INCLUDED, Cargo, Fate, Outcome
 from .core import TOPICS
 from .declaration import Declaration, Switch
+from .state_kind import INCLUDED, Handling, Outcome, StateKind
 
 STRATEGIES = "io.confluent.kafka.serializers.subject."  # Confluent's serializers and tools use these names
 TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME = (
@@ -58,11 +58,11 @@ SETTINGS = (
     ),
 )
 
-SCHEMAS = Cargo(
+SCHEMAS = StateKind(
     name="schemas and their validation",
     stored_in=tuple(one.name for one in SETTINGS),
     needs=(TOPICS,),
-    mirror=Fate(Outcome.INCLUDED, "the schemas with `--schemas`"),
+    mirror=Handling(Outcome.INCLUDED, "the schemas with `--schemas`"),
     bucket=INCLUDED,
     files=INCLUDED,
     translation=None,
@@ -80,5 +80,5 @@ VALIDATION = Declaration(
     state=None,
     conflicts={},
     downgrade=None,
-    cargoes=(SCHEMAS,),
+    state_kinds=(SCHEMAS,),
 )

@@ -9,15 +9,15 @@ from functools import lru_cache, partial
 from ..configs.setting import flag_setting
 from ..configs.share import DEAD_LETTER_TOPIC, QUEUE_SETTINGS, SHARE_GROUP_SETTINGS, TAKES_DEAD_LETTERS
 from ..image import Image
-from ..levels import FIRST, JOURNEYS, QUEUES
+from ..levels import DISASTER_RECOVERY, FIRST, QUEUES
 from ..persistent import Map
-from .cargo import CARRIED, INCLUDED, Cargo, Fate, Outcome, carried, left
 from .compaction import COMPACTION
 from .core import GROUP_SETTINGS, TOPICS
 from .declaration import Declaration, Downgrade, Switch, Until
 from .deduplication import DEDUPLICATION
 from .delays import DELAYS
 from .mirror import MIRRORS
+from .state_kind import CARRIED, INCLUDED, Handling, Outcome, StateKind, carried, left
 
 
 def _groups_with(settings: Set[str], image: Image) -> list[str]:
@@ -29,7 +29,7 @@ def _dead_letter_topics(group_configs: Map[str, Map[str, str]]) -> frozenset[str
     return frozenset(given.get(DEAD_LETTER_TOPIC) for given in group_configs.values())
 
 
-SHARE_POSITIONS = Cargo(
+SHARE_POSITIONS = StateKind(
     name="positions of share groups",
     stored_in=("SharePosition", "ShareChange", "ShareGroupEpoch"),
     needs=(TOPICS, GROUP_SETTINGS),
@@ -47,7 +47,7 @@ SHARE_GROUPS = Declaration(
     state=None,
     conflicts={},
     downgrade=Downgrade(partial(_groups_with, SHARE_GROUP_SETTINGS.keys()), "delete the settings of the groups"),
-    cargoes=(SHARE_POSITIONS,),
+    state_kinds=(SHARE_POSITIONS,),
 )
 
 JOB_QUEUES = Declaration(
@@ -58,10 +58,10 @@ JOB_QUEUES = Declaration(
     state=None,
     conflicts={},
     downgrade=Downgrade(partial(_groups_with, QUEUE_SETTINGS.keys()), f"delete {', '.join(QUEUE_SETTINGS)} of the groups"),
-    cargoes=(),  # a queue consists of topics, and of the settings and positions of a group
+    state_kinds=(),  # a queue consists of topics, and of the settings and positions of a group
 )
 
-REPLAY_NOTES = Cargo(
+REPLAY_NOTES = StateKind(
     name="dead-letter records, and the notes of their replays",
     stored_in=(TAKES_DEAD_LETTERS,),
     needs=(TOPICS,),
@@ -87,13 +87,13 @@ DEAD_LETTERS = Declaration(
         COMPACTION: "one dead-letter record would replace another",
         DEDUPLICATION: "dead-letter records would be dropped as duplicates",
         DELAYS: "dead-letter records could be delayed again",
-        MIRRORS: Until(JOURNEYS, "only the mirror may append to its topic"),
+        MIRRORS: Until(DISASTER_RECOVERY, "only the mirror may append to its topic"),
     },
     downgrade=None,
-    cargoes=(REPLAY_NOTES,),
+    state_kinds=(REPLAY_NOTES,),
 )
 
-SUBSCRIPTION_STATE = Cargo(
+SUBSCRIPTION_STATE = StateKind(
     name="push subscriptions",
     stored_in=("subscription",),
     needs=(TOPICS, SHARE_POSITIONS),
@@ -104,11 +104,11 @@ SUBSCRIPTION_STATE = Cargo(
 )
 
 _ROTATE = left("run `quorumlog subscriptions rotate`, and then `resume`")
-SUBSCRIPTION_SECRETS = Cargo(
+SUBSCRIPTION_SECRETS = StateKind(
     name="signing secrets of push subscriptions",
     stored_in=(),
     needs=(SUBSCRIPTION_STATE,),
-    mirror=Fate(Outcome.INCLUDED, "if the user at the source may read them"),
+    mirror=Handling(Outcome.INCLUDED, "if the user at the source may read them"),
     bucket=_ROTATE,
     files=_ROTATE,
     translation=None,
@@ -116,7 +116,7 @@ SUBSCRIPTION_SECRETS = Cargo(
 
 AUTHORIZATION_REQUIRED = "authorization.required"
 _ALTER = left("run `quorumlog subscriptions alter --authorization-file`")
-SUBSCRIPTION_HEADERS = Cargo(
+SUBSCRIPTION_HEADERS = StateKind(
     name="Authorization headers of push subscriptions",
     stored_in=(),
     needs=(SUBSCRIPTION_STATE,),
@@ -134,7 +134,7 @@ SUBSCRIPTIONS = Declaration(
     state=None,
     conflicts={},
     downgrade=Downgrade(lambda image: image.subscription_configs, "delete the subscriptions"),
-    cargoes=(SUBSCRIPTION_STATE, SUBSCRIPTION_SECRETS),
+    state_kinds=(SUBSCRIPTION_STATE, SUBSCRIPTION_SECRETS),
 )
 
 DROPPED_SUBSCRIPTION_SETTINGS = ("outage", "owner")  # by a downgrade
@@ -152,5 +152,5 @@ SUBSCRIPTION_ADDITIONS = Declaration(
         lambda image: (name for name, given in image.subscription_configs.items() if not _LATER_SECRETS.isdisjoint(given)),
         "run `alter --no-authorization` or `rotate --overlap 0s` for the subscriptions",
     ),
-    cargoes=(SUBSCRIPTION_HEADERS,),
+    state_kinds=(SUBSCRIPTION_HEADERS,),
 )

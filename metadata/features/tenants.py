@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from ..image import Image
-from .cargo import CARRIED, Cargo, carried
 from .declaration import Declaration, Downgrade
+from .state_kind import CARRIED, StateKind, carried
 
 REPLICAS_MIN, SCHEMAS_MAX = "replication.factor.min", "schemas.max"
 GROUPS_MAX, TRANSACTIONAL_IDS_MAX = "groups.per.node.max", "transactional.ids.per.node.max"
@@ -13,7 +13,7 @@ LATER_LIMITS = (REPLICAS_MIN, SCHEMAS_MAX, GROUPS_MAX, TRANSACTIONAL_IDS_MAX, CO
 # Kafka Streams deletes repartitioned records itself. They keep their old timestamps, so retention could delete them unread.
 OF_STREAMS = ("-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic")
 
-TENANT_STATE = Cargo(
+TENANT_STATE = StateKind(
     name="tenants",
     stored_in=("tenant",),
     needs=(),
@@ -31,7 +31,7 @@ TENANTS = Declaration(
     state=None,
     conflicts={},
     downgrade=Downgrade(lambda image: image.access.tenants, "delete the tenants"),
-    cargoes=(TENANT_STATE,),
+    state_kinds=(TENANT_STATE,),
 )
 
 TENANT_LIMITS = Declaration(
@@ -45,7 +45,7 @@ TENANT_LIMITS = Declaration(
         lambda image: (name for name, given in image.access.tenants.items() if any(key in given for key in LATER_LIMITS)),
         "delete these limits of the tenants",
     ),
-    cargoes=(),  # they travel with their tenant
+    state_kinds=(),  # they travel with their tenant
 )
 
 
@@ -66,5 +66,5 @@ STREAMS_EXEMPTION = Declaration(
     state=None,
     conflicts={},
     downgrade=Downgrade(_exempt_topics, "delete the tenant's retention.ms.max, or lower retention.ms of the topics"),
-    cargoes=(),  # the retention travels with its topic
+    state_kinds=(),  # the retention travels with its topic
 )

@@ -1,10 +1,10 @@
 """Declares tiered storage: old records are in an object store. `metadata/remote_logs.py` has the controller's decisions."""
 
 from ..configs.setting import flag_setting, long_setting
-from .cargo import CARRIED, Cargo, Fate, Outcome, left
 from .compaction import COMPACTION
 from .core import TOPICS
 from .declaration import Declaration, Downgrade, Switch, topics_with
+from .state_kind import CARRIED, Handling, Outcome, StateKind, left
 
 REMOTE_ENABLE = "remote.storage.enable"
 REMOTE_SYSTEM_ENABLE = "remote.log.storage.system.enable"  # of brokers
@@ -45,13 +45,13 @@ SETTINGS = (
     ),
 )
 
-TIERING = Cargo(
+TIERING = StateKind(
     name="settings of tiered storage",
     stored_in=("BucketRecord", "RemoteRecord", *(one.name for one in SETTINGS)),
     needs=(TOPICS,),
     mirror=left("the copy keeps all records on the disks. Switch tiered storage on after the promotion"),
     bucket=CARRIED,
-    files=Fate(Outcome.INCLUDED, "if the cluster has an object store"),
+    files=Handling(Outcome.INCLUDED, "if the cluster has an object store"),
     translation=None,
 )
 
@@ -63,5 +63,5 @@ TIERS = Declaration(
     state=None,
     conflicts={COMPACTION: "records in the object store cannot be compacted"},
     downgrade=Downgrade(topics_with(ENABLE), "switch it off for the topics"),
-    cargoes=(TIERING,),
+    state_kinds=(TIERING,),
 )

@@ -8,8 +8,8 @@ one node to another. It is worth it if the first node still has more than the ot
 Therefore each step lowers the sum of squares of all loads, and a plan ends. Undoing a step would have exactly the opposite worth,
 so only a change of the loads by the threshold can cause it.
 
-Hosts and racks come before everything else: two replicas of a partition never share one while another one is free (`places.py`).
-Where they do, they are separated first, whatever the loads.
+Hosts and racks come before everything else: two replicas of a partition never share one while another one is free
+(`failure_domains.py`). Where they do, they are separated first, whatever the loads.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -21,7 +21,7 @@ from quorumlog.wire.values import Value
 from ..configs.balance import GOALS
 from ..configs.maintenance import drained_nodes
 from ..image import NO_LEADER, Image, PartitionState
-from .places import Places
+from .failure_domains import FailureDomains
 from .requests import NodeLoad, PlannedMove
 
 REPLICAS, LEADERS, DISK, TRAFFIC = range(len(GOALS))
@@ -94,7 +94,7 @@ class Planner:
             for node, broker in sorted(image.brokers.items())
             if not (broker.fenced or broker.in_shutdown or node in drained)
         }
-        self._places = Places(brokers)
+        self._places = FailureDomains(brokers)
         self._held: dict[NodeId, dict[Candidate, None]] = {node: {} for node in brokers}
         self._totals = {node: [0] * len(GOALS) for node in brokers}
         for candidate in self._candidates(image, loads):

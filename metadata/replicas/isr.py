@@ -7,11 +7,11 @@ from uuid import UUID
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import BrokerEpoch, NodeId
 
-from ..doubts import with_doubt
 from ..draft import Draft
 from ..elections import settle, settle_all, with_isr, without_disk
-from ..image import Doubt, PartitionState
+from ..image import PartitionState, TornTail
 from ..requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
+from ..torn_tails import with_torn_tail
 
 UNKNOWN_EPOCH = -1
 Accepted = dict[tuple[str, int], tuple[str, PartitionState, frozenset[NodeId]]]
@@ -118,14 +118,14 @@ def report_damage(draft: Draft, request: ReportDamage) -> ReportDamageReply:
             ErrorCode.invalid_request, f"{topic}-{request.partition} has its replicas on {list(state.replicas)}, not on {node_id}"
         )
     complete = {*state.isr, *state.elr}
-    if request.doubt is not None:
-        return _report_doubt(draft, topic, state, replace(request.doubt, node_id=node_id))
+    if request.torn_tail is not None:
+        return _report_torn_tail(draft, topic, state, replace(request.torn_tail, node_id=node_id))
     if complete != {node_id}:
         settle(draft, topic, state, without_disk(state, node_id), shunned=node_id)
     return ReportDamageReply(excluded=complete != {node_id}, state=_find(draft, request.topic_id, request.partition)[1])
 
 
-def _report_doubt(draft: Draft, topic: str, state: PartitionState, doubt: Doubt) -> ReportDamageReply:
-    settle(draft, topic, state, with_doubt(state, doubt))
+def _report_torn_tail(draft: Draft, topic: str, state: PartitionState, torn_tail: TornTail) -> ReportDamageReply:
+    settle(draft, topic, state, with_torn_tail(state, torn_tail))
     after = _find(draft, state.topic_id, state.partition)[1]
-    return ReportDamageReply(excluded=doubt.node_id not in (*after.isr, *after.elr), state=after)
+    return ReportDamageReply(excluded=torn_tail.node_id not in (*after.isr, *after.elr), state=after)

@@ -1,8 +1,8 @@
 """On which brokers the replicas of new partitions go.
 
 Per topic, leaders are spread evenly (the counts of any two live brokers differ by at most one), then replicas (without racks and
-hosts: by at most two); the replicas of a partition stand on as many hosts and racks as there are (`places.py`). Ties go to the
-broker that shares the fewest partitions with the leader, then to the one with the least to do in the whole cluster. Of the
+hosts: by at most two); the replicas of a partition stand on as many hosts and racks as there are (`failure_domains.py`). Ties
+go to the broker that shares the fewest partitions with the leader, then to the least busy one in the whole cluster. Of the
 followers that comes first, and so leads when the leader dies, who is first behind this leader least often: a broker's death does
 not burden one neighbour with all it led. Deterministic: equal images place alike.
 
@@ -19,7 +19,7 @@ from quorumlog.wire.ids import NodeId
 
 from ..configs.maintenance import decommissioned_nodes, drained_nodes
 from ..image import Image
-from .places import Places
+from .failure_domains import FailureDomains
 
 Replicas = tuple[int, ...]
 
@@ -30,7 +30,7 @@ class Placer:
     def __init__(self, image: Image) -> None:
         usable = {node: broker for node, broker in sorted(image.brokers.items()) if broker.fenced or not broker.in_shutdown}
         self._usable = list(usable)
-        self._places = Places(image.brokers)
+        self._places = FailureDomains(image.brokers)
         self._live = [node for node, broker in usable.items() if not broker.fenced]
         self._drained = drained_nodes(image)
         self._staying = sorted(set(image.brokers) - decommissioned_nodes(image))

@@ -19,9 +19,9 @@ from quorumlog.partitions.compaction.job import CleanedLog
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
 
-from ..replication.agenda import Agenda, Changes
 from ..replication.effects import Listener
 from ..replication.replicas import Replicas
+from ..replication.schedule import Changes, PartitionSchedule
 from ..tasks import Tasks, cancelled, wait_at_most
 from .cleaner import Cleaner, CleaningFailed
 
@@ -51,7 +51,7 @@ class Compactor(Listener):
     ) -> None:
         self.replicas = replicas
         self.changes = changes
-        self._agenda = Agenda(changes)
+        self._schedule = PartitionSchedule(changes)
         self.store = store
         self.clock = clock
         self.setting = setting
@@ -111,9 +111,9 @@ class Compactor(Listener):
         now, wall_ms = self.clock.now(), self.clock.wall_ms()
         busy = {runner.partition for runner in self._runners}
         best, most = None, 0.0
-        for partition in self._agenda.due():
+        for partition in self._schedule.due():
             if not partition.is_compacted:
-                self._agenda.postpone(partition)
+                self._schedule.postpone(partition)
                 continue
             if partition in busy or self._spared.get(partition, now) > now:
                 continue
@@ -125,7 +125,7 @@ class Compactor(Listener):
             if urgency > most:
                 best, most = partition, urgency
             elif not urgency and (check_ms := partition.compaction.next_check_ms(wall_ms)) > wall_ms:
-                self._agenda.postpone(partition, check_ms)
+                self._schedule.postpone(partition, check_ms)
         return best
 
     def pause_s(self) -> float:
@@ -138,7 +138,7 @@ class Compactor(Listener):
         return self.replicas.by_id.get((partition.topic_id, partition.tp.partition)) is partition
 
     def is_waited_for(self) -> bool:
-        return any(partition.compaction.is_waiting for partition in self._agenda.due() if partition.is_compacted)
+        return any(partition.compaction.is_waiting for partition in self._schedule.due() if partition.is_compacted)
 
     def spare(self, partition: Partition) -> None:
         self.failures += 1

@@ -58,7 +58,7 @@ class QuorumEvents:
     def on_voters_committed(self, index: int, time_ms: int, before: Admitted | None, after: Admitted) -> None:
         if before is None:  # the first leader of a cluster names the voters that have elected it
             return
-        old, new = (one.seats or tuple(voter for voter, _ in one.voters) for one in (before, after))
+        old, new = (one.voter_ids or tuple(voter for voter, _ in one.voters) for one in (before, after))
         moved = tuple(pair for pair in after.addresses if pair not in before.addresses and pair[0] in old)
         if old != new or moved:
             change = Voters(old, new, moved)

@@ -40,7 +40,7 @@ class Coordinator(ABC, Generic[LedT]):
     def __init__(self, topic: NewTopic, config: NodeConfig, leading: Leading, controller: ControllerClient) -> None:
         self._topic, self._config, self._leading, self._controller = topic, config, leading, controller
         self._cluster, self._clock, self._tasks = leading.cluster, leading.clock, leading.tasks
-        self._led = leading.roster.duties(self._begin_shard, lambda partition: partition.tp.topic == topic.name)
+        self._led = leading.partition_tasks.register(self._begin_shard, lambda partition: partition.tp.topic == topic.name)
         self._to_load: dict[LedT, None] = {}
         self._loading: asyncio.Task[None] | None = None
         self._creation: asyncio.Task[None] | None = None

@@ -26,8 +26,8 @@ from quorumlog.wire.batches import BatchError
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.wording import counted
 
-from ..leading.duties import Duty
 from ..leading.leading import Leading
+from ..leading.partition_tasks import PartitionTask
 from ..leading.scan import SlowRead, View
 from .replies import Answer, Replies
 from .shard_log import Replayed, batches_of, record_bytes_max, replay_batches
@@ -62,7 +62,7 @@ class State(Enum):
     GONE = "gone"  # led by another node, or deleted
 
 
-class LedShard(Duty, Generic[ShardT]):
+class LedShard(PartitionTask, Generic[ShardT]):
     """Owned by a coordinator, as long as this node leads the partition."""
 
     def __init__(

@@ -22,7 +22,7 @@ from quorumlog.metadata.configs.tenant import Tenant, tenants_of
 from quorumlog.metadata.features.tenants import TRANSACTIONAL_IDS_MAX
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.remote_logs import is_uploaded
 from quorumlog.metadata.requests import NewTopic
 from quorumlog.partitions.partition import Partition
@@ -226,7 +226,7 @@ class TransactionCoordinator(Coordinator[LedTransactions]):
     def _note(self, led: LedTransactions, transaction: Transaction, decision: int) -> bytes:
         """What a restore from the bucket must know about a commit."""
         image = self._cluster.image
-        if image.bucket is None or image.level < JOURNEYS or not transaction.is_commit:
+        if image.bucket is None or image.level < DISASTER_RECOVERY or not transaction.is_commit:
             return b""
         places = frozenset(
             (image.topics[topic].topic_id, partition)

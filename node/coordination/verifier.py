@@ -33,7 +33,7 @@ CALL_TIMEOUT_S = 5.0
 BUSY_PAUSE_S, BUSY_TRIES = 0.005, 20  # while the last transaction of the producer is being completed (KIP-890: 100 ms)
 
 Asker = tuple[str, Producer, bool]  # of a Question
-Place = tuple[TopicPartition, Guard]
+GuardedPartition = tuple[TopicPartition, Guard]
 Verdict = asyncio.Future[ErrorCode]
 OnAnswer = Callable[[ErrorCode], None]
 Waiting = tuple[Verdict, OnAnswer]
@@ -50,8 +50,8 @@ class Verifier:
         self._cluster = cluster
         self._peers = peers
         self.tasks = tasks
-        self._waiting: dict[Asker, dict[Place, list[Waiting]]] = {}
-        self._under_way: dict[tuple[Asker, Place], list[Waiting]] = {}
+        self._waiting: dict[Asker, dict[GuardedPartition, list[Waiting]]] = {}
+        self._under_way: dict[tuple[Asker, GuardedPartition], list[Waiting]] = {}
         peers.serve_call(METHOD, self._on_call)
 
     def verify(

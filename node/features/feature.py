@@ -17,8 +17,8 @@ from ..leading.leading import Leading
 from ..leading.reports import Reporter
 from ..machine import Host
 from ..measures.metrics import Metric, Observe
-from ..replication.agenda import Changes
 from ..replication.cold_reads import ColdReads
+from ..replication.schedule import Changes
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,7 +41,7 @@ class Parts:
 
 
 class Feature:
-    """The node creates one of each kind from its `Parts`. The constructor adds the steps and duties to `parts.leading`.
+    """The node creates one of each kind from its `Parts`. The constructor adds the steps and partition tasks to `parts.leading`.
 
     A subclass overrides what it needs. The node calls `start`, and at its end `prepare_stop`, `stop` and `close`.
     """

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Awaitable
 
 from quorumlog.coordinators.deliveries.acquiring import Demand
-from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.coordinators.groups.share.records import TopicIdPartition
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.access.quotas import CONSUMER_BYTE_RATE
 from quorumlog.metadata.configs.share import ShareConfig
@@ -94,9 +94,9 @@ class ShareFetch:
         self._demand = Demand(session.member_id, min(message.max_records, room), is_exact or config.limits_members)
         self._bytes_max = services.throttling.fetch_bytes_max(call, min(message.max_bytes, services.config.fetch_bytes_max))
         self._prefetched = Prefetched()
-        self._shares: dict[Place, SharePartition] = {}
-        self._taken: dict[Place, tuple[Taken, Stored]] = {}
-        self._errors: dict[Place, ClusterError] = {}
+        self._shares: dict[TopicIdPartition, SharePartition] = {}
+        self._taken: dict[TopicIdPartition, tuple[Taken, Stored]] = {}
+        self._errors: dict[TopicIdPartition, ClusterError] = {}
         self._miss: list[CacheMiss] = []
         self._is_interrupted = False
 
@@ -118,7 +118,7 @@ class ShareFetch:
         for share in shares:
             room -= self._take(share, room)
 
-    def _share(self, place: Place) -> SharePartition | None:
+    def _share(self, place: TopicIdPartition) -> SharePartition | None:
         try:
             partition = led_partition(self._services, self._call, place)
             known = self._shares.get(place)
@@ -207,7 +207,7 @@ class ShareFetch:
 
     def _response(self) -> Fields:
         is_full = self._call.message.share_session_epoch == INITIAL_EPOCH
-        partitions: dict[Place, Fields] = {place: {} for place in (self._session.wanted if is_full else ())}
+        partitions: dict[TopicIdPartition, Fields] = {place: {} for place in (self._session.wanted if is_full else ())}
         errors = dict(self._errors)
         for place, outcome in self._acknowledged.items():
             partitions[place] = {}
@@ -224,7 +224,7 @@ class ShareFetch:
         partitions = {place: NO_RECORDS | fields for place, fields in partitions.items()}
         return response_of(self._services, self._call, self._session.group_id, partitions, errors)
 
-    def _records(self, place: Place, taken: Taken) -> Fields:
+    def _records(self, place: TopicIdPartition, taken: Taken) -> Fields:
         services = self._services
         services.writes.traffic.bytes_out[self._shares[place].partition.tp.topic] += taken.size
         if services.throttling.is_on:

@@ -27,7 +27,7 @@ from quorumlog.wire.acls import CLUSTER_NAME, WILDCARD, Operation, ResourceType
 from quorumlog.wire.values import Value
 
 Serve = Callable[[Request], Awaitable[Answer]]
-Place = tuple[str, int]  # subject and version
+SubjectVersion = tuple[str, int]  # subject and version
 
 SUFFIXES = ("-value", "-key")
 OPERATIONS = {
@@ -180,9 +180,9 @@ class Permissions(Value, frozen=True):
 
     # --- references
 
-    async def _check_references(self, places: Iterable[Place]) -> None:
+    async def _check_references(self, places: Iterable[SubjectVersion]) -> None:
         """The client must be allowed to read these versions, and those to which they refer."""
-        waiting, seen = list(places), set[Place]()
+        waiting, seen = list(places), set[SubjectVersion]()
         while waiting:
             subject, number = place = waiting.pop()
             if place not in seen:
@@ -199,7 +199,7 @@ class Permissions(Value, frozen=True):
         path = request.path.rstrip("/").removesuffix("/schema") if self.route.path.endswith("/schema") else request.path
         return _with_query(replace(request, path=path), format="", offset="", limit="")
 
-    async def _referred_to_by(self, question: Request) -> list[Place]:
+    async def _referred_to_by(self, question: Request) -> list[SubjectVersion]:
         """Nothing if there is no such schema, or the client will not see it."""
         answer = await self._ask(_with_query(question, referenceFormat="qualified"))
         if answer.status != 200 or (answer.about and not any(map(self._may_read, answer.about))):
@@ -224,7 +224,7 @@ def _object(request: Request) -> dict[str, Any]:
         return {}
 
 
-def _references(request: Request) -> list[Place]:
+def _references(request: Request) -> list[SubjectVersion]:
     try:
         return [(one.subject, one.version) for one in read_schema(_object(request)).references]
     except (ValueError, KeyError, TypeError, AttributeError):

@@ -9,7 +9,7 @@ from ..controller.cluster_view import ClusterView
 from ..replication.disk_space import DiskSpace
 from ..replication.replicas import Replicas
 from ..tasks import Tasks
-from .duties import Roster
+from .partition_tasks import PartitionTaskRegistry
 from .scan import Scans
 from .spare_space import SpareSpace
 from .write import Writes
@@ -33,4 +33,4 @@ class Leading:
         self.spare_space = SpareSpace(space)
         self.writes = Writes(replicas, clock, space, hand_over)
         self.scans = Scans(replicas.effects, clock, replicas.cold_reads)
-        self.roster = Roster(replicas.effects)
+        self.partition_tasks = PartitionTaskRegistry(replicas.effects)

@@ -15,7 +15,7 @@ import click
 from quorumlog.host.clock import SystemClock
 from quorumlog.host.disk import LOCK_NAME
 from quorumlog.host.object_retries import RetryingObjects
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.host.ports import StorageError
 from quorumlog.raft.errors import Fatal, StorageRefused

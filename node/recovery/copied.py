@@ -25,7 +25,7 @@ class Progress:
     trace: Trace
     done: int = 0
     earlier: dict[int, Trace] = field(default_factory=dict)  # before the objects with these numbers
-    doubted_ms: int = maxsize  # the earliest decision of a transaction that the horizons do not cover
+    doubted_ms: int = maxsize  # the earliest decision of a transaction that the upload watermarks do not cover
     lost: dict[int, tuple[str, bytes]] = field(default_factory=dict)
     aborts: dict[int, Offset] = field(
         default_factory=dict

@@ -1,4 +1,4 @@
-"""Reads the *heads* under the old prefix: the metadata, the horizons, and the list or manifest of each partition.
+"""Reads the *heads* under the old prefix: the metadata, the upload watermarks, and the list or manifest of each partition.
 
 A running cluster replaces them at any time, and a failed upload can leave a damaged one beside its sound predecessor.
 """
@@ -27,10 +27,10 @@ from quorumlog.partitions.remote.backup import (
     parse_backup_key,
     parse_metadata_key,
 )
-from quorumlog.partitions.remote.commits import Place
-from quorumlog.partitions.remote.horizons import HORIZONS
+from quorumlog.partitions.remote.commits import TopicIdPartition
 from quorumlog.partitions.remote.layout import MANIFESTS, TOPICS, parse_key, partition_directory
 from quorumlog.partitions.remote.sealed import CorruptObject, check_seal, opened
+from quorumlog.partitions.remote.upload_watermarks import WATERMARKS_FOLDER
 
 from .plan import Refused, decoded
 
@@ -65,20 +65,20 @@ async def read_metadata(old: ObjectStore) -> tuple[bytes, MetadataKey, list[str]
 
 
 async def read_heads(old: ObjectStore, pin: Pin | None) -> Heads:
-    """The horizons, then the lists, then the manifests. In this order, none is ahead of what it refers to."""
-    horizons = await _read_folder(old, HORIZONS, bool, takes_all=True)
+    """The upload watermarks, then the lists, then the manifests. In this order, none is ahead of what it refers to."""
+    watermarks = await _read_folder(old, WATERMARKS_FOLDER, bool, takes_all=True)
     read_list = partial(_pinned_list, old, pin) if pin else partial(newest_list, old)
     logs = await in_parallel(await _places(old, BACKUPS), read_list, FOLDERS_AT_ONCE)
     logs += await in_parallel(await _places(old, TOPICS), partial(newest_manifest, old), FOLDERS_AT_ONCE)
-    sound = {key: data for one in (horizons, *logs) for key, data in one.sound.items()}
-    return Heads(sound, [key for one in (horizons, *logs) for key in one.damaged])
+    sound = {key: data for one in (watermarks, *logs) for key, data in one.sound.items()}
+    return Heads(sound, [key for one in (watermarks, *logs) for key in one.damaged])
 
 
-async def newest_manifest(old: ObjectStore, place: Place) -> Heads:
+async def newest_manifest(old: ObjectStore, place: TopicIdPartition) -> Heads:
     return await _read_folder(old, partition_directory(*place) + MANIFESTS, parse_key)
 
 
-async def newest_list(old: ObjectStore, place: Place) -> Heads:
+async def newest_list(old: ObjectStore, place: TopicIdPartition) -> Heads:
     return await _read_folder(old, backup_folder(*place), lambda key: key.endswith(LIST) and parse_backup_key(key))
 
 
@@ -86,7 +86,7 @@ def outrun(old: ObjectStore, folder: str) -> Refused:
     return Refused(f"the objects in {old.url}/{folder} are replaced faster than they can be read: run the command again")
 
 
-async def _pinned_list(old: ObjectStore, pin: Pin, place: Place) -> Heads:
+async def _pinned_list(old: ObjectStore, pin: Pin, place: TopicIdPartition) -> Heads:
     found = await newest_list(old, place)
     for _ in range(ATTEMPTS_MAX):
         backup = next((decoded(old.url, key, data, decode_backup) for key, data in found.sound.items()), None)
@@ -96,7 +96,7 @@ async def _pinned_list(old: ObjectStore, pin: Pin, place: Place) -> Heads:
     raise outrun(old, backup_folder(*place))
 
 
-async def _places(old: ObjectStore, folder: str) -> list[Place]:
+async def _places(old: ObjectStore, folder: str) -> list[TopicIdPartition]:
     topics = [name for name in await old.folders(folder) if re.fullmatch("[0-9a-f]{32}", name)]
     numbers = await in_parallel([folder + topic for topic in topics], old.folders, FOLDERS_AT_ONCE)
     return [(UUID(topic), int(one)) for topic, names in zip(topics, numbers, strict=True) for one in names if one.isdecimal()]

@@ -10,7 +10,7 @@ from quorumlog.metadata.features.restore import ORIGINAL_REPLICAS, original_repl
 from quorumlog.metadata.growth import GROWTH, steps_of, steps_text, truncated_steps
 from quorumlog.metadata.image import CLUSTER_DEFAULT, NO_LEADER, Bucket, Endpoint, Image, PartitionState
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.persistent import Map
 from quorumlog.metadata.records import BrokerRecord, BucketRecord, ConfigRecord, LineageRecord, Record, RemoteRecord, ResourceKind
 from quorumlog.metadata.remote_logs import AS_TOTAL
@@ -51,7 +51,7 @@ def restored_image(plan: Plan, found: Survey, partitions: Sequence[Copied]) -> I
     for one in partitions:
         if one.manifest is not None:
             records.append(RemoteRecord(one.source.state.topic_id, one.source.state.partition, one.manifest.summary()))
-    if old.level >= JOURNEYS:
+    if old.level >= DISASTER_RECOVERY:
         records += _original_replicas(plan, found)
         records += (_lineage(old, topic, list(group)) for topic, group in groupby(found.sources, lambda source: source.topic))
     return replay_all(image, records, old.index + 1, plan.wall_ms)

@@ -2,14 +2,14 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from quorumlog.metadata.features.cargo import Cargo, Outcome, Way
-from quorumlog.metadata.features.journeys import cargoes
+from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.mirror import MIRROR_STATE
 from quorumlog.metadata.features.shares import AUTHORIZATION_REQUIRED, SUBSCRIPTION_HEADERS, SUBSCRIPTION_SECRETS
+from quorumlog.metadata.features.state_kind import CopyMethod, Outcome, StateKind
 from quorumlog.metadata.image import Image
 from quorumlog.wire.wording import some_of
 
-FINDERS: Mapping[Cargo, Callable[[Image], Iterable[str]]] = {
+FINDERS: Mapping[StateKind, Callable[[Image], Iterable[str]]] = {
     MIRROR_STATE: lambda image: {one.mirror for one in image.mirrored.values()},
     SUBSCRIPTION_SECRETS: lambda image: image.subscription_configs,
     SUBSCRIPTION_HEADERS: lambda image: (
@@ -19,6 +19,6 @@ FINDERS: Mapping[Cargo, Callable[[Image], Iterable[str]]] = {
 
 
 def left_behind(image: Image) -> Iterator[str]:
-    for cargo in cargoes(Way.BUCKET, Outcome.LEFT):
-        if names := sorted(FINDERS[cargo](image)):
-            yield f"{cargo.name} ({some_of(names)}) are left behind: {cargo.bucket.note}"
+    for state_kind in state_kinds(CopyMethod.BUCKET, Outcome.LEFT):
+        if names := sorted(FINDERS[state_kind](image)):
+            yield f"{state_kind.name} ({some_of(names)}) are left behind: {state_kind.bucket.note}"

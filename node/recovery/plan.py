@@ -33,7 +33,7 @@ class Refused(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """`heads` has the manifest or the list of each partition, and the horizons, by their keys under the old prefix."""
+    """`heads` has the manifest or the list of each partition, and the upload watermarks, by their keys under the old prefix."""
 
     restore_id: str
     source: str

@@ -8,14 +8,14 @@ from itertools import groupby
 from typing import Any
 
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import JOURNEYS
-from quorumlog.partitions.remote.commits import Place
+from quorumlog.metadata.levels import DISASTER_RECOVERY
+from quorumlog.partitions.remote.commits import TopicIdPartition
 from quorumlog.wire.wording import counted, some_of
 
 from .copied import Copied
 from .cut import Commit, Cut
-from .doubts import Doubt, expired_markers, unchecked_commits
 from .image import reduced_topics, setting_changes
+from .in_doubt import InDoubtTransactions, expired_markers, unchecked_commits
 from .left_behind import left_behind
 from .plan import Plan
 from .survey import Kind, Source, Survey
@@ -72,7 +72,7 @@ def report_of(plan: Plan, found: Survey) -> Report:
     if set(image.brokers) != set(plan.nodes):
         notes.append(f"the old cluster had the nodes {sorted(image.brokers)}: replicas are placed again, without regard to racks")
     if fewer := [f"{topic} (it had {count})" for topic, count in reduced_topics(plan, found).items()]:
-        unseen = f". At level {image.level}, `cluster health` does not warn about this" * (image.level < JOURNEYS)
+        unseen = f". At level {image.level}, `cluster health` does not warn about this" * (image.level < DISASTER_RECOVERY)
         notes.append(f"these topics get a replication factor of only {len(plan.nodes)}: {', '.join(fewer)}{unseen}")
     by_topic = groupby((one for one in found.sources if one.topic != TRANSACTIONS_TOPIC), lambda source: source.topic)
     return Report(
@@ -98,7 +98,7 @@ def _limits(found: Survey) -> Iterator[str]:
     has_transactions, level = TRANSACTIONS_TOPIC in found.image.topics, found.image.level
     if has_transactions and any(not one.is_uploaded and one.topic != TRANSACTIONS_TOPIC for one in found.sources):
         yield "a transaction is restored without its records in topics that were not uploaded"
-    if level < JOURNEYS and (
+    if level < DISASTER_RECOVERY and (
         topics := sorted({one.topic for one in found.sources if one.backup and one.config.quorumlog_dedup_window_ms})
     ):
         yield f"at level {level}, the event ids of records that compaction has removed are lost: {some_of(topics)}"
@@ -116,35 +116,36 @@ def _deletion(source: Source) -> str:
 
 def possible_losses(found: Survey, partitions: Sequence[Copied]) -> Iterator[str]:
     """What is known about the transactions that the cut cannot check."""
-    if doubt := unchecked_commits(found, partitions):
+    if in_doubt := unchecked_commits(found, partitions):
         traces = {one.source.place: one.progress.trace for one in partitions}
         last = sorted(
             f"{_names(found, [place])} (producer {traces[place].unchecked_producer_id} at {_time(traces[place].unchecked_ms)})"
-            for place in doubt.keeping
+            for place in in_doubt.keeping
         )
         yield (
-            f"possibly parts of transactions from before level {JOURNEYS} or from another cluster, whose last commits are in "
-            f"{some_of(last)}: {_unconfirmed(found, doubt)}. If a group is ahead of their outputs, reset it to an earlier time"
+            f"possibly parts of transactions from before level {DISASTER_RECOVERY} or from another cluster, "
+            f"whose last commits are in {some_of(last)}: {_unconfirmed(found, in_doubt)}. "
+            "If a group is ahead of their outputs, reset it to an earlier time"
         )
-    if doubt := expired_markers(found, partitions):
+    if in_doubt := expired_markers(found, partitions):
         yield (
-            f"possibly parts of transactions whose markers have expired: {_names(found, doubt.keeping)} can have delayed "
-            f"records or deletions of them, and {_unconfirmed(found, doubt)}"
+            f"possibly parts of transactions whose markers have expired: {_names(found, in_doubt.keeping)} can have delayed "
+            f"records or deletions of them, and {_unconfirmed(found, in_doubt)}"
         )
 
 
-def _unconfirmed(found: Survey, doubt: Doubt) -> str:
-    uploads = f"the uploads of {_names(found, doubt.late)} are not confirmed"
-    if found.image.level < JOURNEYS:
+def _unconfirmed(found: Survey, in_doubt: InDoubtTransactions) -> str:
+    uploads = f"the uploads of {_names(found, in_doubt.late)} are not confirmed"
+    if found.image.level < DISASTER_RECOVERY:
         return f"{uploads}, because the old cluster was at level {found.image.level}"
-    since_ms = 0 if found.reach is None else min(map(found.reach.confirmed_ms().__getitem__, doubt.late))
+    since_ms = 0 if found.reach is None else min(map(found.reach.confirmed_ms().__getitem__, in_doubt.late))
     return f"{uploads} after {_time(since_ms)}" if since_ms else uploads
 
 
 def expected_cut(plan: Plan, found: Survey) -> Iterator[str]:
-    """What the horizons show. The cut itself depends on all records, and so would cost a download of the whole bucket."""
+    """What the watermarks show. The cut itself depends on all records, and so would cost a download of the whole bucket."""
     yield from possible_losses(found, ())
-    if found.image.level < JOURNEYS and TRANSACTIONS_TOPIC in found.image.topics:
+    if found.image.level < DISASTER_RECOVERY and TRANSACTIONS_TOPIC in found.image.topics:
         yield f"the old cluster was at level {found.image.level}: its last transactions can be restored in part"
     if found.reach is None or TRANSACTIONS_TOPIC not in found.image.topics:
         return
@@ -181,7 +182,7 @@ def losses_of(cut: Cut, found: Survey) -> Iterator[str]:
         yield f"a part of the transaction of producer {commit.producer_id} at {since([commit])} in {places}"
 
 
-def _names(found: Survey, places: Iterable[Place]) -> str:
+def _names(found: Survey, places: Iterable[TopicIdPartition]) -> str:
     return some_of(sorted(f"{found.image.topic_names.get(topic_id, topic_id)}-{number}" for topic_id, number in places))
 
 

@@ -11,10 +11,10 @@ from quorumlog.host.objects import ObjectStore
 from quorumlog.host.ports import Disk, KVStore
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.machine import dump_image, load_image
-from quorumlog.partitions.remote.commits import Place
-from quorumlog.partitions.remote.horizons import HORIZONS
+from quorumlog.partitions.remote.commits import TopicIdPartition
 from quorumlog.partitions.remote.layout import owner_key
 from quorumlog.partitions.remote.sealed import CorruptObject
+from quorumlog.partitions.remote.upload_watermarks import WATERMARKS_FOLDER
 from quorumlog.raft.identity import RESTORE_KEY, read_identity
 from quorumlog.wire.ids import NodeId
 from quorumlog.wire.wording import counted
@@ -37,7 +37,7 @@ from .transfer import Transfer
 
 Progress = Callable[[str, int | None], Callable[[int], None]]  # begins a step of so many bytes, and returns what advances it
 
-FIRST_HORIZON_MS = 3_600_000  # after its first transaction, a cluster has recorded horizons by then
+FIRST_WATERMARK_MS = 3_600_000  # after its first transaction, a cluster has recorded upload watermarks by then
 READINGS_MAX = 4  # of the heads of a cluster that keeps changing
 SETTLING_S = 3.0  # by then, the bucket of a running cluster shows all of a topic's creation or deletion
 
@@ -59,7 +59,7 @@ class Restoration:
         self._config, self._choice, self._old, self._new = config, choice, old, new
         self._survey: Survey | None = None
         self._result: dict[str, Any] | None = None
-        self._headless: set[Place] = set()
+        self._headless: set[TopicIdPartition] = set()
         self.report: Report
 
     async def prepare(self, store: KVStore | None, wall_ms: int) -> None:
@@ -181,9 +181,9 @@ class Restoration:
         partitions = await transfer.run(accepts_damage=self._choice.skip_damaged)
         found.measure()
         found.damage += [line for one in partitions for line, _ in one.progress.lost.values()] + sorted(transfer.lost_event_ids)
-        if found.reach is not None and _lacks_horizons(self._plan, partitions):
+        if found.reach is not None and _lacks_watermarks(self._plan, partitions):
             effect = "without it, the last transactions can be restored in part"
-            found.damage.append(f"{self._old.url}/{HORIZONS} is empty or damaged; {effect}")
+            found.damage.append(f"{self._old.url}/{WATERMARKS_FOLDER} is empty or damaged; {effect}")
             found.reach = None
         self._check_damage(found.damage)
         return partitions
@@ -199,7 +199,7 @@ class Restoration:
         found.left_out += [
             f"possibly complete transactions, because {self._old.url}/{key} is damaged; --keep-partial-transactions keeps them"
             for key in plan.damaged_heads
-            if cut.removed and key.startswith(HORIZONS)
+            if cut.removed and key.startswith(WATERMARKS_FOLDER)
         ]
         await cutting.apply(cut)
         found.measure()
@@ -234,8 +234,8 @@ def check_prefixes(old_url: str, new_url: str) -> None:
         raise Refused(f"remote_storage_url is {new}, which overlaps {old}: a restored cluster needs a prefix of its own")
 
 
-def _lacks_horizons(plan: Plan, partitions: Sequence[Copied]) -> bool:
+def _lacks_watermarks(plan: Plan, partitions: Sequence[Copied]) -> bool:
     """A copy of a live bucket can miss them, because their key changes. Each expired marker would then count as lost."""
     newest_ms = max((one.progress.trace.newest_ms for one in partitions), default=0)
-    is_old = any(one.progress.doubted_ms < newest_ms - FIRST_HORIZON_MS for one in partitions)
-    return is_old and not any(key.startswith(HORIZONS) for key in plan.heads)
+    is_old = any(one.progress.doubted_ms < newest_ms - FIRST_WATERMARK_MS for one in partitions)
+    return is_old and not any(key.startswith(WATERMARKS_FOLDER) for key in plan.heads)

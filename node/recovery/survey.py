@@ -13,7 +13,7 @@ from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.features.compaction import CLEANUP_POLICY
 from quorumlog.metadata.image import Image, PartitionState
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.machine import load_image
 from quorumlog.partitions.remote.backup import (
     PartitionBackup,
@@ -21,11 +21,11 @@ from quorumlog.partitions.remote.backup import (
     parse_backup_key,
     parse_metadata_key,
 )
-from quorumlog.partitions.remote.commits import Place
-from quorumlog.partitions.remote.horizons import HORIZONS, Horizons, decode_horizons
+from quorumlog.partitions.remote.commits import TopicIdPartition
 from quorumlog.partitions.remote.layout import parse_key, partition_directory
 from quorumlog.partitions.remote.manifest import Manifest, RemoteSegment, decode_head
 from quorumlog.partitions.remote.sealed import CorruptObject
+from quorumlog.partitions.remote.upload_watermarks import WATERMARKS_FOLDER, UploadWatermarks, decode_watermarks
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
 from .cut import Reach
@@ -89,7 +89,7 @@ class Source:
         return f"{self.topic}-{self.state.partition}"
 
     @property
-    def place(self) -> Place:
+    def place(self) -> TopicIdPartition:
         return self.state.topic_id, self.state.partition
 
     @property
@@ -138,7 +138,9 @@ class Survey:
     damage: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
     reach: Reach | None = None  # None if transactions cannot be checked
-    forgotten_ms: dict[Place, int] = field(default_factory=dict)  # transactions up to then may have effects there, and no marker
+    forgotten_ms: dict[TopicIdPartition, int] = field(
+        default_factory=dict
+    )  # transactions up to then may have effects there, and no marker
 
     @property
     def bucket_id(self) -> UUID:
@@ -179,11 +181,11 @@ def survey(plan: Plan) -> Survey:
                 source.damaged_head = damaged[kind].get(source.place, "")
                 _read_head(plan, found.image, source, heads[kind].get(source.place, ""))
     found.left_out += _later_partitions(plan, found.image, heads[Kind.TIERED])
-    found.reach = _reach(plan, found) if found.image.level >= JOURNEYS else None
+    found.reach = _reach(plan, found) if found.image.level >= DISASTER_RECOVERY else None
     return found
 
 
-def _by_place(keys: Collection[str]) -> dict[Kind, dict[Place, str]]:
+def _by_place(keys: Collection[str]) -> dict[Kind, dict[TopicIdPartition, str]]:
     """The greatest key of each partition's manifests, and of its lists."""
     return {
         Kind.TIERED: {(one.topic_id, one.partition): key for key in sorted(keys) if (one := parse_key(key))},
@@ -204,10 +206,14 @@ def _forgotten_ms(source: Source) -> Iterator[int]:
 
 
 def _reach(plan: Plan, found: Survey) -> Reach:
-    """The plan lacks damaged horizons. With older ones the cut can only remove more, which it reports."""
-    stored = (decoded(plan.source, key, data, decode_horizons) for key, data in plan.heads.items() if key.startswith(HORIZONS))
+    """The plan lacks damaged upload watermarks. With older ones the cut can only remove more, which it reports."""
+    stored = (
+        decoded(plan.source, key, data, decode_watermarks)
+        for key, data in plan.heads.items()
+        if key.startswith(WATERMARKS_FOLDER)
+    )
     uploaded = [one.place for one in found.sources if one.is_uploaded]
-    return Reach(reduce(Horizons.merged, stored, Horizons()), uploaded, found.image.index)
+    return Reach(reduce(UploadWatermarks.merged, stored, UploadWatermarks()), uploaded, found.image.index)
 
 
 def _read_head(plan: Plan, image: Image, source: Source, key: str) -> None:

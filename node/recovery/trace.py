@@ -36,7 +36,7 @@ class Trace:
 
     start_offset: Offset = 0
     compacted_to: Offset = 0
-    notes_from: int = 0  # earlier notes are ignored: a lower level has followed, in which the horizons did not advance
+    notes_from: int = 0  # earlier notes are ignored: a lower level has followed, in which the upload watermarks did not advance
     leader_epoch: LeaderEpoch = 0  # of the last batch
     open_ones: Open = field(default_factory=dict)
     newest_ms: int = -maxsize  # the latest decision in a note

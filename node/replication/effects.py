@@ -2,9 +2,9 @@
 
     a partition changes -> Effects.perform(partition) -> Partition.take_progress
 
-    role, leader epoch     replication streams and duties; producers that wait at a former leader are refused
+    role, leader epoch     replication streams and partition tasks; producers that wait at a former leader are refused
     ISR            producers are refused if it is too small; consumers of a follower that left it return to the leader
-    high watermark         waiting producers and consumers, followers, duties
+    high watermark         waiting producers and consumers, followers, partition tasks
     log start              waiting consumers, followers
     unsynced records       the flusher
     damaged bytes          the controller, and the repair (repairs.py)

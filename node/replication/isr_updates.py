@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 
 from quorumlog.host.ports import Clock
 from quorumlog.host.sleep import sleep
-from quorumlog.metadata.image import Broker, Doubt, Image, PartitionState
+from quorumlog.metadata.image import Broker, Image, PartitionState, TornTail
 from quorumlog.metadata.probations import can_spare, excluded_nodes
 from quorumlog.metadata.records import PartitionChange, Record
 from quorumlog.metadata.requests import AlterIsr, AlterIsrReply, IsrProposal, IsrResult, ReportDamage, ReportDamageReply
@@ -24,10 +24,10 @@ from ..controller.client import ControllerClient
 from ..controller.cluster_view import ClusterView
 from ..summaries import Summary
 from ..tasks import Tasks, cancelled
-from .agenda import Agenda, Changes
 from .leader_side import LeaderSide
 from .openings import PartitionKey
 from .replicas import Replicas
+from .schedule import Changes, PartitionSchedule
 
 logger = logging.getLogger(__name__)
 
@@ -61,7 +61,7 @@ class IsrUpdates:
         self._cluster = cluster
         self._replicas = replicas
         self._changes = changes
-        self._agenda = Agenda(changes)
+        self._schedule = PartitionSchedule(changes)
         self._controller = controller
         self._session = session
         self._clock = clock
@@ -92,7 +92,7 @@ class IsrUpdates:
     def _on_image(self, old: Image, image: Image, records: tuple[Record, ...] | None) -> None:
         """A node may have returned, or the controller may have removed a member from a set."""
         if records is None or image.brokers is not old.brokers:
-            self._agenda.review_all()
+            self._schedule.review_all()
             return
         for record in records:
             if isinstance(record, PartitionChange) and (here := self._replicas.by_id.get((record.topic_id, record.partition))):
@@ -102,7 +102,7 @@ class IsrUpdates:
         """Rounds without work are left out. The others keep their times."""
         began = self._clock.now()
         if not (self._full or self.has_damage_to_report or self._rounds_to_skip):
-            await self._agenda.wait()
+            await self._schedule.wait()
         await sleep(self._interval_s - (self._clock.now() - began) % self._interval_s)
 
     async def _run(self) -> None:
@@ -124,7 +124,7 @@ class IsrUpdates:
             return
         self._rounds_to_skip, self._searched_with = 0, brokers
         is_at_rest, count = True, 0
-        async for part in self._agenda.in_parts():
+        async for part in self._schedule.in_parts():
             count += len(part)
             is_at_rest &= not await self._propose_for(part)
         if is_at_rest:
@@ -138,7 +138,7 @@ class IsrUpdates:
         awaited: list[tuple[Partition, NodeId]] = []
         for partition in partitions:
             if partition.role is not Role.LEADER or self._is_settled(partition):
-                self._agenda.postpone(partition)
+                self._schedule.postpone(partition)
             else:
                 isr = partition.leader.isr_wanted(now)
                 if isr is not None and (isr := self._admitted(partition, isr, excluded)) != partition.isr:
@@ -241,11 +241,11 @@ class IsrUpdates:
                 await self._controller.request(self._damage_of(partition), timeout_s=REQUEST_TIMEOUT_S)
 
     def _damage_of(self, partition: Partition) -> ReportDamage:
-        node_id, doubt = self._replicas.node_id, None
+        node_id, torn_tail = self._replicas.node_id, None
         if partition.damage is not None and not partition.damage.is_certain:
             position = partition.follower.position()
-            doubt = Doubt(node_id, position.last_epoch, position.fetch_offset)
-        return ReportDamage(node_id, self._session.broker_epoch, partition.topic_id, partition.tp.partition, doubt)
+            torn_tail = TornTail(node_id, position.last_epoch, position.fetch_offset)
+        return ReportDamage(node_id, self._session.broker_epoch, partition.topic_id, partition.tp.partition, torn_tail)
 
     def _proposal(self, partition: Partition, isr: tuple[NodeId, ...]) -> IsrProposal:
         own = {self._replicas.node_id: self._session.broker_epoch}

@@ -20,8 +20,8 @@ from quorumlog.wire.errors import ClusterError
 
 from ..controller.broker_session import BrokerSession
 from ..controller.client import ControllerClient
-from .agenda import Agenda, Changes
 from .replicas import Replicas
+from .schedule import Changes, PartitionSchedule
 
 logger = logging.getLogger(__name__)
 
@@ -60,7 +60,7 @@ class LoadReports:
         self, replicas: Replicas, changes: Changes, controller: ControllerClient, session: BrokerSession, clock: Clock
     ) -> None:
         self._replicas = replicas
-        self._agenda = Agenda(changes)
+        self._schedule = PartitionSchedule(changes)
         self._controller = controller
         self._session = session
         self._clock = clock
@@ -87,10 +87,10 @@ class LoadReports:
 
     async def _send_parts(self, *, only_changes: bool) -> None:
         if not only_changes:
-            self._agenda.review_all()
+            self._schedule.review_all()
         last_at, self._measured_at = self._measured_at, self._clock.now()
         topics: list[TopicLoads] = []
-        async for part in self._agenda.in_parts():
+        async for part in self._schedule.in_parts():
             if topics and self._has_level(SERVICES):  # an older controller would take the first part for the whole report
                 await self._send(topics, has_more=True, only_changes=only_changes)
                 topics = []
@@ -102,14 +102,14 @@ class LoadReports:
         for partition in partitions:
             growth = self._growth.pop(partition, None)
             if partition.role is not Role.LEADER:
-                self._agenda.postpone(partition)
+                self._schedule.postpone(partition)
                 continue
             growth = self._growth[partition] = growth or LogGrowth(partition.log_end_offset, now)
             if growth.is_idle:
                 growth.at = last_at  # it was unchanged until the last report
             topics[partition.topic_id].append((partition.tp.partition, partition.size, growth.measure(partition, now)))
             if growth.is_idle:
-                self._agenda.postpone(partition)
+                self._schedule.postpone(partition)
         return [TopicLoads(topic_id, *map(tuple, zip(*rows, strict=True))) for topic_id, rows in topics.items()]
 
     def _has_level(self, level: int) -> bool:

@@ -237,7 +237,7 @@ class Replicas:
             journal=self.journal,
         )
         report = partition.recovery
-        if report.truncated_bytes or (partition.damage is not None and partition.damage.is_certain):  # `Repairs` logs a doubt
+        if report.truncated_bytes or (partition.damage is not None and partition.damage.is_certain):  # `Repairs` logs a torn tail
             logger.warning("%s: recovered after a crash: %s", tp, report)
         elif not report.clean:
             summary.add([("recovered", "after a crash")], "%s: recovered after a crash: %s", tp, report)

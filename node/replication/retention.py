@@ -4,8 +4,8 @@ from quorumlog.host.sleep import sleep
 from quorumlog.partitions.expiry import next_expiry_ms
 from quorumlog.partitions.partition import Partition
 
-from .agenda import Agenda, Changes
 from .replicas import Replicas
+from .schedule import Changes, PartitionSchedule
 
 
 class Retention:
@@ -14,21 +14,21 @@ class Retention:
     def __init__(self, replicas: Replicas, changes: Changes) -> None:
         self._replicas = replicas
         self._changes = changes
-        self._agenda = Agenda(changes)
+        self._schedule = PartitionSchedule(changes)
 
     async def run(self, interval_s: float) -> None:
         while True:
             await sleep(interval_s)
-            async for part in self._agenda.in_parts():
+            async for part in self._schedule.in_parts():
                 self._apply(part)
 
     def apply_now(self) -> None:
-        self._apply(self._agenda.due())
+        self._apply(self._schedule.due())
 
     def _apply(self, partitions: list[Partition]) -> None:
         segments_before = {one: list(one.log.segments) for one in partitions if not one.status.is_retired}
         self._replicas.apply_retention(segments_before)
         for partition, segments in segments_before.items():
-            self._agenda.postpone(partition, next_expiry_ms(partition))
+            self._schedule.postpone(partition, next_expiry_ms(partition))
             if partition.log.segments != segments:
                 self._changes.note(partition)  # it is smaller, or has a closed segment to compact

@@ -6,11 +6,11 @@ from importlib.metadata import version
 
 from quorumlog.metadata.configs.subscription import TOPIC, TOPIC_ID
 from quorumlog.metadata.features.restore import lost_replicas
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.replicas.requests import DescribeBalance
 from quorumlog.wire import reports
-from quorumlog.wire.reports import Compaction, NodeFacts, Place, Verification
+from quorumlog.wire.reports import Compaction, NodeFacts, NodeLocation, Verification
 
 from ..config import NodeConfig, parse_address
 from ..controller.client import ControllerClient
@@ -45,7 +45,7 @@ class CoreReports:
 
     def _lineage(self, question: Question) -> reports.Lineage | None:
         image, name = self._cluster.image, question.resource
-        if image.level < JOURNEYS or name not in image.topics:
+        if image.level < DISASTER_RECOVERY or name not in image.topics:
             return None
         return reports.lineage_report(image.topics[name].topic_id, image.lineages.get(name, ()))
 
@@ -83,9 +83,11 @@ class CoreReports:
             for one in self._replicas.of_topic(question.resource, self._cluster.image)
         ]
 
-    def _places(self, _question: Question) -> dict[str, Place]:
+    def _places(self, _question: Question) -> dict[str, NodeLocation]:
         """Kafka's protocol has a field for the rack only."""
-        return {str(node): Place(host=one.host, rack=one.rack) for node, one in sorted(self._cluster.image.brokers.items())}
+        return {
+            str(node): NodeLocation(host=one.host, rack=one.rack) for node, one in sorted(self._cluster.image.brokers.items())
+        }
 
     def _probations(self, _question: Question) -> dict[str, str]:
         return {str(node): str(one.probation) for node, one in sorted(self._cluster.image.brokers.items()) if one.probation}

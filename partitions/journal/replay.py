@@ -11,7 +11,7 @@ from itertools import chain
 from quorumlog.host.ports import Disk, DiskFile, InPlaceFile, KVStore, StorageError, WriteBatch
 from quorumlog.raft.identity import needs_journal
 
-from ..keys import Keys, put_doubt
+from ..keys import Keys, put_torn_tail
 from ..log.directory import LOGS_DIRECTORY, parse_directory_name
 from ..log.failed_sync import renew_file
 from .blocks import BLOCK_BYTES, Contents, Write, decode_ring
@@ -24,7 +24,7 @@ OPEN_AT_ONCE_MAX = 200
 class Replayed:
     damage: str | None  # of the journal
     restored_bytes: int = 0  # that the segments lacked
-    doubts: dict[str, str] = field(default_factory=dict)  # the reason, by directory
+    torn_tails: dict[str, str] = field(default_factory=dict)  # the reason, by directory
 
 
 def replay_journal(disk: Disk, store: KVStore) -> Replayed:
@@ -43,10 +43,10 @@ def replay_journal(disk: Disk, store: KVStore) -> Replayed:
             renew_file(disk, path)
     if contents.damage is not None:
         reason = f"the journal may have had later records, but {contents.damage}"
-        replayed.doubts = {f"{LOGS_DIRECTORY}/{name}": reason for name in disk.list(LOGS_DIRECTORY)}
-    if replayed.doubts:
-        _save_doubts(store, replayed.doubts)
-    remove_journal(disk, store, is_damaged=bool(replayed.doubts))
+        replayed.torn_tails = {f"{LOGS_DIRECTORY}/{name}": reason for name in disk.list(LOGS_DIRECTORY)}
+    if replayed.torn_tails:
+        _save_torn_tails(store, replayed.torn_tails)
+    remove_journal(disk, store, is_damaged=bool(replayed.torn_tails))
     return replayed
 
 
@@ -83,14 +83,14 @@ def _restore(file: InPlaceFile, writes: Iterable[Write], replayed: Replayed) -> 
         if present == write.data:
             continue
         if write.position > file.size() or (replayed.damage is not None and _contradicts(present or b"", write.data)):
-            replayed.doubts[file.path.rpartition("/")[0]] = f"{file.path} does not match the journal at byte {write.position}"
+            replayed.torn_tails[file.path.rpartition("/")[0]] = f"{file.path} does not match the journal at byte {write.position}"
             return
         try:
             file.write_at(write.position, write.data)
         except StorageError as error:
             if present is not None:
                 raise
-            replayed.doubts[file.path.rpartition("/")[0]] = str(error)  # a bad sector concerns only this log
+            replayed.torn_tails[file.path.rpartition("/")[0]] = str(error)  # a bad sector concerns only this log
             return
         replayed.restored_bytes += len(write.data)
 
@@ -113,10 +113,10 @@ def _readable_block(file: DiskFile, position: int) -> bytes:
         return bytes(BLOCK_BYTES)
 
 
-def _save_doubts(store: KVStore, doubts: dict[str, str]) -> None:
+def _save_torn_tails(store: KVStore, torn_tails: dict[str, str]) -> None:
     batch = WriteBatch()
-    for directory, reason in doubts.items():
+    for directory, reason in torn_tails.items():
         if (owner := parse_directory_name(directory.rpartition("/")[2])) is not None:
-            put_doubt(batch, Keys(owner[1], owner[0].partition), reason)
+            put_torn_tail(batch, Keys(owner[1], owner[0].partition), reason)
     store.write(batch)
     store.sync()

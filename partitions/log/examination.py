@@ -8,7 +8,7 @@ from quorumlog.host.ports import Disk, KVStore
 
 from ..journal.blocks import Write
 from ..journal.replay import lacks_any
-from ..keys import Keys, read_checkpoint, read_compaction, read_doubt, read_log_start, read_segments, read_swap
+from ..keys import Keys, read_checkpoint, read_compaction, read_log_start, read_segments, read_swap, read_torn_tail
 from .epochs import LeaderEpochs
 from .files import read_files, segment_file
 from .half_written import is_half_written
@@ -73,8 +73,8 @@ class _Examination:
         if awaits_replay:
             self._note(Kind.JOURNALED, "its newest records are only in the journal, so its files were not examined")
             return found
-        if (doubt := read_doubt(self._store, self._keys)) is not None:
-            self._note(Kind.IN_DOUBT, doubt)
+        if (torn_tail := read_torn_tail(self._store, self._keys)) is not None:
+            self._note(Kind.IN_DOUBT, torn_tail)
         self._check_first()
         if read_batches:
             self._check_batches()

@@ -74,7 +74,7 @@ def open_log(
             own.save()
     log = Log(at, config, found, journal or Journal(at.disk), wall_ms)
     if found.must_reset:
-        log.reset(log.start_offset, ends_doubt=False)
+        log.reset(log.start_offset, clears_torn_tail=False)
     return log, found.report, found.damage
 
 
@@ -245,12 +245,12 @@ class Log:
         self._files.on_truncated(segment)
         self._restore_producers()
 
-    def reset(self, offset: Offset, *, ends_doubt: bool = True) -> None:
+    def reset(self, offset: Offset, *, clears_torn_tail: bool = True) -> None:
         """Drop everything and begin again at `offset`."""
         self._create_files()
         self.settle_swap()
         self._files.before_rewrite()
-        batch = self._forget_from(0, ends_doubt=ends_doubt)
+        batch = self._forget_from(0, clears_torn_tail=clears_torn_tail)
         put_checkpoint(batch, self.keys, Checkpoint(0, 0, self.truncations))
         put_log_start(batch, self.keys, offset)
         self.store.write(batch)
@@ -471,11 +471,11 @@ class Log:
         self._files.on_written(self.active, buffers, size)
         self.end_offset = next_offset
 
-    def _forget_from(self, offset: Offset, *, ends_doubt: bool = True) -> WriteBatch:
+    def _forget_from(self, offset: Offset, *, clears_torn_tail: bool = True) -> WriteBatch:
         """The changes of the store for a truncation."""
         batch = WriteBatch()
-        if ends_doubt:
-            batch.delete(self.keys.doubt())
+        if clears_torn_tail:
+            batch.delete(self.keys.torn_tail())
         is_flushing = self.durable.flushing_to is not None
         self.truncations = put_truncation(batch, self.store, self.keys, offset, flush_is_running=is_flushing)
         if self.compaction.cleaned_to > offset:

@@ -8,7 +8,7 @@ from quorumlog.host.ports import Disk, KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 
 from ..journal.replay import replay_journal
-from ..keys import Keys, put_doubt, read_doubt, read_log_start
+from ..keys import Keys, put_torn_tail, read_log_start, read_torn_tail
 from ..settings import PartitionSettings
 from .directory import LOGS_DIRECTORY, Location, parse_directory_name
 from .failed_sync import copy_unsynced
@@ -59,8 +59,8 @@ def _rebuild_one(at: Location, config: TopicConfig, wall_ms: int) -> RecoveryRep
     start_offset = read_log_start(at.store, at.keys)  # it is not in the segments
     batch = WriteBatch()
     batch.delete_range(*at.keys.everything())
-    if (doubt := read_doubt(at.store, at.keys)) is not None:
-        put_doubt(batch, at.keys, doubt)
+    if (torn_tail := read_torn_tail(at.store, at.keys)) is not None:
+        put_torn_tail(batch, at.keys, torn_tail)
     at.store.write(batch)
     log, report, damage = open_log(at, config, PartitionSettings(), wall_ms=wall_ms)
     if damage is None:

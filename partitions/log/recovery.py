@@ -6,8 +6,8 @@ valid batches end before the files do, there are three cases:
 - Damage: the invalid bytes are below the recovery point, so they were synced. The log is left unchanged, and the damage is
   reported. The replica leaves the ISR, and fetches these bytes again (`Follower.repair`).
 - Torn write: a segment ends with the beginning of a batch. That batch was never acknowledged, and is truncated.
-- Doubt: all other cases. A power failure may have left the bytes of an unsynced write, or they were acknowledged after the last
-  checkpoint and damaged since. The log is left unchanged, and the controller decides (`metadata/doubts.py`).
+- Torn tail: all other cases. A power failure may have left the bytes of an unsynced write, or they were acknowledged after the
+  last checkpoint and damaged since. The log is left unchanged, and the controller decides (`metadata/torn_tails.py`).
   A valid end is in doubt, too, if the journal was damaged.
 
 If the store has no checkpoint, because it was lost, the whole log is read. An invalid batch before valid ones is then damage.
@@ -27,14 +27,14 @@ from ..keys import (
     SegmentRecord,
     put_checkpoint,
     put_compaction,
-    put_doubt,
     put_log_start,
     put_segment,
+    put_torn_tail,
     read_checkpoint,
     read_compaction,
-    read_doubt,
     read_log_start,
     read_segments,
+    read_torn_tail,
     read_truncation,
 )
 from ..results import Damage
@@ -101,7 +101,7 @@ class _Recovery:
         self.truncations = read_truncation(at.store, at.keys).number
         self.compaction = read_compaction(at.store, at.keys)
         self.checkpoint = read_checkpoint(at.store, at.keys)
-        self.doubt = read_doubt(at.store, at.keys)
+        self.torn_tail = read_torn_tail(at.store, at.keys)
         self.recovery_point = self.checkpoint.recovery_point if self.checkpoint else 0
         self.catalogue: dict[int, SegmentRecord] = {}
         self.segments: list[Segment] = []
@@ -124,8 +124,8 @@ class _Recovery:
             self._open_segments()
         else:
             self._begin_empty()
-        if self.doubt is not None and self.damage is None:
-            self._note_damage(self.end_offset, self.doubt, is_certain=False)
+        if self.torn_tail is not None and self.damage is None:
+            self._note_damage(self.end_offset, self.torn_tail, is_certain=False)
         return Recovered(
             self.derived,
             self.segments,
@@ -151,8 +151,8 @@ class _Recovery:
             return
         batch = WriteBatch()
         batch.delete_range(*everything)
-        if self.doubt is not None:
-            put_doubt(batch, self.at.keys, self.doubt)
+        if self.torn_tail is not None:
+            put_torn_tail(batch, self.at.keys, self.torn_tail)
         store.write(batch)
         self.derived.epochs.truncate(0, WriteBatch())
         self.derived.aborted.truncate(0, WriteBatch())

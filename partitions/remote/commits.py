@@ -16,7 +16,7 @@ from quorumlog.wire.batches import BatchHeader, Buffer
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.markers import NOTE_BYTES_MAX, read_marker
 
-Place = tuple[UUID, int]  # topic id, partition
+TopicIdPartition = tuple[UUID, int]  # topic id, partition
 _HEAD, _TOPIC = struct.Struct(">9sqqqiq"), struct.Struct(">16sH")
 
 
@@ -28,7 +28,7 @@ class CommitNote(NamedTuple):
     image_index: int
     shard: int  # the partition of `__transaction_state`
     decision: Offset  # the commit was logged there below this offset
-    places: frozenset[Place]  # those that the bucket gets. Empty: too many to name, so it may be any
+    places: frozenset[TopicIdPartition]  # those that the bucket gets. Empty: too many to name, so it may be any
 
     def encode(self, bucket_id: UUID) -> bytes:
         bits: dict[UUID, int] = defaultdict(int)
@@ -61,7 +61,7 @@ def _signature(bucket_id: UUID) -> bytes:
 
 
 @lru_cache(maxsize=1024)
-def _places(data: bytes) -> frozenset[Place]:
+def _places(data: bytes) -> frozenset[TopicIdPartition]:
     return frozenset((topic_id, bit) for topic_id, mask in _masks(data) for bit in range(mask.bit_length()) if mask >> bit & 1)
 
 

@@ -1,6 +1,7 @@
 """The time of a partition's last commit marker, which each backup passes on to the next one. No I/O.
 
-It shows a restore that there was a transaction, even if its markers are gone (docs/architecture/restore.md#doubts).
+It shows a restore that there was a transaction, even if its markers are gone
+(docs/architecture/restore.md#in-doubt-transactions).
 """
 
 from collections.abc import Sequence

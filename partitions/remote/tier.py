@@ -46,7 +46,7 @@ class Source(Protocol):
         """The object of a segment. The reader will need the `following` ones, too."""
         ...
 
-    def doubted_from(self) -> Offset:
+    def suspect_from(self) -> Offset:
         """The first local record whose object may be missing or damaged, or any offset above the uploaded ones."""
         ...
 
@@ -112,7 +112,7 @@ class Tier:
     @property
     def safe_to(self) -> Offset:
         """The local records below are not needed for an upload or a repair."""
-        return self.upload_offset if self.source is None else min(self.upload_offset, self.source.doubted_from())
+        return self.upload_offset if self.source is None else min(self.upload_offset, self.source.suspect_from())
 
     @property
     def is_continued(self) -> bool:

@@ -103,7 +103,7 @@ class Follower:
             assert status.role is not Role.LEADER and status.node_id not in self._replica.isr, (status.role, self._replica.isr)
             self._truncate_at_damage()
 
-    def end_doubt(self) -> None:
+    def truncate_torn_tail(self) -> None:
         """Truncate the doubtful end. The controller elects a replica in doubt only if no other has more committed records."""
         if self._status.damage is not None and not self._status.damage.is_certain:
             self._truncate_at_damage()

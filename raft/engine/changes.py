@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from typing import assert_never
 
 from quorumlog.raft.admitted import ADDRESS_CHARACTERS_MAX, Admitted
-from quorumlog.raft.engine.electorate import Electorate
 from quorumlog.raft.engine.followers import Followers
+from quorumlog.raft.engine.learners import Learners
 from quorumlog.raft.engine.membership import Membership
-from quorumlog.raft.engine.newcomers import Newcomers
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.engine.transfer import Transfer
+from quorumlog.raft.engine.voter_set import VoterSet
 from quorumlog.raft.ports import AddVoter, ChangeDone, ChangeOutcome, RemoveVoter, UpdateVoter, VoterChange
 from quorumlog.raft.pysyncobj_core import Core
 
@@ -37,14 +37,14 @@ class VoterChanges:
         self,
         parts: Parts,
         core: Core,
-        electorate: Electorate,
+        voter_set: VoterSet,
         followers: Followers,
-        newcomers: Newcomers,
+        learners: Learners,
         membership: Membership,
         transfer: Transfer,
     ) -> None:
         self._node_id, self._journal, self._clock = parts.config.node_id, parts.journal, parts.clock
-        self._core, self._electorate, self._followers, self._newcomers = core, electorate, followers, newcomers
+        self._core, self._voter_set, self._followers, self._learners = core, voter_set, followers, learners
         self._membership, self._transfer = membership, transfer
         self._request: _Request | None = None
         self._is_leaving = False
@@ -93,20 +93,20 @@ class VoterChanges:
     # Decisions.
 
     def _refusal(self, change: VoterChange) -> tuple[ChangeOutcome, str] | None:
-        node, seats = change.node_id, self._electorate.seats
+        node, voter_ids = change.node_id, self._voter_set.voter_ids
         if not isinstance(change, RemoveVoter) and (length := len(change.address)) > ADDRESS_CHARACTERS_MAX:
             return ChangeOutcome.REFUSED, f"an address of {length} characters; the log takes {ADDRESS_CHARACTERS_MAX} at most"
         match change:
             case AddVoter():
-                storage = self._newcomers.storage_of(node)
-                if node in seats:
-                    return ChangeOutcome.IS_VOTER, f"node {node} is a voter already; the voters are {_listed(seats)}"
+                storage = self._learners.storage_of(node)
+                if node in voter_ids:
+                    return ChangeOutcome.IS_VOTER, f"node {node} is a voter already; the voters are {_listed(voter_ids)}"
                 if change.storage and storage not in (None, change.storage):
                     return ChangeOutcome.REFUSED, f"node {node} has the storage id {storage}, not {change.storage}"
             case RemoveVoter() | UpdateVoter():
                 held = self._admitted.storage_of(node)
-                if node not in seats:
-                    return ChangeOutcome.NO_VOTER, f"node {node} is no voter; the voters are {_listed(seats)}"
+                if node not in voter_ids:
+                    return ChangeOutcome.NO_VOTER, f"node {node} is no voter; the voters are {_listed(voter_ids)}"
                 if change.storage and held not in ("", change.storage):
                     return ChangeOutcome.NO_VOTER, f"voter {node} has the storage id {held}, not {change.storage}"
                 return self._refusal_to_do_without(node) if isinstance(change, RemoveVoter) else None
@@ -116,7 +116,7 @@ class VoterChanges:
 
     def _refusal_to_do_without(self, node: int) -> tuple[ChangeOutcome, str] | None:
         """The voters that remain must be able to commit the change."""
-        left = set(self._electorate.seats) - {node}
+        left = set(self._voter_set.voter_ids) - {node}
         if not left:
             return ChangeOutcome.REFUSED, f"node {node} is the only voter: add another one first"
         up, needed = [voter for voter in left if self._may_be_up(voter)], len(left) // 2 + 1
@@ -134,13 +134,13 @@ class VoterChanges:
         if isinstance(change, UpdateVoter):
             return None
         if isinstance(change, RemoveVoter):
-            left = set(self._electorate.seats) - {node}
+            left = set(self._voter_set.voter_ids) - {node}
             up = [voter for voter in left if self._may_be_up(voter) and self._has_answered(voter)]
             return None if len(up) > len(left) // 2 else "most of the remaining voters have not answered this leader yet"
-        if self._newcomers.storage_of(node) is None or self._membership.is_silent(node):
+        if self._learners.storage_of(node) is None or self._membership.is_silent(node):
             return f"node {node} does not copy the metadata log: it must run and reach the leader, node {self._node_id}"
         journal = self._journal
-        missing = self._newcomers.missing(node, last_index=journal.last.index, held_by_all=journal.held_by_all)
+        missing = self._learners.missing(node, last_index=journal.last.index, held_by_all=journal.held_by_all)
         return f"node {node} still copies the metadata log: it lacks {missing} entries" if missing else None
 
     def _may_be_up(self, voter: int) -> bool:
@@ -162,22 +162,22 @@ class VoterChanges:
 
     def _append(self, change: VoterChange) -> int:
         """Returns the index of the entry."""
-        seats, node = set(self._electorate.seats), change.node_id
+        voter_ids, node = set(self._voter_set.voter_ids), change.node_id
         if isinstance(change, UpdateVoter):
             return self._append_address(node, change.address)
         if isinstance(change, AddVoter):
-            storage = self._newcomers.storage_of(node)
+            storage = self._learners.storage_of(node)
             assert storage is not None, node
-            after = self._admitted.seating(seats | {node}).including(node, storage)
+            after = self._admitted.with_voter_ids(voter_ids | {node}).including(node, storage)
             after = after.at(node, change.address) if change.address else after
         else:
-            after = self._admitted.seating(seats - {node})
-        log.warning("the voters change from %s to %s", _listed(seats), _listed(after.seats))
+            after = self._admitted.with_voter_ids(voter_ids - {node})
+        log.warning("the voters change from %s to %s", _listed(voter_ids), _listed(after.voter_ids))
         self._membership.change(after)
         return self._journal.last.index
 
     def _append_address(self, node: int, address: str) -> int:
-        after = self._admitted.seating(self._electorate.seats).at(node, address)
+        after = self._admitted.with_voter_ids(self._voter_set.voter_ids).at(node, address)
         if after != self._admitted:  # otherwise the entry before, which is committed, says the same
             log.warning("the address of voter %d is %s from now on", node, address)
             self._membership.change(after)
@@ -185,7 +185,7 @@ class VoterChanges:
 
     def _leave_if_removed(self) -> None:
         """A leader that was removed leads until that is committed, then hands over to a voter."""
-        if self._electorate.has_seat or self._journal.admitted_index > self._core.commit_index or self._transfer.is_under_way:
+        if self._voter_set.is_voter or self._journal.admitted_index > self._core.commit_index or self._transfer.is_under_way:
             return
         if self._is_leaving:  # no voter has taken over in time
             self._core.resign()

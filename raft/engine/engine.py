@@ -9,17 +9,17 @@ from typing import assert_never
 from quorumlog.raft.engine.applying import Applying
 from quorumlog.raft.engine.changes import VoterChanges
 from quorumlog.raft.engine.elections import Elections
-from quorumlog.raft.engine.electorate import Electorate
 from quorumlog.raft.engine.follower import Follower
 from quorumlog.raft.engine.followers import Followers
 from quorumlog.raft.engine.leader import Leader
 from quorumlog.raft.engine.leadership import Leadership
+from quorumlog.raft.engine.learners import Learners, Standing
 from quorumlog.raft.engine.membership import Membership
-from quorumlog.raft.engine.newcomers import Newcomers, Standing
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.engine.proposals import Proposals, Reads
 from quorumlog.raft.engine.transfer import Transfer
 from quorumlog.raft.engine.transmitter import Transmitter
+from quorumlog.raft.engine.voter_set import VoterSet
 from quorumlog.raft.engine.voting import Voting
 from quorumlog.raft.errors import Fatal
 from quorumlog.raft.messages import (
@@ -49,7 +49,7 @@ class Engine:
         self._journal, self._snapshots, self._clock = parts.journal, parts.snapshots, parts.clock
         self._heartbeat_s = config.heartbeat_s
         self._standing = Standing(parts.identity, config.peers, now=parts.clock.now(), is_blank=parts.journal.is_blank)
-        newcomers = Newcomers()
+        learners = Learners()
         self._followers = followers = Followers(config.heartbeat_s)
         self._elections = elections = Elections(
             sticky_s=config.election_timeout_min_s,
@@ -57,23 +57,23 @@ class Engine:
             step_s=config.early_election_step_s,
         )
         self.core = core = Core(config, parts.journal, parts.clock, owner=self)
-        self._electorate = electorate = Electorate(parts, newcomers)
-        self._transmitter = transmitter = Transmitter(parts, core, electorate)
+        self._voter_set = voter_set = VoterSet(parts, learners)
+        self._transmitter = transmitter = Transmitter(parts, core, voter_set)
         self._leadership = leadership = Leadership(core, parts.listener)
         self._proposals = Proposals(parts, core, transmitter)
-        self._reads = Reads(parts, core, transmitter, electorate, followers, leadership)
-        self._transfer = Transfer(parts, core, electorate)
+        self._reads = Reads(parts, core, transmitter, voter_set, followers, leadership)
+        self._transfer = Transfer(parts, core, voter_set)
         self._applying = Applying(parts, core, leadership, self._proposals)
-        self._voting = Voting(parts, core, transmitter, elections, electorate)
-        self._membership = Membership(parts, core, transmitter, elections, electorate, newcomers)
-        self._changes = VoterChanges(parts, core, electorate, followers, newcomers, self._membership, self._transfer)
-        self._leader = Leader(parts, core, transmitter, electorate, followers, newcomers)
-        self._follower = Follower(parts, core, transmitter, electorate, self._applying)
+        self._voting = Voting(parts, core, transmitter, elections, voter_set)
+        self._membership = Membership(parts, core, transmitter, elections, voter_set, learners)
+        self._changes = VoterChanges(parts, core, voter_set, followers, learners, self._membership, self._transfer)
+        self._leader = Leader(parts, core, transmitter, voter_set, followers, learners)
+        self._follower = Follower(parts, core, transmitter, voter_set, self._applying)
         self._voters = config.voters
         self._addresses: tuple[tuple[int, str], ...] = ()
-        core.set_voters(electorate.seats)  # the core counts this node as a voter at first, which it may not be
+        core.set_voters(voter_set.voter_ids)  # the core counts this node as a voter at first, which it may not be
         self._follow_voters()
-        if not electorate.others and not parts.journal.is_blank:
+        if not voter_set.others and not parts.journal.is_blank:
             core.stand_by(AT_ONCE)  # with an empty disk it may belong to an old cluster, whose leader will send soon
         self._applying.start()
         self._journal.barrier()
@@ -91,10 +91,10 @@ class Engine:
             last_log_index=journal.last.index,
             snapshot_index=self._snapshots.durable_index,
             matched=self._leader.matched,
-            voters=tuple(sorted(self._electorate.seats)),
+            voters=tuple(sorted(self._voter_set.voter_ids)),
             learners=self._leader.learners,
             admitted=journal.admitted,
-            lack=self._standing.lack(journal.admitted, core.leader) if self._electorate.has_seat else None,
+            lack=self._standing.lack(journal.admitted, core.leader) if self._voter_set.is_voter else None,
         )
 
     def close(self) -> None:
@@ -120,9 +120,9 @@ class Engine:
                 break
         self._transfer.go_on()
         if self._leadership.active_term == core.term and not self._transfer.is_under_way:
-            self._membership.admit_newcomers()
+            self._membership.admit_learners()
             self._changes.go_on()
-        if self._electorate.has_seat:
+        if self._voter_set.is_voter:
             self._standing.log_lack(self._journal.admitted, core.leader, self._clock.now())
         self._reads.serve()
         self.announce_leader()
@@ -138,7 +138,7 @@ class Engine:
 
     def _follow_voters(self) -> None:
         """The newest entry that names the voters applies, committed or not. It may also have been truncated."""
-        voters, addresses = self._electorate.seats, self._electorate.addresses
+        voters, addresses = self._voter_set.voter_ids, self._voter_set.addresses
         if (voters, addresses) == (self._voters, self._addresses):
             return
         if voters != self._voters:
@@ -224,7 +224,7 @@ class Engine:
         if envelope.term == term and self.core.is_leader:
             raise Fatal(f"two leaders in term {term}: this node and {leader}")
         self._elections.on_leader_message(leader, self._clock.now())
-        if self._electorate.may_follow(envelope):
+        if self._voter_set.may_follow(envelope):
             self._follower.on_leader_message(envelope)
 
     # What the core leaves to its owner.

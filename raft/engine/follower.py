@@ -4,9 +4,9 @@ import logging
 from itertools import dropwhile
 
 from quorumlog.raft.engine.applying import Applying
-from quorumlog.raft.engine.electorate import Electorate
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.engine.transmitter import Transmitter
+from quorumlog.raft.engine.voter_set import VoterSet
 from quorumlog.raft.errors import Fatal, SetBack
 from quorumlog.raft.journal import Entry
 from quorumlog.raft.messages import AppendEntries, AppendOutcome, AppendReply, Envelope, SnapshotChunk, SnapshotReply
@@ -19,10 +19,10 @@ log = logging.getLogger(__name__)
 class Follower:
     """What a voter does while another one leads. Owned by the Engine."""
 
-    def __init__(self, parts: Parts, core: Core, transmitter: Transmitter, electorate: Electorate, applying: Applying) -> None:
+    def __init__(self, parts: Parts, core: Core, transmitter: Transmitter, voter_set: VoterSet, applying: Applying) -> None:
         self._node_id, self._storage_id = parts.config.node_id, parts.identity.storage_id
         self._journal, self._snapshots = parts.journal, parts.snapshots
-        self._core, self._transmitter, self._electorate, self._applying = core, transmitter, electorate, applying
+        self._core, self._transmitter, self._voter_set, self._applying = core, transmitter, voter_set, applying
         self._receiver = SnapshotReceiver()
         self._newest_round = (0, 0)  # of a leader's messages: the term, and the round in it
 
@@ -49,7 +49,7 @@ class Follower:
         sent = (envelope.term, envelope.round)
         is_late, self._newest_round = sent < self._newest_round, max(sent, self._newest_round)
         is_refused = envelope.expects == "" and not is_late
-        if is_refused and self._journal.admitted is not None and self._electorate.counts_itself():
+        if is_refused and self._journal.admitted is not None and self._voter_set.counts_itself():
             raise SetBack(
                 f"the disk of voter {self._node_id} (storage id {self._storage_id}) lacks entries that it had "
                 f"acknowledged to leader {envelope.source}, or another one came in its place: it counts as a new disk from now on"

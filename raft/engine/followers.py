@@ -16,12 +16,12 @@ class Followers:
         self._probed_at: dict[int, float] = {}
         self._bounds: dict[int, int] = {}
         self._confirmed: dict[int, tuple[int, int]] = {}
-        self._doubted: dict[int, int] = {}
+        self._suspected: dict[int, int] = {}
 
     def begin_term(self, peers: Iterable[int]) -> None:
         """This voter was elected. It knows nothing about the logs of the others."""
         self._bounds.clear()
-        self._doubted.clear()
+        self._suspected.clear()
         for peer in peers:
             self.probe(peer)
 
@@ -45,7 +45,7 @@ class Followers:
 
     def on_match(self, follower: int) -> None:
         self._bounds.pop(follower, None)
-        self._doubted.pop(follower, None)
+        self._suspected.pop(follower, None)
         self._probed_at.pop(follower, None)
 
     def on_mismatch(self, follower: int, next_index: int, *, conflicts: bool, match_index: int) -> int:
@@ -55,21 +55,21 @@ class Followers:
         self.probe(follower)
         return max(min(next_index, self._bounds.get(follower, next_index)), match_index + 1)
 
-    def doubt(self, follower: int, answered_round: int, next_round: int) -> bool:
+    def suspect(self, follower: int, answered_round: int, next_round: int) -> bool:
         """The follower's answer contradicts its acknowledgments. True if it answers a frame that was sent after the first such
         answer. False if not: then the next frames carry `next_round`.
         """
-        if follower in self._doubted:
-            return answered_round >= self._doubted[follower]
-        self._doubted[follower] = next_round
+        if follower in self._suspected:
+            return answered_round >= self._suspected[follower]
+        self._suspected[follower] = next_round
         self.probe(follower)
         return False
 
-    def is_doubted(self, follower: int) -> bool:
-        return follower in self._doubted
+    def is_suspected(self, follower: int) -> bool:
+        return follower in self._suspected
 
-    def end_doubt(self, follower: int) -> None:
-        self._doubted.pop(follower, None)
+    def clear_suspicion(self, follower: int) -> None:
+        self._suspected.pop(follower, None)
 
     def on_confirmed(self, follower: int, term: int, round_: int) -> None:
         """It answered a frame of this term and read round: it followed this leader then."""

@@ -3,11 +3,11 @@
 import logging
 
 from quorumlog.raft.config import ENTRY_OVERHEAD_BYTES
-from quorumlog.raft.engine.electorate import Electorate
 from quorumlog.raft.engine.followers import Followers
-from quorumlog.raft.engine.newcomers import Newcomers
+from quorumlog.raft.engine.learners import Learners
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.engine.transmitter import Transmitter
+from quorumlog.raft.engine.voter_set import VoterSet
 from quorumlog.raft.journal import Entry
 from quorumlog.raft.messages import AppendEntries, AppendOutcome, AppendReply, Envelope, Heartbeat, Message, SnapshotReply
 from quorumlog.raft.pysyncobj_core import Core
@@ -24,14 +24,14 @@ class Leader:
         parts: Parts,
         core: Core,
         transmitter: Transmitter,
-        electorate: Electorate,
+        voter_set: VoterSet,
         followers: Followers,
-        newcomers: Newcomers,
+        learners: Learners,
     ) -> None:
         config = parts.config
         self._config, self._journal, self._clock = config, parts.journal, parts.clock
-        self._core, self._transmitter, self._electorate = core, transmitter, electorate
-        self._followers, self._newcomers = followers, newcomers
+        self._core, self._transmitter, self._voter_set = core, transmitter, voter_set
+        self._followers, self._learners = followers, learners
         self._snapshots = SnapshotSender(
             parts.snapshots,
             chunk_bytes=config.snapshot_chunk_bytes,
@@ -42,7 +42,7 @@ class Leader:
 
     def begin_term(self) -> None:
         self._followers.begin_term(self._peers)
-        self._newcomers.begin_term()
+        self._learners.begin_term()
         self._snapshots.cancel_all()
         self._elected_at = self._journal.last.index
 
@@ -67,10 +67,15 @@ class Leader:
                 self._send_entries(peer)
 
     def _note_held_by_all(self) -> None:
-        admitted, electorate, core = self._journal.admitted, self._electorate, self._core
-        seats, is_final = electorate.seats, self._journal.admitted_index <= self._core.commit_index
-        if admitted is not None and is_final and len(admitted.voters) == len(seats) and not self._newcomers.are_among(seats):
-            self._journal.on_held_by_all(min([core.commit_index, *(core.match_index[peer] for peer in electorate.others)]))
+        admitted, voter_set, core = self._journal.admitted, self._voter_set, self._core
+        voter_ids, is_final = voter_set.voter_ids, self._journal.admitted_index <= self._core.commit_index
+        if (
+            admitted is not None
+            and is_final
+            and len(admitted.voters) == len(voter_ids)
+            and not self._learners.are_among(voter_ids)
+        ):
+            self._journal.on_held_by_all(min([core.commit_index, *(core.match_index[peer] for peer in voter_set.others)]))
 
     def _begin_where_elected(self, last_index: int) -> None:
         """The core begins before its own first entry, which may not be the first one of the term."""
@@ -82,7 +87,7 @@ class Leader:
         """Check whether a follower in doubt has the last entry that it acknowledged, and no later one. A conflict at a later
         entry is answered with the beginning of its term, which can be an acknowledged entry that the follower still has.
         """
-        if self._followers.is_doubted(peer):
+        if self._followers.is_suspected(peer):
             self._core.next_index[peer] = self._acknowledged_by(peer) + 1
 
     def _send_snapshot(self, peer: int) -> None:
@@ -131,16 +136,16 @@ class Leader:
         # An acknowledgment of another term proves nothing: what it acknowledged may have been truncated since.
         if not core.is_leader or envelope.term != core.term:
             return
-        counts = self._electorate.counts(envelope) and not self._is_set_back(envelope)
+        counts = self._voter_set.counts(envelope) and not self._is_set_back(envelope)
         if counts:
             self._followers.on_confirmed(sender, envelope.term, envelope.round)
             core.answered_at[sender] = self._clock.now()
         else:
-            if sender not in self._electorate.seats:
+            if sender not in self._voter_set.voter_ids:
                 core.answered_at[sender] = self._clock.now()
-            self._followers.end_doubt(sender)
-            is_first = self._newcomers.on_message(sender, envelope.storage, self._journal.last.index)
-            if is_first and sender in self._electorate.seats:
+            self._followers.clear_suspicion(sender)
+            is_first = self._learners.on_message(sender, envelope.storage, self._journal.last.index)
+            if is_first and sender in self._voter_set.voter_ids:
                 log.warning("voter %d came with another disk (storage id %s): it does not count yet", sender, envelope.storage)
         match message:
             case AppendReply() if message.next_index <= self._journal.last.index + 1:
@@ -157,12 +162,12 @@ class Leader:
         voter, acknowledged = envelope.source, self._acknowledged_by(envelope.source)
         if envelope.last_index >= acknowledged and not _is_denial(envelope.message, acknowledged):
             return False
-        if not self._followers.doubt(voter, envelope.round, self._transmitter.round + 1):
+        if not self._followers.suspect(voter, envelope.round, self._transmitter.round + 1):
             self._transmitter.round += 1
             return False
         log.warning("voter %d lacks entries up to %d that it had acknowledged: it does not count for now", voter, acknowledged)
         self._core.match_index[voter] = 0
-        self._newcomers.on_set_back(voter, envelope.storage, self._journal.last.index)
+        self._learners.on_set_back(voter, envelope.storage, self._journal.last.index)
         return True
 
     def _acknowledged_by(self, voter: int) -> int:
@@ -186,7 +191,7 @@ class Leader:
         if counts:
             self._core.on_append_reply(sender, next_index, matches=matches)
         elif matches:
-            self._newcomers.on_match(sender, next_index - 1)
+            self._learners.on_match(sender, next_index - 1)
         else:
             next_indexes[sender] = next_index
         if matches:
@@ -210,20 +215,20 @@ class Leader:
         """Of a leader: the nodes that copy the log and are no voters, with their storage ids."""
         if not self._core.is_leader:
             return ()
-        connected = self._core.connected.difference(self._electorate.seats)
-        storages = ((node, self._newcomers.storage_of(node)) for node in sorted(connected))
+        connected = self._core.connected.difference(self._voter_set.voter_ids)
+        storages = ((node, self._learners.storage_of(node)) for node in sorted(connected))
         return tuple((node, storage) for node, storage in storages if storage is not None)
 
     @property
     def _peers(self) -> list[int]:
         """The other voters, and the learners that are connected."""
-        return sorted(self._core.connected.union(self._electorate.others))
+        return sorted(self._core.connected.union(self._voter_set.others))
 
     def _matched_of(self, peer: int) -> int:
-        as_newcomer = self._newcomers.matched(peer)
-        if as_newcomer is None and peer in self._electorate.seats:
+        as_learner = self._learners.matched(peer)
+        if as_learner is None and peer in self._voter_set.voter_ids:
             return self._core.match_index[peer]
-        return as_newcomer or 0
+        return as_learner or 0
 
 
 def _is_denial(message: Message, acknowledged: int) -> bool:

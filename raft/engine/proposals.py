@@ -4,11 +4,11 @@ import logging
 from collections.abc import Callable
 from typing import NamedTuple
 
-from quorumlog.raft.engine.electorate import Electorate
 from quorumlog.raft.engine.followers import Followers
 from quorumlog.raft.engine.leadership import Leadership
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.engine.transmitter import Transmitter
+from quorumlog.raft.engine.voter_set import VoterSet
 from quorumlog.raft.journal import COMMAND, Entry
 from quorumlog.raft.ports import ProposeDone, ProposeOutcome, ReadDone
 from quorumlog.raft.pysyncobj_core import Core
@@ -80,11 +80,11 @@ class Reads:
         parts: Parts,
         core: Core,
         transmitter: Transmitter,
-        electorate: Electorate,
+        voter_set: VoterSet,
         followers: Followers,
         leadership: Leadership,
     ) -> None:
-        self._config, self._core, self._transmitter, self._electorate = parts.config, core, transmitter, electorate
+        self._config, self._core, self._transmitter, self._voter_set = parts.config, core, transmitter, voter_set
         self._followers, self._leadership = followers, leadership
         self._waiting: list[_Read] = []
 
@@ -112,9 +112,9 @@ class Reads:
 
     def _is_confirmed(self, read: _Read) -> bool:
         """Whether this voter still led when the read began: a majority has followed it since."""
-        electorate = self._electorate
-        confirmations = self._followers.confirmations(electorate.others, read.term, read.round)
-        return electorate.has_seat + confirmations > len(electorate.seats) // 2
+        voter_set = self._voter_set
+        confirmations = self._followers.confirmations(voter_set.others, read.term, read.round)
+        return voter_set.is_voter + confirmations > len(voter_set.voter_ids) // 2
 
     def end(self) -> None:
         """Leadership is lost."""

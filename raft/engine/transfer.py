@@ -1,15 +1,15 @@
 """Leadership transfer: a leader that is about to stop hands over, so that no election timeout has to pass."""
 
-from quorumlog.raft.engine.electorate import Electorate
 from quorumlog.raft.engine.parts import Parts
+from quorumlog.raft.engine.voter_set import VoterSet
 from quorumlog.raft.pysyncobj_core import AT_ONCE, Core
 
 
 class Transfer:
     """One leader's attempt to hand over. It takes no proposals meanwhile, and gives up after a timeout. Owned by the Engine."""
 
-    def __init__(self, parts: Parts, core: Core, electorate: Electorate) -> None:
-        self._config, self._clock, self._core, self._electorate = parts.config, parts.clock, core, electorate
+    def __init__(self, parts: Parts, core: Core, voter_set: VoterSet) -> None:
+        self._config, self._clock, self._core, self._voter_set = parts.config, parts.clock, core, voter_set
         self._deadline: float | None = None
         self._retry_at = AT_ONCE
 
@@ -18,7 +18,7 @@ class Transfer:
         return self._deadline is not None
 
     def begin(self) -> None:
-        if self._core.is_leader and self._electorate.others:
+        if self._core.is_leader and self._voter_set.others:
             self._deadline = self._clock.now() + self._config.election_timeout_max_s
             self._retry_at = AT_ONCE
 

@@ -1,7 +1,7 @@
 """Frames to the other voters. No frame leaves before everything that it promises is durable."""
 
-from quorumlog.raft.engine.electorate import Electorate
 from quorumlog.raft.engine.parts import Parts
+from quorumlog.raft.engine.voter_set import VoterSet
 from quorumlog.raft.messages import AppendEntries, AppendReply, Envelope, Heartbeat, Message, SnapshotChunk, SnapshotReply, encode
 from quorumlog.raft.pysyncobj_core import Core
 
@@ -9,9 +9,9 @@ from quorumlog.raft.pysyncobj_core import Core
 class Transmitter:
     """What one voter sends. Owned by the Engine."""
 
-    def __init__(self, parts: Parts, core: Core, electorate: Electorate) -> None:
+    def __init__(self, parts: Parts, core: Core, voter_set: VoterSet) -> None:
         self._node_id, self._storage_id = parts.config.node_id, parts.identity.storage_id
-        self._journal, self._core, self._electorate = parts.journal, core, electorate
+        self._journal, self._core, self._voter_set = parts.journal, core, voter_set
         self._send_frame = parts.send
         self.round = 0
         """Of a leader: the number of its current read round. Followers echo it."""
@@ -30,7 +30,7 @@ class Transmitter:
             self._round_of(message),
             message,
             self._storage_id,
-            self._electorate.storage_expected_of(peer),
+            self._voter_set.storage_expected_of(peer),
             last_index=journal.last.index,
             held_by_all=journal.held_by_all if core.is_leader else 0,
         )

@@ -10,7 +10,7 @@ from itertools import chain, islice
 from ..parsed import REASONS_MAX, Effort, Incompatibility, TooMuchWork
 from .types import AvroError, Field, Name, Type
 
-Place = tuple[str, ...]
+FieldPath = tuple[str, ...]
 STEPS_MAX = 400_000  # about twice as many as the largest schema needs with itself
 
 # Reader, and the writers of other types that it understands, too.
@@ -54,7 +54,7 @@ class _Resolution:
         self._branches: dict[Type, _Branches] = {}
         self._effort = Effort(STEPS_MAX)
 
-    def compare(self, reader: Type, writer: Type, place: Place) -> list[Incompatibility]:
+    def compare(self, reader: Type, writer: Type, place: FieldPath) -> list[Incompatibility]:
         """Each pair of types is compared once. A pair that contains itself adds nothing to its own incompatibilities."""
         pair = id(reader), id(writer)
         self._effort.spend(1)
@@ -64,7 +64,7 @@ class _Resolution:
             self._known[pair] = list(islice(self._differences(reader, writer, place), REASONS_MAX))
         return self._known[pair]
 
-    def _differences(self, reader: Type, writer: Type, place: Place) -> Iterator[Incompatibility]:
+    def _differences(self, reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
         if _kind(reader) == _kind(writer):
             yield from self._same_kind(reader, writer, place)
         elif writer.kind == "union":
@@ -83,7 +83,7 @@ class _Resolution:
                 "the {writer} schema", detail,
             )  # fmt: skip
 
-    def _same_kind(self, reader: Type, writer: Type, place: Place) -> Iterator[Incompatibility]:
+    def _same_kind(self, reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
         match _kind(reader):
             case "array":
                 yield from self.compare(reader.inner[0], writer.inner[0], (*place, "items"))
@@ -110,7 +110,7 @@ class _Resolution:
                         "{reader} schema does not match with the {writer} schema", detail,
                     )  # fmt: skip
 
-    def _field(self, field: Field, written: Mapping[str, Field], place: Place) -> Iterator[Incompatibility]:
+    def _field(self, field: Field, written: Mapping[str, Field], place: FieldPath) -> Iterator[Incompatibility]:
         self._effort.spend(len(field.aliases))
         found = [written[name] for name in dict.fromkeys((field.name, *field.aliases)) if name in written]
         if len(found) > 1:  # Avro's library refuses to compare them
@@ -131,7 +131,7 @@ def _kind(schema: Type) -> str:
     return "record" if schema.is_record else schema.kind
 
 
-def _name_mismatch(reader: Type, writer: Type, place: Place) -> Iterator[Incompatibility]:
+def _name_mismatch(reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
     """Namespaces do not matter, except those of aliases."""
     assert reader.name is not None, reader.kind
     assert writer.name is not None, writer.kind
@@ -140,7 +140,7 @@ def _name_mismatch(reader: Type, writer: Type, place: Place) -> Iterator[Incompa
         yield _incompatible("NAME_MISMATCH", (*place, "name"), "The name of the schema has changed (path '{place}')", detail)
 
 
-def _missing_symbols(reader: Type, writer: Type, place: Place) -> Iterator[Incompatibility]:
+def _missing_symbols(reader: Type, writer: Type, place: FieldPath) -> Iterator[Incompatibility]:
     known = frozenset(reader.symbols)
     missing = [symbol for symbol in writer.symbols if symbol not in known]
     if missing and reader.default is None:
@@ -150,12 +150,12 @@ def _missing_symbols(reader: Type, writer: Type, place: Place) -> Iterator[Incom
         )  # fmt: skip
 
 
-def _lacking(writer: Type, place: Place) -> Incompatibility:
+def _lacking(writer: Type, place: FieldPath) -> Incompatibility:
     return _incompatible(
         "MISSING_UNION_BRANCH", place, "The {reader} schema is missing a type inside a union field at path '{place}' in the "
         "{writer} schema", f"reader union lacking writer type: {_kind(writer).upper()}",
     )  # fmt: skip
 
 
-def _incompatible(kind: str, place: Place, description: str, detail: str) -> Incompatibility:
+def _incompatible(kind: str, place: FieldPath, description: str, detail: str) -> Incompatibility:
     return Incompatibility(kind, "/" + "/".join(place), description, detail)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from ..tagging import FIELD, RECORD, TAGS, Place, Tagged, Tags, changed, tags_of
+from ..tagging import FIELD, RECORD, TAGS, Tagged, Tags, TagTarget, changed, tags_of
 from .types import AvroError, Field, Type
 
 
@@ -10,10 +10,10 @@ def tagged_places(schema: Type) -> list[Tagged]:
     found = []
     for record in _records(schema):
         if tags := tags_of(record.properties):
-            found.append(Tagged(Place(record.full_name, RECORD), tuple(tags)))
+            found.append(Tagged(TagTarget(record.full_name, RECORD), tuple(tags)))
         for field in record.fields:
             if tags := tags_of(field.properties):
-                found.append(Tagged(Place(f"{record.full_name}.{field.name}", FIELD), tuple(tags)))
+                found.append(Tagged(TagTarget(f"{record.full_name}.{field.name}", FIELD), tuple(tags)))
     return found
 
 
@@ -28,7 +28,7 @@ def change_tags(schema: Type, elsewhere: frozenset[str], added: Tags, removed: T
         found.properties = properties | ({TAGS: tags} if tags else {})
 
 
-def _at(record: Type, place: Place) -> Type | Field | None:
+def _at(record: Type, place: TagTarget) -> Type | Field | None:
     """A path without a namespace means a record of any namespace."""
     path, _, name = place.path.rpartition(".") if place.kind == FIELD else (place.path, "", "")
     if record.name is None or path not in (record.name.full, record.name.simple):

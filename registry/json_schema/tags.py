@@ -6,7 +6,7 @@ Branches of `oneOf` and the like have numbers, in the order of the text: `oneof.
 from collections.abc import Iterator
 from typing import Any
 
-from ..tagging import FIELD, RECORD, TAGS, Place, Tagged, Tags, changed, tags_of
+from ..tagging import FIELD, RECORD, TAGS, Tagged, Tags, TagTarget, changed, tags_of
 from .documents import by_name
 
 BRANCHES = {"oneOf": "oneof", "anyOf": "anyof", "allOf": "allof"}
@@ -28,7 +28,7 @@ def change_tags(schema: Any, added: Tags, removed: Tags) -> None:
         nodes[place] |= {TAGS: tags} if tags else {}
 
 
-def _places(schema: Any, scope: str, *, is_property: bool = False) -> Iterator[tuple[Place, dict[str, Any]]]:
+def _places(schema: Any, scope: str, *, is_property: bool = False) -> Iterator[tuple[TagTarget, dict[str, Any]]]:
     """An object that is the value of a property has the tags of the property."""
     if not isinstance(schema, dict):
         return
@@ -39,10 +39,10 @@ def _places(schema: Any, scope: str, *, is_property: bool = False) -> Iterator[t
         yield from _places(schema.get(key), f"{scope}{name}.")
     own = f"{scope}object"
     if not is_property and (schema.get("type") == "object" or "properties" in schema):
-        yield Place(own, RECORD), schema
+        yield TagTarget(own, RECORD), schema
     for name, value in by_name(schema, "properties").items():
         if isinstance(value, dict):
-            yield Place(f"{own}.{name}", FIELD), value
+            yield TagTarget(f"{own}.{name}", FIELD), value
             yield from _places(value, f"{own}.{name}.", is_property=True)
     for key in ("definitions", "$defs"):
         for name, value in by_name(schema, key).items():

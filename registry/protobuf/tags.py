@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from ..tagging import FIELD, RECORD, Place, Tagged, Tags, changed
+from ..tagging import FIELD, RECORD, Tagged, Tags, TagTarget, changed
 from .tree import Block, Field, File, Literal, Option, Word, kind_of, options_in
 
 OPTIONS = {RECORD: "(confluent.message_meta)", FIELD: "(confluent.field_meta)"}
@@ -18,7 +18,7 @@ def change_tags(file: File, added: Tags, removed: Tags) -> None:
     """In place. Raises ValueError for a place that does not exist."""
     places = dict(_places(file))
     for place in dict.fromkeys((*added, *removed)):
-        options = places.get(Place(place.path.removeprefix("."), place.kind))
+        options = places.get(TagTarget(place.path.removeprefix("."), place.kind))
         if options is None:
             raise ValueError(f"No matching path '{place.path}' found in the schema")
         name, tags = OPTIONS[place.kind], changed(_tags(place, options), place, added, removed)
@@ -31,22 +31,22 @@ def change_tags(file: File, added: Tags, removed: Tags) -> None:
             options.insert(0, Option(name, Literal(fields)))
 
 
-def _places(file: File) -> Iterator[tuple[Place, list[Any]]]:
+def _places(file: File) -> Iterator[tuple[TagTarget, list[Any]]]:
     """Each with the list that has its options. Those of a message are among its elements."""
     left = [("", element) for element in reversed(file.elements)]
     while left:
         scope, element = left.pop()
         if isinstance(element, Block) and element.kind == "message":
             own = f"{scope}{element.name}"
-            yield Place(own, RECORD), element.elements
+            yield TagTarget(own, RECORD), element.elements
             for inner in element.elements:
                 for field in inner.elements if isinstance(inner, Block) and inner.kind == "oneof" else [inner]:
                     if isinstance(field, Field) and kind_of(field) != "group":
-                        yield Place(f"{own}.{field.name}", FIELD), field.options
+                        yield TagTarget(f"{own}.{field.name}", FIELD), field.options
             left.extend((f"{own}.", inner) for inner in reversed(element.elements))
 
 
-def _tags(place: Place, options: list[Any]) -> list[str]:
+def _tags(place: TagTarget, options: list[Any]) -> list[str]:
     """From `(confluent.field_meta) = { tags: ["PII"] }` or `(confluent.field_meta).tags = "PII"`."""
     name, found = OPTIONS[place.kind], list[str]()
     for option in options_in(options):

@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import NamedTuple
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore
 from tests.seaweed import KEYS
 

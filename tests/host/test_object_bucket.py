@@ -12,7 +12,7 @@ import pytest
 from quorumlog.admin.backup import objects as backup
 from quorumlog.host import object_clients, object_retries
 from quorumlog.host.object_retries import RetryingObjects
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import NoSuchObject, ObjectLocked, ObjectStoreError, StoreUnavailable, StoreUnreachable
 from tests.fakes.s3 import FakeS3, Response, refusal, serving
 from tests.host.certificates import make_authority
@@ -271,7 +271,7 @@ def test_a_backup_that_lost_its_lock_while_it_waited_does_not_write(s3, waits):
 
 EXITING = """
 import asyncio, sys, time
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 
 class Loop(asyncio.SelectorEventLoop):
     def call_soon_threadsafe(self, *arguments, **options):

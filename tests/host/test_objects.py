@@ -16,7 +16,8 @@ import pytest
 
 from quorumlog.host import object_directory
 from quorumlog.host.object_directory import THREADS
-from quorumlog.host.object_urls import open_object_store, parse_object_url
+from quorumlog.host.object_stores import open_object_store
+from quorumlog.host.object_urls import parse_object_url
 from quorumlog.host.objects import ObjectLocked, ObjectStoreError
 from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
 from quorumlog.node.config import ConfigError, load_config
@@ -91,7 +92,7 @@ def test_a_flipped_bit_in_memory_fails_only_a_verified_put():
 
 
 def test_a_directory_does_not_load_obstore(tmp_path):
-    program = "import sys; from quorumlog.host.object_urls import *; open_object_store('.'); sys.exit('obstore' in sys.modules)"
+    program = "import sys; from quorumlog.host.object_stores import *; open_object_store('.'); sys.exit('obstore' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", program], cwd=tmp_path, timeout=60, check=False).returncode == 0
 
 

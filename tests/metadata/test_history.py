@@ -18,7 +18,7 @@ from quorumlog.metadata.configs.balance import DATA_ENABLE
 from quorumlog.metadata.configs.maintenance import NODE_LISTS, decommissioned_nodes, drained_nodes
 from quorumlog.metadata.configs.topic import effective_min_isr
 from quorumlog.metadata.controller import Controller, ControllerConfig, Decision
-from quorumlog.metadata.image import CLUSTER_DEFAULT, NO_LEADER, Doubt, Endpoint, Image, PartitionState
+from quorumlog.metadata.image import CLUSTER_DEFAULT, NO_LEADER, Endpoint, Image, PartitionState, TornTail
 from quorumlog.metadata.machine import MetadataMachine, dump_image, load_image
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.replicas.requests import ReportLoads
@@ -111,7 +111,9 @@ class History(RuleBasedStateMachine):
             assert set(new.replicas) in (set(old.replicas), set(old.target)), (old, new)
         for node in gone & self.running:  # who is down keeps its files, and may come back with them
             self.log(key, node).clear()
-        if key in self.incomplete and old.doubts and not new.doubts:  # the others lost their disks since: what is left counts
+        if (
+            key in self.incomplete and old.torn_tails and not new.torn_tails
+        ):  # the others lost their disks since: what is left counts
             for node in (*new.isr, *new.elr):
                 self.committed[key] = self.committed[key][: common_length(self.log(key, node), self.committed[key])]
         has_come_in = bool(gone) and not self.is_reassigning and set(new.isr) == set(old.target)  # with the end of a move
@@ -372,18 +374,18 @@ class History(RuleBasedStateMachine):
             self.come_back(node, ready=False)
             for key, state in sorted(partitions(self.controller.image).items(), key=str):
                 if node in self.running and node in state.replicas and (node == rotten or data.draw(st.booleans())):
-                    self.doubt(key, state, node, is_rotten=node == rotten)
+                    self.torn_tail(key, state, node, is_rotten=node == rotten)
             self.heartbeat(node, want_shutdown=False)
 
-    def doubt(self, key: Key, state: PartitionState, node: int, *, is_rotten: bool) -> None:
+    def torn_tail(self, key: Key, state: PartitionState, node: int, *, is_rotten: bool) -> None:
         """Report it. Rot is for replicas beside which another has everything: else records are lost, whatever is decided."""
         held, committed = self.log(key, node), self.committed[key]
         others = [self.log(key, other) for other in {*state.isr, *state.elr} - {node}]
         if is_rotten and any(other[: len(committed)] == committed for other in others):
             del held[len(held) // 2 :]
         # Record numbers rise with leader epochs.
-        doubt = Doubt(node, held[-1] if held else -1, len(held))
-        decision = self.ask(ReportDamage(node, self.epoch(node), *key, doubt))
+        torn_tail = TornTail(node, held[-1] if held else -1, len(held))
+        decision = self.ask(ReportDamage(node, self.epoch(node), *key, torn_tail))
         assert decision is not None and isinstance(decision.reply, ReportDamageReply)
         after = decision.reply.state
         assert decision.reply.excluded == (node not in (*after.isr, *after.elr))
@@ -403,7 +405,7 @@ class History(RuleBasedStateMachine):
     def a_leader_is_there_if_one_can_be(self) -> None:
         image = self.controller.image
         for state in partitions(image).values():
-            doubtful = {doubt.node_id for doubt in state.doubts}
+            doubtful = {torn_tail.node_id for torn_tail in state.torn_tails}
             complete = {*state.isr, *state.elr}
             assert not doubtful or doubtful < complete, state
             able = [n for n in complete - doubtful if image.is_live(n) and not image.brokers[n].in_shutdown]
@@ -442,8 +444,8 @@ class History(RuleBasedStateMachine):
         for key, state in partitions(image).items():
             for node in (*state.isr, *state.elr):
                 broker = image.brokers.get(node)
-                is_in_doubt = any(doubt.node_id == node for doubt in state.doubts)
-                if is_in_doubt or broker is None or broker.storage_id != uuid(self.disks[node]):
+                has_torn_tail = any(torn_tail.node_id == node for torn_tail in state.torn_tails)
+                if has_torn_tail or broker is None or broker.storage_id != uuid(self.disks[node]):
                     continue
                 assert self.log(key, node)[: len(self.committed[key])] == self.committed[key], (node, state)
 

@@ -22,7 +22,7 @@ from itertools import count
 
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.controller import Controller, ControllerConfig
-from quorumlog.metadata.image import Doubt, Endpoint
+from quorumlog.metadata.image import Endpoint, TornTail
 from quorumlog.metadata.requests import AlterIsr, BrokerHeartbeat, IsrProposal, RegisterBroker, ReportDamage
 from quorumlog.partitions.flushing import sync_together
 from quorumlog.partitions.partition import Role
@@ -142,7 +142,7 @@ class Script:
         reply = decide().reply
         if (now := self._state) != before:
             leader = f"n{now.leader} leads epoch {now.leader_epoch}" if now.leader >= 0 else "no leader"
-            lists = {"in sync": now.isr, "eligible": now.elr, "in doubt": [doubt.node_id for doubt in now.doubts]}
+            lists = {"in sync": now.isr, "eligible": now.elr, "in doubt": [torn_tail.node_id for torn_tail in now.torn_tails]}
             self._say(", ".join([f"controller: {leader}", *(f"{name} {list(nodes)}" for name, nodes in lists.items() if nodes)]))
         self._spread()
         return reply
@@ -206,9 +206,9 @@ class Script:
 
     def _report(self, n) -> None:
         partition, position = self.running[n], self.running[n].follower.position()
-        doubt = None if partition.damage.is_certain else Doubt(n, position.last_epoch, position.fetch_offset)
-        self._say(f"n{n} -> controller {'doubt' if doubt else 'damage'} at {partition.damage.offset}")
-        self._request(ReportDamage(n, self._broker_epoch(n), self.topic_id, 0, doubt))
+        torn_tail = None if partition.damage.is_certain else TornTail(n, position.last_epoch, position.fetch_offset)
+        self._say(f"n{n} -> controller {'torn_tail' if torn_tail else 'damage'} at {partition.damage.offset}")
+        self._request(ReportDamage(n, self._broker_epoch(n), self.topic_id, 0, torn_tail))
 
     def _flip(self, n, offset) -> None:
         segment, found = next(self.running[n].log.walk_from(offset))
@@ -237,7 +237,7 @@ def _described(partition) -> str:
     log, damage = partition.log, partition.damage
     end = log.end_offset if damage is None else damage.offset
     batches = log.read(0, limit=end, max_bytes=1 << 20).buffers
-    rest = "" if damage is None else f", {'damage' if damage.is_certain else 'doubt'} at {damage.offset}"
+    rest = "" if damage is None else f", {'damage' if damage.is_certain else 'torn_tail'} at {damage.offset}"
     return f"[{_shown(batches)}], synced {partition.flushed_offset}, high watermark {partition.high_watermark}{rest}"
 
 

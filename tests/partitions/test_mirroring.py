@@ -109,7 +109,7 @@ def test_a_new_leader_compares_the_last_batch_before_it_continues():
 def test_a_source_with_another_history_has_diverged(config, other):
     mirror = Mirror(config)
     mirror.take(plain(0, b"a"), plain(1, b"b", b"c"))
-    mirror.copy.doubt()
+    mirror.copy.require_comparison()
     with pytest.raises(Diverged, match="other records at offset 1"):
         mirror.take(other, plain(3, b"d"))
     assert mirror.partition.log_end_offset == 3
@@ -120,7 +120,7 @@ def test_only_compaction_may_change_the_last_batch_at_the_source(left):
     deleting, compacted = Mirror(), Mirror(COMPACTED)
     for mirror in (deleting, compacted):
         mirror.take(plain(0, b"a", b"b"))
-        mirror.copy.doubt()
+        mirror.copy.require_comparison()
     compacted.take(*left, plain(2, b"c"))
     assert compacted.shape() == [(0, 2), (2, 1)]
     with pytest.raises(Diverged):
@@ -148,7 +148,7 @@ def test_a_source_that_has_deleted_only_copied_records_is_continued():
 def test_a_response_without_room_for_the_comparison_still_shows_the_lag():
     mirror = Mirror()
     mirror.take(plain(0, b"a"))
-    mirror.copy.doubt()
+    mirror.copy.require_comparison()
     mirror.take(end=9)
     assert (mirror.copy.is_compared, mirror.copy.source_end) == (False, 9)
 

@@ -90,14 +90,14 @@ class Trio:
         node = self.nodes[n]
         if node.partition is None:
             node.partition = node.host.open()
-            self.end_doubt(node.partition)
+            self.truncate_torn_tail(node.partition)
             assert node.partition.damage is None, node.partition.damage
             self.learn(n)
 
     @staticmethod
-    def end_doubt(partition: Partition) -> None:
+    def truncate_torn_tail(partition: Partition) -> None:
         """Nothing rots here, so what a power failure leaves was never synced; a controller would come to the same result."""
-        partition.follower.end_doubt()
+        partition.follower.truncate_torn_tail()
 
     def crash(self, n: int) -> None:
         node = self.nodes[n]

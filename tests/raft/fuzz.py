@@ -127,12 +127,12 @@ class Judge:
     def counts_everybody(self, disks: dict[int, str]) -> bool:
         """Whether it is committed that each voter counts with the disk that it has."""
         admitted = self._admitted[1]
-        return admitted is not None and dict(admitted.voters) == {voter: disks[voter] for voter in admitted.seats or disks}
+        return admitted is not None and dict(admitted.voters) == {voter: disks[voter] for voter in admitted.voter_ids or disks}
 
     @property
     def voters(self) -> tuple[int, ...]:
         """By the last entry that is committed. Empty: those of the beginning."""
-        return () if self._admitted[1] is None else self._admitted[1].seats
+        return () if self._admitted[1] is None else self._admitted[1].voter_ids
 
     def on_changed(self, journal: Journal) -> None:
         """The leader has confirmed a change of the voters."""
@@ -241,9 +241,9 @@ class Run:
         if self._changing is None:
             return True
         journals = [journal_of(node) for node in self.cluster.nodes.values()]
-        seats = {journal.admitted.seats or self.cluster.voters for journal in journals if journal.admitted is not None}
-        is_settled = len(journals) == len(self.cluster.members) and len(seats) == 1
-        return is_settled and all(voter in held and len(held) >= VOTERS_THAT_CAN_LOSE_A_DISK for held in seats)
+        voter_ids = {journal.admitted.voter_ids or self.cluster.voters for journal in journals if journal.admitted is not None}
+        is_settled = len(journals) == len(self.cluster.members) and len(voter_ids) == 1
+        return is_settled and all(voter in held and len(held) >= VOTERS_THAT_CAN_LOSE_A_DISK for held in voter_ids)
 
     def _change_voters(self, rng: random.Random) -> None:
         """Add or remove a node at a leader, which may refuse or wait."""

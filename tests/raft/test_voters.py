@@ -314,13 +314,13 @@ def test_an_address_that_was_never_committed_is_taken_back() -> None:
 
 
 def test_the_voters_of_an_entry() -> None:
-    """Entries of older versions name no seats."""
+    """Entries of older versions name no voter set."""
     assert encode_admitted(Admitted.of({1: "a"})) == bytes.fromhex("0a05 0801 1201 61"), "as version 0.1 wrote it"
     old, new = Admitted.of({1: "a"}), Admitted.of({1: "a", 3: "c"}, (1, 2, 3))
     moved = new.at(3, "host:1")
     assert [parse_admitted(encode_admitted(one, time_ms=5)) for one in (old, new, moved)] == [old, new, moved]
     assert time_of(encode_admitted(moved, time_ms=5)) == 5
-    with pytest.raises(ValueError, match="seats"):
+    with pytest.raises(ValueError, match="voter set"):
         parse_admitted(encode_admitted(Admitted.of({4: "d"}, (1, 2))))
     with pytest.raises(ValueError, match="addresses"):
         parse_admitted(encode_admitted(new.at(4, "host:1")))

@@ -86,7 +86,7 @@ GUARDS: dict[str, tuple[Edit, ...]] = {
             f"{RAFT}.engine.voting:Voting.may_stand",
             "29b79eb89c48",
             (
-                "if not self._electorate.may_stand():",
+                "if not self._voter_set.may_stand():",
                 "return bool(self._core.connected) or not self._config.peers\n    if False:",
             ),
         ),
@@ -104,21 +104,21 @@ GUARDS: dict[str, tuple[Edit, ...]] = {
         edit(
             f"{RAFT}.engine.proposals:Reads._is_confirmed",
             "7558b99073dd",
-            ("return electorate.has_seat", "return True or electorate.has_seat"),
+            ("return voter_set.is_voter", "return True or voter_set.is_voter"),
         ),
     ),
     # S12: a commit index from the disk is believed, as if the journal had kept one.
     "s12": (edit(f"{RAFT}.pysyncobj_core:Core._take_over", "980e403ff008", ("= journal.first.index", "= 100")),),
     # A voter is known by its id alone, whatever disk it comes with.
     "a1": (
-        edit(f"{RAFT}.engine.electorate:Electorate.counts", "c2252efd2511", ("if admitted is None:", "if True:")),
+        edit(f"{RAFT}.engine.voter_set:VoterSet.counts", "c2252efd2511", ("if admitted is None:", "if True:")),
         edit(
-            f"{RAFT}.engine.electorate:Electorate.may_elect",
+            f"{RAFT}.engine.voter_set:VoterSet.may_elect",
             "c373cda204a7",
             ("if not envelope.storage or not self.counts(envelope):\n        return False", "return True"),
         ),
         edit(
-            f"{RAFT}.engine.electorate:Electorate.may_vote_for",
+            f"{RAFT}.engine.voter_set:VoterSet.may_vote_for",
             "fc6bef7f5154",
             ("return candidate.expects == self._storage_id", "return True"),
             ("return last_log_index", "return True or last_log_index"),
@@ -127,7 +127,7 @@ GUARDS: dict[str, tuple[Edit, ...]] = {
     # A majority of blank disks begins a new cluster.
     "a2": (
         edit(
-            f"{RAFT}.engine.electorate:Electorate.others_needed",
+            f"{RAFT}.engine.voter_set:VoterSet.others_needed",
             "8c0c97b11ba2",
             ("return len(self.others) if self._journal.is_blank else ", "return "),
         ),

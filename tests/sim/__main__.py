@@ -184,7 +184,7 @@ def tell_one(result: Result, plan: Plan, output: str) -> None:
             click.echo(f"  {fault} at the source")
         if (everything := plan.everything) is not None:
             faults = (f"{fault} at the destination" for fault in everything.destination.faults)
-            for what in (*faults, *everything.topics, f"journey: {everything.journey}"):
+            for what in (*faults, *everything.topics, f"drill: {everything.drill}"):
                 click.echo(f"  {what}")
         click.echo(
             f"{result.operations} operations, {result.messages} messages, {result.simulated_s:.1f} s simulated in "

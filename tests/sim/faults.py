@@ -471,7 +471,7 @@ def _segments(victim: Machine, *, newest: bool) -> list[str]:
 def _journal_rot(world: "World", victim: Machine, other: Machine, fault: Fault) -> End:
     """The node crashes. Its next process finds no journal, or changed bytes in it, mostly in the blocks that it needs.
 
-    If all nodes lose power, its replicas stay eligible, and only their doubts prevent their election.
+    If all nodes lose power, its replicas stay eligible, and only their torn tails prevent their election.
     """
     rng, disk, entries = random.Random(fault.chance), victim.disk, victim.journal.entries
     end = rng.choice((_kill, _power, _power_of_all, _power_of_all))(world, victim, other, fault)

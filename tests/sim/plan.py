@@ -120,12 +120,12 @@ class MirrorPlan:
 
 @dataclass(frozen=True, slots=True)
 class EverythingPlan:
-    """Topics with their features and groups, and their journey to another cluster."""
+    """Topics with their features and groups, and the drill that moves them to another cluster."""
 
     topics: tuple[Topic, ...]
     readers: GroupsPlan
     workers: tuple[ShareGroupPlan, ...]
-    journey: str
+    drill: str
     destination: Plan
     lost_at_s: float  # after this time, nothing reaches the mirror before a failover, or the bucket before a restore
 

@@ -255,7 +255,7 @@ def draw_tiering_plan(seed: int) -> Plan:
 
 
 def draw_everything_plan(seed: int) -> Plan:
-    """The same kinds of clusters and faults, with topics that each draw their features, and with a journey."""
+    """The same kinds of clusters and faults, with topics that each draw their features, and with a drill."""
     rng, plan = _draw_apart(seed, "everything", draw_everything_settings, LASTS_S)
     return with_everything(rng, _with_one_wrong_clock(rng, plan))
 

@@ -76,7 +76,7 @@ def test_each_workload_keeps_its_promises_under_faults(workload: str) -> None:
         ("tiering", "2..5"),  # topics are tiered, and the object store fails
         ("sick", "2..9"),  # one node is slow, and commits do not wait for it
         ("mirror", "2..3"),  # one cluster copies another one, and both fail
-        ("everything", "2..7"),  # each topic draws its features, and each of these seeds has another journey
+        ("everything", "2..7"),  # each topic draws its features, and each of these seeds has another drill
     ],
 )
 def test_more_seeds(workload: str, seeds: str) -> None:

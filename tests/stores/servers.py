@@ -14,7 +14,7 @@ from email.utils import formatdate
 from http.client import HTTPConnection
 from pathlib import Path
 
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStore
 from tests.fakes.s3 import Request, Response, serving
 from tests.host.certificates import make_authority

@@ -8,7 +8,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectStoreError
 from quorumlog.local.memory.objects import MemoryObjects
 

@@ -7,7 +7,7 @@ import pytest
 
 from quorumlog.admin import Admin
 from quorumlog.host import object_bucket
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import ObjectStoreError
 from quorumlog.testing import LocalCluster
 from tests.events import made_up, numbered, produce_all

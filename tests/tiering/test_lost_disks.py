@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Consumer
 
 from quorumlog.admin import Admin
-from quorumlog.host.object_urls import open_object_store
+from quorumlog.host.object_stores import open_object_store
 from quorumlog.testing import LocalCluster, LocalClusterError
 from tests.events import made_up, numbered, order_lines, produce_all
 from tests.seaweed import environment, seaweed_server

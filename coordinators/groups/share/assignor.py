@@ -9,23 +9,23 @@ from collections.abc import Collection, Mapping
 from heapq import heapify, heappop, heappush
 from uuid import UUID
 
-from .records import Place
+from .records import TopicIdPartition
 
 
 def assign(
     subscriptions: Mapping[str, Collection[UUID]],
     partition_counts: Mapping[UUID, int],
-    held: Mapping[str, Collection[Place]],
-    withheld: Collection[Place] = (),
+    held: Mapping[str, Collection[TopicIdPartition]],
+    withheld: Collection[TopicIdPartition] = (),
     *,
     to_all: bool = False,
-) -> dict[str, list[Place]]:
+) -> dict[str, list[TopicIdPartition]]:
     """The sorted partitions of each member. `held` is the assignment so far. No member gets what is `withheld`."""
-    by_subscribers: defaultdict[tuple[str, ...], list[Place]] = defaultdict(list)
+    by_subscribers: defaultdict[tuple[str, ...], list[TopicIdPartition]] = defaultdict(list)
     for topic_id, count in sorted(partition_counts.items()):
         if members := tuple(sorted(member for member, topics in subscriptions.items() if topic_id in topics)):
             by_subscribers[members] += [(topic_id, index) for index in range(count) if (topic_id, index) not in withheld]
-    assigned: dict[str, list[Place]] = {member: [] for member in subscriptions}
+    assigned: dict[str, list[TopicIdPartition]] = {member: [] for member in subscriptions}
     for members, places in by_subscribers.items():
         for place, readers in (dict.fromkeys(places, members) if to_all else _spread(members, places, held)).items():
             for member in readers:
@@ -33,8 +33,10 @@ def assign(
     return {member: sorted(places) for member, places in assigned.items()}
 
 
-def _spread(members: tuple[str, ...], places: list[Place], held: Mapping[str, Collection[Place]]) -> dict[Place, list[str]]:
-    readers: dict[Place, list[str]] = {place: [] for place in places}
+def _spread(
+    members: tuple[str, ...], places: list[TopicIdPartition], held: Mapping[str, Collection[TopicIdPartition]]
+) -> dict[TopicIdPartition, list[str]]:
+    readers: dict[TopicIdPartition, list[str]] = {place: [] for place in places}
     sharing = -(-len(members) // len(places))
     least, extras = divmod(sharing * len(places), len(members))
     loads = dict.fromkeys(members, 0)
@@ -49,7 +51,7 @@ def _spread(members: tuple[str, ...], places: list[Place], held: Mapping[str, Co
     return readers
 
 
-def _fill(readers: dict[Place, list[str]], loads: dict[str, int], sharing: int) -> None:
+def _fill(readers: dict[TopicIdPartition, list[str]], loads: dict[str, int], sharing: int) -> None:
     """Give each vacancy to the member with the fewest partitions that does not have this one."""
     queue = [(load, member) for member, load in loads.items()]
     heapify(queue)

@@ -10,7 +10,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.values import Value
 
 from .position import Position
-from .records import Place, ShareChange, ShareGroupEpoch, ShareMember, SharePosition, ShareRecord
+from .records import ShareChange, ShareGroupEpoch, ShareMember, SharePosition, ShareRecord, TopicIdPartition
 
 SHARE = "share"
 
@@ -19,7 +19,7 @@ class LoadPositions(Value, frozen=True):
     """An effect: the leaders shall load these positions, to fix their start or to write their dead letters."""
 
     group_id: str
-    places: tuple[Place, ...]
+    places: tuple[TopicIdPartition, ...]
 
 
 class ShareGroup:
@@ -31,9 +31,9 @@ class ShareGroup:
         self.group_id = group_id
         self.epoch = 0
         self.members: dict[str, pb.Member] = {}
-        self.positions: dict[Place, Position] = {}
+        self.positions: dict[TopicIdPartition, Position] = {}
         self.assigned_topics: dict[UUID, int] | None = None  # their partition counts at the last assignment; not logged
-        self.withheld: frozenset[Place] = frozenset()  # from the last assignment; not logged
+        self.withheld: frozenset[TopicIdPartition] = frozenset()  # from the last assignment; not logged
         self.missing_topics: frozenset[str] = frozenset()  # members had subscribed to them at the last assignment; not logged
         self.assignor = ""  # of the last assignment; not logged
         self.expelled: dict[str, None] = {}  # the last members whose heartbeats have stopped; not logged
@@ -53,14 +53,14 @@ class ShareGroup:
             case ShareGroupEpoch(value=pb.Group() as group):
                 self.epoch = group.epoch
 
-    def start_offset(self, place: Place) -> int | None:
+    def start_offset(self, place: TopicIdPartition) -> int | None:
         """All records before it have been finished once. None if the group has not read the partition."""
         position = self.positions.get(place)
         if position is None or position.start_offset is None:
             return None
         return max(position.start_offset, position.totals.reached_offset)
 
-    def replacing(self, place: Place, position: pb.Position | None) -> list[ShareRecord]:
+    def replacing(self, place: TopicIdPartition, position: pb.Position | None) -> list[ShareRecord]:
         """The records that replace or delete a position. Any first part of them leaves a valid state."""
         numbers = range(len(self.positions[place].changes) if place in self.positions else 0)
         return [SharePosition(self.group_id, place, position), *(ShareChange(self.group_id, place, one, None) for one in numbers)]
@@ -90,5 +90,5 @@ class ShareGroup:
         """OffsetFetch finds no offsets, as in Kafka."""
 
 
-def places_of(member: pb.Member) -> list[Place]:
+def places_of(member: pb.Member) -> list[TopicIdPartition]:
     return [place for topic in member.assignment for place in zip(repeat(UUID(bytes=topic.topic_id)), topic.partitions)]

@@ -22,7 +22,7 @@ from ...timers import Key
 from ..context import Context
 from . import assignor
 from .group import SHARE, LoadPositions, ShareGroup, places_of
-from .records import Place, ShareChange, ShareGroupEpoch, ShareMember, SharePosition, ShareRecord
+from .records import ShareChange, ShareGroupEpoch, ShareMember, SharePosition, ShareRecord, TopicIdPartition
 
 JOIN_EPOCH, LEAVE_EPOCH = 0, -1
 MEMBER_ID_CHARACTERS_MAX = 255  # it is kept with each lock
@@ -136,7 +136,7 @@ class ShareGroups:
         if unread:
             self._context.journal.effect(LoadPositions(group.group_id, tuple(unread)))
 
-    def _withheld(self, group: ShareGroup, topics: Iterable[Topic], now: float) -> frozenset[Place]:
+    def _withheld(self, group: ShareGroup, topics: Iterable[Topic], now: float) -> frozenset[TopicIdPartition]:
         """New partitions that wait for their parents. Without order by key, a share group has no order to keep."""
         context = self._context
         if context.config_of(group.group_id).share.share_ordering != "key":
@@ -258,7 +258,7 @@ def _sent(known: pb.Member, request: Request[requests.ShareGroupHeartbeat]) -> p
     return member
 
 
-def _with_assignment(known: pb.Member, places: list[Place]) -> pb.Member:
+def _with_assignment(known: pb.Member, places: list[TopicIdPartition]) -> pb.Member:
     member = _copy(known)
     del member.assignment[:]
     for topic_id, of_topic in groupby(places, itemgetter(0)):

@@ -25,7 +25,7 @@ from ..context import Context
 from .group import LoadPositions, ShareGroup
 from .groups import share_group, share_groups_in
 from .position import Position
-from .records import Place, ShareChange, ShareGroupEpoch
+from .records import ShareChange, ShareGroupEpoch, TopicIdPartition
 
 LETTERS = "letters"
 RESUME_S = 10.0  # after which a leader is reminded of dead letters; a new one does not know of them
@@ -54,7 +54,7 @@ class Positions:
                     count = held.stored.partition_count
                     self._replace(group, place, pb.Position(partition_count=count, progress=without_backlogs(progress)))
 
-    def _replace(self, group: ShareGroup, place: Place, position: pb.Position | None) -> None:
+    def _replace(self, group: ShareGroup, place: TopicIdPartition, position: pb.Position | None) -> None:
         for record in group.replacing(place, position):
             self._journal.log(record)
 
@@ -77,7 +77,7 @@ class Positions:
         self._journal.reply(waiter, {"answers": answers})
 
     def _lease(
-        self, group: ShareGroup, place: Place, request: pb.PositionRequests.Request, answer: pb.PositionAnswers.Answer
+        self, group: ShareGroup, place: TopicIdPartition, request: pb.PositionRequests.Request, answer: pb.PositionAnswers.Answer
     ) -> None:
         image = self._context.image
         topic = image.topics.get(image.topic_names.get(place[0], ""))
@@ -104,7 +104,7 @@ class Positions:
         is_ordered = self._context.config_of(group.group_id).share.share_ordering == "key"
         return steps[-1].before if is_ordered and steps and steps[-1].ends is None else len(topic.partitions)
 
-    def _store(self, group: ShareGroup, place: Place, request: pb.PositionRequests.Request) -> None:
+    def _store(self, group: ShareGroup, place: TopicIdPartition, request: pb.PositionRequests.Request) -> None:
         held = group.positions.get(place)
         if held is None or held.stored.lease != request.lease:
             raise ClusterError(ErrorCode.fenced_state_epoch, "the position was reset, or another leader has loaded it")
@@ -122,13 +122,13 @@ class Positions:
         else:
             raise ClusterError(ErrorCode.fenced_state_epoch, "the coordinator has lost changes of the position")
 
-    def _watch_letters(self, group: ShareGroup, place: Place, now: float) -> None:
+    def _watch_letters(self, group: ShareGroup, place: TopicIdPartition, now: float) -> None:
         if group.positions[place].archiving:
             self._context.timers.set((LETTERS, group.group_id, place), now + RESUME_S)
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
         group = self._context.groups.get(str(key[1]))
-        place: Place = key[2]  # type: ignore[assignment]  # the shard's timers have keys of many shapes
+        place: TopicIdPartition = key[2]  # type: ignore[assignment]  # the shard's timers have keys of many shapes
         if isinstance(group, ShareGroup) and place in group.positions and group.positions[place].archiving:
             self._journal.effect(LoadPositions(group.group_id, (place,)))
             self._watch_letters(group, place, now)
@@ -149,7 +149,7 @@ class Positions:
                     )
         self._journal.reply(waiter, {})
 
-    def _copy(self, group: ShareGroup, place: Place, copied: pb.Position) -> None:
+    def _copy(self, group: ShareGroup, place: TopicIdPartition, copied: pb.Position) -> None:
         """A record whose dead letter waits here was finished at the source, or is delivered again."""
         held = group.positions.get(place)
         if held is not None and held.start_offset is not None:
@@ -158,11 +158,11 @@ class Positions:
                 return
         self._replace(group, place, copied)
 
-    def starts_in(self, topics: Container[str]) -> dict[pending_offsets.Place, Offset]:
+    def starts_in(self, topics: Container[str]) -> dict[pending_offsets.GroupPartition, Offset]:
         """Of all groups."""
         names = self._context.image.topic_names
         return {
-            pending_offsets.Place(group.group_id, names[topic_id], index): position.start_offset
+            pending_offsets.GroupPartition(group.group_id, names[topic_id], index): position.start_offset
             for group in share_groups_in(self._context)
             for (topic_id, index), position in group.positions.items()
             if names.get(topic_id, "") in topics and position.start_offset is not None
@@ -170,11 +170,13 @@ class Positions:
 
     # --- requests of operators
 
-    def read(self, group_id: str) -> dict[Place, pb.Progress | None]:
+    def read(self, group_id: str) -> dict[TopicIdPartition, pb.Progress | None]:
         """Also the partitions that members read, and of which nothing is stored yet. Raises GROUP_ID_NOT_FOUND."""
         group, topics = share_group(self._context, group_id), self._context.image.topics
         read = [topics[name] for name in sorted(group.subscribed_topics()) if name in topics]
-        found: dict[Place, pb.Progress | None] = {(topic.topic_id, index): None for topic in read for index in topic.partitions}
+        found: dict[TopicIdPartition, pb.Progress | None] = {
+            (topic.topic_id, index): None for topic in read for index in topic.partitions
+        }
         return found | {place: one.progress() for place, one in group.positions.items()}
 
     def alter(self, request: Request[requests.AlterShareGroupOffsets]) -> None:

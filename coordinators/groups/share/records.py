@@ -26,7 +26,7 @@ VERSION = INT16.pack(0)
 PLACE = Struct(">16si")
 
 M = TypeVar("M", bound=message.Message)
-Place = tuple[UUID, int]  # topic id and partition
+TopicIdPartition = tuple[UUID, int]  # topic id and partition
 
 
 class ShareGroupEpoch(Value, frozen=True):
@@ -42,7 +42,7 @@ class ShareMember(Value, frozen=True):
 
 class SharePosition(Value, frozen=True):
     group_id: str
-    place: Place
+    place: TopicIdPartition
     value: pb.Position | None
 
 
@@ -50,7 +50,7 @@ class ShareChange(Value, frozen=True):
     """The changes since the last record of the position have the numbers 0, 1, 2 and so on."""
 
     group_id: str
-    place: Place
+    place: TopicIdPartition
     number: int
     value: pb.Change | None
 
@@ -93,7 +93,7 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> ShareRecord:
     return record
 
 
-def _place(key: bytes, cursor: Cursor) -> Place:
+def _place(key: bytes, cursor: Cursor) -> TopicIdPartition:
     topic_id, partition = PLACE.unpack_from(key, cursor.take(PLACE.size, "partition"))
     return UUID(bytes=topic_id), partition
 

@@ -26,7 +26,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
 from ...chunks import InParts
-from ...leading.duties import Duties
+from ...leading.partition_tasks import PartitionTasks
 from ...peers.parsing import parsed
 from ..feature import Parts
 from .runner import Runner
@@ -42,7 +42,7 @@ TARGETS_MAX = DELAYED_MAX  # a leader ends its search when it has found more
 class Cancellations:
     """Owned by the feature. Its methods raise a ClusterError after which producers send their batch again."""
 
-    def __init__(self, parts: Parts, runners: Duties[Runner]) -> None:
+    def __init__(self, parts: Parts, runners: PartitionTasks[Runner]) -> None:
         self._node_id, self._peers, self._is_fresh = parts.config.node_id, parts.peers, parts.is_fresh
         self._leading, self._runners = parts.leading, runners
         self._servers = {

@@ -17,12 +17,12 @@ from quorumlog.wire.batches import read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
-from ...leading.duties import Duties
+from ...leading.partition_tasks import PartitionTasks
 from ...leading.reports import Reporter
 from ...leading.write import Step
 from ...measures.metrics import BYTES, PARTITION, SECONDS, Observation, Observe, counter, gauge, labels_of
-from ...replication.agenda import Agenda
 from ...replication.effects import Listener
+from ...replication.schedule import PartitionSchedule
 from ...tasks import wait_at_most
 from ..feature import Feature, Parts
 from .cancellations import TARGETS_MAX, Cancellations
@@ -47,11 +47,11 @@ class Delays(Feature, Step, Listener):
     def __init__(self, parts: Parts) -> None:
         self._leading = leading = parts.leading
         self.clocks = Clocks(parts.config.node_id, leading.clock, parts.peers, leading.cluster)
-        self.runners: Duties[Runner] = leading.roster.duties(self._begin, _may_have_records, on_followers=True)
+        self.runners: PartitionTasks[Runner] = leading.partition_tasks.register(self._begin, _may_have_records, on_followers=True)
         self._cancellations = Cancellations(parts, self.runners)
         self._retries, self._first_attempts = Retries(), FirstAttempts()
         self._lasting = WeakKeyDictionary[Partition, Lasting]()
-        self._changes, self._agenda = parts.changes, Agenda(parts.changes)
+        self._changes, self._schedule = parts.changes, PartitionSchedule(parts.changes)
         self._is_reading_clocks = False
         self._report_at = 0.0
         leading.replicas.effects.subscribe(self)
@@ -86,10 +86,10 @@ class Delays(Feature, Step, Listener):
         while True:
             await sleep(CHECK_S)
             if self.clocks.take_jump():
-                self._agenda.review_all()
-            async for part in self._agenda.in_parts():
+                self._schedule.review_all()
+            async for part in self._schedule.in_parts():
                 for partition in part:
-                    self._agenda.postpone(partition)
+                    self._schedule.postpone(partition)
                     if (runner := self.runners.get(partition)) is not None:
                         runner.wake()
 

@@ -14,8 +14,8 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, TopicPartition
 from quorumlog.wire.reports import WAITING_COUNTS, WAITING_RECORDS, Waiting, WaitingRecord
 
-from ...leading.duties import Duties
 from ...leading.leading import Leading
+from ...leading.partition_tasks import PartitionTasks
 from ...leading.reports import Question, Reporter
 from .clocks import Clocks
 from .runner import Runner
@@ -26,7 +26,7 @@ TIME_MAX = 1 << 61
 
 
 class WaitingReports:
-    def __init__(self, leading: Leading, runners: Duties[Runner], clocks: Clocks) -> None:
+    def __init__(self, leading: Leading, runners: PartitionTasks[Runner], clocks: Clocks) -> None:
         self._replicas, self._cluster, self._runners, self._clocks = leading.replicas, leading.cluster, runners, clocks
 
     def reporters(self) -> list[Reporter]:

@@ -23,8 +23,8 @@ from quorumlog.partitions.results import CacheMiss
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset
 
-from ...leading.duties import Duty
 from ...leading.leading import Leading
+from ...leading.partition_tasks import PartitionTask
 from ...tasks import wait_at_most
 from .clocks import Clocks
 
@@ -43,7 +43,7 @@ class Lasting:
     delivered: int = 0  # records
 
 
-class Runner(Duty):
+class Runner(PartitionTask):
     """Lives for one leader epoch of a replica. It has a task from the time when the log has an entry."""
 
     def __init__(

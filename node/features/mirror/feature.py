@@ -72,7 +72,7 @@ class Mirrors(Feature):
         self._cluster, self._clock, self._tasks = leading.cluster, leading.clock, Tasks(leading.tasks.on_fatal)
         self._worker = host.make_worker("passwords of mirrors")
         self._dialer = Dialer(host.dial, f"{CLIENT_ID_PREFIX}{parts.config.node_id}", self._worker, host.new_uuid)
-        self._led = leading.roster.duties(self._begin, self._mirror_of)
+        self._led = leading.partition_tasks.register(self._begin, self._mirror_of)
         self._running: dict[str, Running] = {}
         self._reporting: asyncio.Task[None] | None = None
         self._is_closed = False

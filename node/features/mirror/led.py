@@ -9,7 +9,7 @@ from typing import NamedTuple
 from quorumlog.host.ports import Clock
 from quorumlog.metadata.configs.mirror import ENDED, state_of
 from quorumlog.metadata.image import Endpoint, Image
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.requests import MirrorReport
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.mirroring import ABSENCE_MS_MIN, Copy, Diverged, Lacking, Stopped
@@ -19,7 +19,7 @@ from quorumlog.wire.batches import BatchError
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import LeaderEpoch, Offset
 
-from ...leading.duties import Duty
+from ...leading.partition_tasks import PartitionTask
 from ...leading.write import Writes
 from .source import SourceError
 
@@ -45,7 +45,7 @@ class Commit(NamedTuple):
     offset: Offset
 
 
-class LedCopy(Duty):
+class LedCopy(PartitionTask):
     """Lives for one leader epoch."""
 
     def __init__(self, partition: Partition, image: Image, clock: Clock, on_committed: Callable[[str], None]) -> None:
@@ -122,7 +122,7 @@ class LedCopy(Duty):
 
     def follow(self, route: Route | None) -> None:
         if route != self.route:
-            self.copy.doubt()
+            self.copy.require_comparison()
         self.route = route
 
     def on_recorded(self, image: Image) -> None:
@@ -130,7 +130,7 @@ class LedCopy(Duty):
         mirrored = image.mirrored[topic]
         self.is_ending = state_of(image, self.mirror, topic) == ENDED
         self.source_epoch, self._is_recorded_as_beginning = mirrored.source_epoch(index), index in mirrored.beginning
-        self.copy.takes_entries = self._has_level = image.level >= JOURNEYS
+        self.copy.takes_entries = self._has_level = image.level >= DISASTER_RECOVERY
         self.copy.is_beginning = self._is_recorded_as_beginning and self.complete_at == -math.inf
         stop = next((one.reason for one in mirrored.stops if one.partition == index), None)
         self._recorded_ms = mirrored.caught_up_at(index)

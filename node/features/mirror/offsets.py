@@ -11,7 +11,7 @@ from itertools import groupby
 from typing import ClassVar, NamedTuple
 
 from quorumlog.coordinators.groups.offsets import CopiedOffset
-from quorumlog.coordinators.groups.pending_offsets import Place
+from quorumlog.coordinators.groups.pending_offsets import GroupPartition
 from quorumlog.coordinators.groups.shard import GroupShard
 from quorumlog.coordinators.groups.share.group import SHARE
 from quorumlog.coordinators.results import Result, Waiter
@@ -45,7 +45,7 @@ class PositionCopier(ABC):
         self.read_at: float | None = None  # when the positions were read that were last copied
         self._waiting: Reading | None = None  # for its records
         self._released: Positions = {}  # the last ones whose records have arrived
-        self._wanted: dict[Place, Offset] | None = None  # what was last written
+        self._wanted: dict[GroupPartition, Offset] | None = None  # what was last written
 
     async def copy(self, now: Round) -> None:
         reading = self._waiting = self._waiting or await self._read(now)
@@ -55,7 +55,7 @@ class PositionCopier(ABC):
             for group_id, offsets in reading.positions.items():
                 with now.attempt(f"{self.TITLE} {group_id}"):
                     copied = await self._write(now, group_id, [one for one in offsets if one.topic in topics], ends)
-                    self._wanted |= {Place(group_id, one.topic, one.partition): one.offset for one in copied}
+                    self._wanted |= {GroupPartition(group_id, one.topic, one.partition): one.offset for one in copied}
             self.read_at = None if now.problems else reading.began_at
         if self._wanted is not None:
             now.differences += self._differences(self._wanted, await self._held(now))
@@ -95,9 +95,9 @@ class PositionCopier(ABC):
             raise SourceError(f"its offset of {min(skipped)} waits until that partition is being copied")
         return copied + [one for tp, one in wanted.items() if tp in ends.stopped]  # those show as differences
 
-    async def _held(self, now: Round) -> dict[Place, Offset]:
+    async def _held(self, now: Round) -> dict[GroupPartition, Offset]:
         """The positions that the selected groups have here, in the mirrored topics."""
-        topics, held = now.topics(), dict[Place, Offset]()
+        topics, held = now.topics(), dict[GroupPartition, Offset]()
         for led in now.parts.groups.served():
             if offsets := self._stored(led.loaded(), topics):
                 selected = set(filter(now.selects, {place.group_id for place in offsets}))
@@ -105,7 +105,7 @@ class PositionCopier(ABC):
                 await sleep(0)
         return held
 
-    def _differences(self, wanted: Mapping[Place, Offset], held: Mapping[Place, Offset]) -> Iterator[str]:
+    def _differences(self, wanted: Mapping[GroupPartition, Offset], held: Mapping[GroupPartition, Offset]) -> Iterator[str]:
         """A group keeps its own offsets if it reads the topic here, has read further here, or was deleted at the source.
 
         After a growth in order, a coordinator gives its groups the offset 0 in the new partitions. That skips nothing.
@@ -126,7 +126,7 @@ class PositionCopier(ABC):
     def _store(self, group_id: str, offsets: list[CopiedOffset], wall_ms: int, shard: GroupShard, waiter: Waiter) -> Result: ...
 
     @abstractmethod
-    def _stored(self, shard: GroupShard, topics: Collection[str]) -> Mapping[Place, Offset]: ...
+    def _stored(self, shard: GroupShard, topics: Collection[str]) -> Mapping[GroupPartition, Offset]: ...
 
 
 class ConsumerOffsets(PositionCopier):
@@ -145,7 +145,7 @@ class ConsumerOffsets(PositionCopier):
     def _store(self, group_id: str, offsets: list[CopiedOffset], wall_ms: int, shard: GroupShard, waiter: Waiter) -> Result:
         return shard.copy_offsets(group_id, offsets, waiter, wall_ms)
 
-    def _stored(self, shard: GroupShard, topics: Collection[str]) -> Mapping[Place, Offset]:
+    def _stored(self, shard: GroupShard, topics: Collection[str]) -> Mapping[GroupPartition, Offset]:
         return shard.offsets_in(topics)
 
 
@@ -168,5 +168,5 @@ class SharePositions(PositionCopier):
     def _store(self, group_id: str, offsets: list[CopiedOffset], wall_ms: int, shard: GroupShard, waiter: Waiter) -> Result:
         return shard.copy_positions(group_id, offsets, waiter)
 
-    def _stored(self, shard: GroupShard, topics: Collection[str]) -> Mapping[Place, Offset]:
+    def _stored(self, shard: GroupShard, topics: Collection[str]) -> Mapping[GroupPartition, Offset]:
         return shard.positions_in(topics)

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import TypeVar
 
 from quorumlog.metadata.access.requests import ItemResults
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.requests import NoteCopied, Reply
 from quorumlog.wire.errors import ClusterError
 
@@ -27,7 +27,7 @@ async def follow(
     changed = []
     for key in unequal:
         if key not in ours and not now.has_level:
-            now.differences.append(f"{key}: not copied, because this cluster is below level {JOURNEYS}")
+            now.differences.append(f"{key}: not copied, because this cluster is below level {DISASTER_RECOVERY}")
         elif key not in ours or now.image.copied.get(key) == now.mirror:
             changed.append(key)
         else:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from quorumlog.host.ports import PeerGone
 from quorumlog.metadata.configs.mirror import HIDDEN_GROUPS, RUNNING, MirrorConfig, state_of, topics_of
 from quorumlog.metadata.image import Endpoint, Image
-from quorumlog.metadata.levels import FEATURE, JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY, FEATURE
 from quorumlog.metadata.requests import Reply
 from quorumlog.metadata.requests import Request as ControllerRequest
 from quorumlog.wire.acls import Operation, lacks
@@ -73,7 +73,7 @@ class Round:
     @property
     def has_level(self) -> bool:
         """Whether this cluster can record what the mirror creates."""
-        return self.image.level >= JOURNEYS
+        return self.image.level >= DISASTER_RECOVERY
 
     def topics(self) -> set[str]:
         """Those that are being copied. Consumers may have begun to read the others here."""

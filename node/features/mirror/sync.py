@@ -1,4 +1,4 @@
-"""What follows a running mirror besides the records, at intervals: a step for each cargo that the features declare as carried.
+"""Copies a mirror's other state at intervals, with one step for each kind of state that the features declare as carried.
 
 The controller's node copies what is in the metadata. Each node copies the positions of the groups that it coordinates.
 """
@@ -12,8 +12,8 @@ from typing import NamedTuple
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.mirror import MirrorConfig
 from quorumlog.metadata.features import core, shares, tenants
-from quorumlog.metadata.features.cargo import Cargo, Outcome, Way
-from quorumlog.metadata.features.journeys import cargoes
+from quorumlog.metadata.features.all_state_kinds import state_kinds
+from quorumlog.metadata.features.state_kind import CopyMethod, Outcome, StateKind
 
 from ..feature import Parts
 from .acls import AclCopier
@@ -46,7 +46,7 @@ class Sync:
         self._source = Source(config, dialer)
         self._positions = offsets, positions = ConsumerOffsets(), SharePositions()
         has_groups = bool(config.groups_pattern)
-        self.steps: Mapping[Cargo, Step] = {
+        self.steps: Mapping[StateKind, Step] = {
             core.TOPICS: Step("the topics", True, copy_topics),
             core.ACLS: Step("the ACLs", config.acls or config.rules, AclCopier().copy),
             core.QUOTAS: Step("the quotas", config.rules, copy_quotas),
@@ -70,7 +70,7 @@ class Sync:
     async def _round(self) -> Round:
         now = Round(self._name, self._config, self._parts, self._source, self._ends)
         is_controller = self._parts.is_controller()
-        steps = (self.steps[cargo] for cargo in cargoes(Way.MIRROR, Outcome.CARRIED))
+        steps = (self.steps[state_kind] for state_kind in state_kinds(CopyMethod.MIRROR, Outcome.CARRIED))
         for step in (one for one in steps if one.is_selected and (one.is_on_each_node or is_controller)):
             with now.attempt(step.subject):
                 await step.copy(now)

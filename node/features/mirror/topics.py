@@ -11,7 +11,7 @@ from quorumlog.metadata.features.declaration import TopicView
 from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
 from quorumlog.metadata.features.schemas import STRATEGY_SETTINGS, VALIDATION
 from quorumlog.metadata.growth import GROWTH, Step, parse_steps, steps_of, steps_text, truncated_steps
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.mirrors import FOLLOWED, followed_value, is_followed
 from quorumlog.metadata.requests import ConfigEntry, MirrorTopic
 from quorumlog.wire.codec import Struct
@@ -45,8 +45,10 @@ async def _copy_topic(now: Round, name: str, topic: Struct | None, settings: Str
     values = {entry.name: entry.value for entry in settings.configs if entry.value is not None}
     if values.get(DELAY_ENABLE, "").lower() != "true":
         values.pop(DELAY_MAX, None)  # its default can be more than a tenant allows
-    elif not now.has_level or await now.source_level() < JOURNEYS:
-        raise SourceError(f"it has {DELAY_ENABLE}=true, and a mirror of waiting records needs level {JOURNEYS} in both clusters")
+    elif not now.has_level or await now.source_level() < DISASTER_RECOVERY:
+        raise SourceError(
+            f"it has {DELAY_ENABLE}=true, and a mirror of waiting records needs level {DISASTER_RECOVERY} in both clusters"
+        )
     entries = tuple(ConfigEntry(key, value) for key, value in (await _followed(now, name, values)).items())
     request = MirrorTopic(now.mirror, name, topic.topic_id, len(topic.partitions), entries, _lineage(values))
     if not is_followed(now.image, request):

@@ -7,7 +7,7 @@ from functools import partial
 
 from quorumlog.coordinators.deliveries.cache import CacheRoom
 from quorumlog.coordinators.deliveries.deliveries import Deliveries
-from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.coordinators.groups.share.records import TopicIdPartition
 from quorumlog.host.ports import NEVER
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.configs.group import effective_group_config
@@ -21,7 +21,7 @@ from quorumlog.security.client import Client
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.reports import BUSY_WORKERS, DELIVERIES, BusyWorkers
 
-from ...leading.duties import Duty
+from ...leading.partition_tasks import PartitionTask
 from ...leading.reports import Question, Reporter
 from ...measures.metrics import PARTITION, Observation, Observe, counter, gauge, labels_of, single
 from ..feature import Feature, Parts
@@ -42,7 +42,7 @@ DRAIN_MAX_S, DRAIN_CHECK_S = 4.0, 0.02  # Docker kills a container 10 s after it
 UNLOADED = ClusterError(ErrorCode.not_leader_or_follower, "the deliveries of this partition were unloaded")
 
 
-class LedShares(Duty):
+class LedShares(PartitionTask):
     """The share partitions of one partition, by group."""
 
     def __init__(self, note_readiness: Callable[[SharePartition], None], partition: Partition) -> None:
@@ -106,7 +106,7 @@ class Shares(Feature):
             note_readiness=self._note_readiness,
             on_dropped=self._on_dropped,
         )
-        self._led = leading.roster.duties(partial(LedShares, self._note_readiness))
+        self._led = leading.partition_tasks.register(partial(LedShares, self._note_readiness))
         self._checking: asyncio.Task[None] | None = None
         self._is_draining = self._is_stopping = False
         self._cluster.subscribe(self._on_image)
@@ -118,7 +118,7 @@ class Shares(Feature):
     def config_of(self, group_id: str) -> ShareConfig:
         return effective_group_config(self._cluster.image, group_id, self._config.broker_defaults).share
 
-    def find(self, group_id: str, place: Place) -> SharePartition | None:
+    def find(self, group_id: str, place: TopicIdPartition) -> SharePartition | None:
         led = self._led.get(self._replicas.by_id.get(place))
         return None if led is None else led.by_group.get(group_id)
 
@@ -133,7 +133,7 @@ class Shares(Feature):
                 self._checking = self._tasks.spawn(self._check(), "leases of share groups")
         return share
 
-    def check_leases(self, group_id: str, places: Iterable[Place]) -> None:
+    def check_leases(self, group_id: str, places: Iterable[TopicIdPartition]) -> None:
         """A member begins to read these partitions. If their positions were reset, it need not wait for the next check."""
         for place in places:
             if (share := self.find(group_id, place)) is not None:
@@ -145,7 +145,7 @@ class Shares(Feature):
     def held_by(self, session: ShareSession) -> int:
         return sum([share.held_by(session.member_id) for share in self._used_by(session)])
 
-    def on_acknowledged(self, session: ShareSession, place: Place) -> None:
+    def on_acknowledged(self, session: ShareSession, place: TopicIdPartition) -> None:
         if (share := self.find(session.group_id, place)) is None or not share.held_by(session.member_id):
             session.owed.discard(place)
 
@@ -210,7 +210,7 @@ class Shares(Feature):
             report["of_tenants"] = {"total": len(owned), "moved": sum(bool(self._moved(one)) for one in owned)}
         return report
 
-    def _moved(self, session: ShareSession) -> list[Place]:
+    def _moved(self, session: ShareSession) -> list[TopicIdPartition]:
         return [place for place in sorted(session.owed) if self.find(session.group_id, place) is None]
 
     async def _forget_ended(self, group_id: str) -> None:
@@ -274,7 +274,7 @@ class Shares(Feature):
         self.release(session)
 
     def _on_dropped(self, share: SharePartition) -> None:
-        if (led := self._led.get(share.partition)) is not None:  # otherwise the duty is ending
+        if (led := self._led.get(share.partition)) is not None:  # otherwise the partition task is ending
             del led.by_group[share.group_id]
             if not led.by_group:
                 self._led.end(share.partition)

@@ -7,7 +7,7 @@ from uuid import UUID
 
 from quorumlog.coordinators.deliveries.acknowledgments import Acknowledgment, Kind
 from quorumlog.coordinators.deliveries.interventions import end_locks, replay
-from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.coordinators.groups.share.records import TopicIdPartition
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.shield import shielded
 from quorumlog.metadata.image import NO_LEADER, Image
@@ -45,7 +45,9 @@ class Indirect:
 
     # --- of members
 
-    def acknowledge(self, group_id: str, member_id: str, place: Place, acknowledgments: Sequence[Acknowledgment]) -> Stored:
+    def acknowledge(
+        self, group_id: str, member_id: str, place: TopicIdPartition, acknowledgments: Sequence[Acknowledgment]
+    ) -> Stored:
         """A busy worker does not notice a new leader, and would not repeat its acknowledgment there."""
         message = pb.Acknowledgments(group_id=group_id, member_id=member_id, topic_id=place[0].bytes, partition=place[1])
         for first, end, kind in acknowledgments:

@@ -8,7 +8,7 @@ from uuid import UUID
 from quorumlog.coordinators.deliveries.findings import describe
 from quorumlog.coordinators.deliveries.losses import uncounted_losses
 from quorumlog.coordinators.groups.share.group import LoadPositions
-from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.coordinators.groups.share.records import TopicIdPartition
 from quorumlog.host.ports import PeerGone
 from quorumlog.metadata.image import NO_LEADER
 from quorumlog.partitions.partition import Partition, Role
@@ -49,7 +49,7 @@ class Inspections:
         self,
         parts: Parts,
         *,
-        find: Callable[[str, Place], SharePartition | None],
+        find: Callable[[str, TopicIdPartition], SharePartition | None],
         load: Callable[[str, Partition], SharePartition],
     ) -> None:
         leading, groups, peers = parts.leading, parts.groups, parts.peers
@@ -63,7 +63,7 @@ class Inspections:
         outcome = await self._groups.read_offsets(group_id, replying(lambda shard: {"positions": shard.positions(group_id)}))
         if isinstance(outcome, ClusterError):
             raise outcome
-        positions: dict[Place, pb.Progress | None] = outcome["positions"]
+        positions: dict[TopicIdPartition, pb.Progress | None] = outcome["positions"]
         findings, names = await self.findings(group_id, positions, loads=False), self._cluster.image.topic_names
         found = {
             TopicPartition(names[place[0]], place[1]): self._inspected(progress, findings.get(place))
@@ -84,8 +84,10 @@ class Inspections:
 
         self._tasks.spawn(remind(), "let leaders load positions")
 
-    async def findings(self, group_id: str, places: Iterable[Place], *, loads: bool) -> dict[Place, pb.Findings.Finding]:
-        image, by_leader = self._cluster.image, defaultdict[NodeId, list[Place]](list)
+    async def findings(
+        self, group_id: str, places: Iterable[TopicIdPartition], *, loads: bool
+    ) -> dict[TopicIdPartition, pb.Findings.Finding]:
+        image, by_leader = self._cluster.image, defaultdict[NodeId, list[TopicIdPartition]](list)
         for place in places:
             leader = image.leader_of(image.topic_names.get(place[0], ""), place[1])
             if leader != NO_LEADER:

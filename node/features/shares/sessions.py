@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from quorumlog.coordinators.groups.share.groups import MEMBER_ID_CHARACTERS_MAX
-from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.coordinators.groups.share.records import TopicIdPartition
 from quorumlog.security.client import Client
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
@@ -30,9 +30,9 @@ class ShareSession:
     client: Client
     epoch: int = 1  # of the next request
     is_open: bool = True
-    wanted: dict[Place, None] = field(default_factory=dict)  # in the order in which they are read next
-    used: dict[Place, None] = field(default_factory=dict)  # where the member may hold locks
-    owed: set[Place] = field(default_factory=set)  # in a queue: where it has not acknowledged since its last job
+    wanted: dict[TopicIdPartition, None] = field(default_factory=dict)  # in the order in which they are read next
+    used: dict[TopicIdPartition, None] = field(default_factory=dict)  # where the member may hold locks
+    owed: set[TopicIdPartition] = field(default_factory=set)  # in a queue: where it has not acknowledged since its last job
     owed_until: float = 0.0  # when the lock of its last job ends
     served_at: float = 0.0  # when it got its last job
     passes: dict[NodeId, Passes] = field(default_factory=dict)
@@ -48,7 +48,7 @@ class ShareSession:
         """Whether its client may request more while it works, as franz-go does."""
         return not self.asks_in_turn and self.client.software[0] != "apache-kafka-java"
 
-    def change(self, added: Iterable[Place], forgotten: Iterable[Place]) -> list[Place]:
+    def change(self, added: Iterable[TopicIdPartition], forgotten: Iterable[TopicIdPartition]) -> list[TopicIdPartition]:
         """Returns the partitions that are new. Raises INVALID_REQUEST if there would be too many."""
         new = dict.fromkeys([place for place in added if place not in self.wanted])
         if len(self.wanted) + len(new) > PARTITIONS_MAX:
@@ -58,7 +58,7 @@ class ShareSession:
             self.wanted.pop(place, None)
         return list(new)
 
-    def on_served(self, place: Place) -> None:
+    def on_served(self, place: TopicIdPartition) -> None:
         """The other partitions come first from now on, so that a busy one starves none."""
         self.used[place] = None
         self.wanted[place] = self.wanted.pop(place, None)

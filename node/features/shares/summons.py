@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import closing
 
-from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.coordinators.groups.share.records import TopicIdPartition
 from quorumlog.host.ports import PeerGone
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.levels import QUEUES
@@ -35,13 +35,13 @@ class Summons:
     def __init__(self, parts: Parts, sessions: ShareSessions) -> None:
         self._node_id, self._peers, self._sessions = parts.config.node_id, parts.peers, sessions
         self._cluster, self._clock, self._tasks = parts.leading.cluster, parts.leading.clock, parts.leading.tasks
-        self._ready: dict[str, set[Place]] = {}  # by group: the partitions that have records to deliver
+        self._ready: dict[str, set[TopicIdPartition]] = {}  # by group: the partitions that have records to deliver
         self._senders: dict[tuple[str, NodeId], Wakeup] = {}
         parts.peers.serve_call(METHOD, self._on_call)
 
     # --- on the node with records
 
-    def note(self, group_id: str, place: Place, *, is_ready: bool) -> None:
+    def note(self, group_id: str, place: TopicIdPartition, *, is_ready: bool) -> None:
         if is_ready != (place in self._ready.get(group_id, ())):
             self._ready.setdefault(group_id, set()).symmetric_difference_update([place])
             if not self._ready[group_id]:

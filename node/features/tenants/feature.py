@@ -26,7 +26,7 @@ from ...leading.reports import Question, Reporter
 from ...leading.write import Step
 from ...measures.metrics import BYTES, Observation, Observe, by_label, counter, gauge
 from ...peers.parsing import parsed
-from ...replication.agenda import Agenda
+from ...replication.schedule import PartitionSchedule
 from ...tasks import wait_at_most
 from ..feature import Feature, Parts
 
@@ -54,7 +54,7 @@ class TenantStorage(Feature, Step):
         self._on_disks: dict[NodeId, dict[str, int]] = {}
         self._tenants = Tenants(())
         self._changed = asyncio.Event()
-        self._agenda = Agenda(parts.changes)
+        self._schedule = PartitionSchedule(parts.changes)
         self._is_outdated = True
         self._node_id, self._peers, self._leading = parts.config.node_id, parts.peers, parts.leading
         self._cluster = parts.leading.cluster
@@ -93,7 +93,7 @@ class TenantStorage(Feature, Step):
         """Only a cancellation frees the room of a delayed record, so a full tenant may send it."""
         if batch.split is None or len(batch.split.requests) < batch.header.record_count:
             return False
-        relieves = any(duty.is_relieved_by(batch) for duty in self._leading.roster.of(partition))
+        relieves = any(task.is_relieved_by(batch) for task in self._leading.partition_tasks.of(partition))
         return (has_reserve and relieves) if batch.split.delayed_count else (has_reserve or relieves)
 
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
@@ -142,9 +142,9 @@ class TenantStorage(Feature, Step):
     def _take_changes(self) -> bool:
         """Whether a round can have another result than the last one."""
         is_outdated, self._is_outdated = self._is_outdated or bool(self._taken), False
-        for partition in self._agenda.due():
+        for partition in self._schedule.due():
             is_outdated = is_outdated or self._tenants.owner(partition.tp.topic) is not None
-            self._agenda.postpone(partition)
+            self._schedule.postpone(partition)
         return is_outdated
 
     async def _round(self) -> None:
@@ -170,8 +170,8 @@ class TenantStorage(Feature, Step):
                 if (tenant := tenants.owner(partition.tp.topic)) is not None and not partition.status.is_retired:
                     sizes[tenant.name] += partition.size
                     deleted[tenant.name] += partition.deleted_size
-                    for duty in self._leading.roster.of(partition) if partition.role is Role.LEADER else ():
-                        sizes[tenant.name] += duty.promised_bytes * len(partition.replicas)
+                    for task in self._leading.partition_tasks.of(partition) if partition.role is Role.LEADER else ():
+                        sizes[tenant.name] += task.promised_bytes * len(partition.replicas)
         for name, size in deleted.items():
             most = tenants.by_name[name].numbers.get(STORED_MAX)
             sizes[name] -= size if most is None else min(size, most // max(1, len(self._cluster.image.brokers)))

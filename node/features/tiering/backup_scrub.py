@@ -11,21 +11,21 @@ from quorumlog.partitions.remote.backup import backup_folder
 from quorumlog.partitions.remote.checks import has_its_turn
 from quorumlog.partitions.remote.sealed import CorruptObject, check_seal
 
-from ...leading.duties import Duty
+from ...leading.partition_tasks import PartitionTask
 from .catalog import damage_text
-from .chores import Chore
 from .led_backup import LedBackup
+from .maintenance import MaintenanceJob
 from .shared import Shared
 
 logger = logging.getLogger(__name__)
 
 
-class BackupScrub(Chore, Duty):
+class BackupScrub(MaintenanceJob, PartitionTask):
     """A new leader writes and verifies all of its backup, which meets each earlier request of an operator."""
 
     AT_ONCE = 1
 
-    def __init__(self, led: LedBackup, shared: Shared, on_end: Callable[[Chore], None]) -> None:
+    def __init__(self, led: LedBackup, shared: Shared, on_end: Callable[[MaintenanceJob], None]) -> None:
         super().__init__(led.partition, shared)
         self.led, self._store, self._on_end = led, shared.bucket.store, on_end
         self._round_s = shared.config.remote_orphan_check_interval_ms / 1000

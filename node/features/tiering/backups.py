@@ -22,7 +22,7 @@ from quorumlog.metadata.configs.topic import TOPIC_SETTINGS, topic_value
 from quorumlog.metadata.features.compaction import CLEANUP_POLICY
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, is_internal
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.machine import dump_image
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.remote.backup import (
@@ -54,7 +54,7 @@ from ...tasks import wait_at_most
 from ..feature import Parts
 from .bucket import Bucket, each
 from .health import Health
-from .led_backup import Lane, LedBackup, Saved
+from .led_backup import BackupQueue, LedBackup, Saved
 
 logger = logging.getLogger(__name__)
 
@@ -63,8 +63,8 @@ SMALL_PIECE_BYTES = 256 << 10  # a smaller last piece is written again with the 
 SLACK_BYTES = 64 << 10
 REWRITE_MS = 24 * 3600 * 1000  # the bucket keeps a compacted record for at most so long
 CHECK_S, RETRY_S, INTERVAL_MIN_S = 1.0, 5.0, 0.1
-FLUSHED_AT_ONCE = 8  # partitions of a lane
-OTHERS = ""  # the lane of all other topics
+FLUSHED_AT_ONCE = 8  # partitions of a queue
+OTHERS = ""  # the queue of all other topics
 
 
 class Backups:
@@ -83,14 +83,16 @@ class Backups:
         self._renewal_ms = parts.config.remote_orphan_check_interval_ms
         self._health = health
         self._is_tidy = True
-        self._lanes = {SCHEMAS_TOPIC: Lane(min(CHECK_S, self._interval_s)), OFFSETS_TOPIC: Lane(self._interval_s)}
-        self._lanes[OTHERS] = others = Lane(self._interval_s)
-        self.led = leading.roster.duties(lambda one: LedBackup(one, self._lanes.get(one.tp.topic, others)), _needs_backup)
+        self._queues = {SCHEMAS_TOPIC: BackupQueue(min(CHECK_S, self._interval_s)), OFFSETS_TOPIC: BackupQueue(self._interval_s)}
+        self._queues[OTHERS] = others = BackupQueue(self._interval_s)
+        self.led = leading.partition_tasks.register(
+            lambda one: LedBackup(one, self._queues.get(one.tp.topic, others)), _needs_backup
+        )
 
     @property
     def lag_s(self) -> float:
         """For how long the oldest round of backups, or the upload of the metadata, has been running or failing."""
-        now, begun = self._clock.now(), [self._image_begun_at, *(lane.begun_at for lane in self._lanes.values())]
+        now, begun = self._clock.now(), [self._image_begun_at, *(queue.begun_at for queue in self._queues.values())]
         return max((now - at for at in begun if at is not None), default=0.0)
 
     async def save_metadata(self) -> None:
@@ -117,8 +119,8 @@ class Backups:
 
     async def save_partitions(self) -> None:
         async with asyncio.TaskGroup() as group:
-            for lane in self._lanes.values():
-                group.create_task(self._run(lane))
+            for queue in self._queues.values():
+                group.create_task(self._run(queue))
 
     async def flush_image(self) -> None:
         """Any node may save its metadata, because a restore takes the newest. Raises ObjectStoreError."""
@@ -137,29 +139,29 @@ class Backups:
 
         await each(read, [led for led in self.led if led.saved is None])
 
-    async def _run(self, lane: Lane) -> None:
+    async def _run(self, queue: BackupQueue) -> None:
         """What fails is tried again in the next round, and does not hold up the rest."""
         due_at = 0.0
         while True:
-            await wait_at_most(lane.hurried, min(CHECK_S, self._interval_s))
-            lane.hurried.clear()
+            await wait_at_most(queue.hurried, min(CHECK_S, self._interval_s))
+            queue.hurried.clear()
             now = self._clock.now()
             is_due = now >= due_at
-            if not self._bucket.is_ours or not (is_due or lane.has_urgent):
+            if not self._bucket.is_ours or not (is_due or queue.has_urgent):
                 continue
-            lane.has_urgent = False
-            lane.begun_at = now if lane.begun_at is None else lane.begun_at
-            due_at = now + lane.interval_s if is_due else due_at
-            others = [led for led in lane.leaders if not led.is_wanted and (is_due or led.saved is None or led.is_damaged)]
-            await each(self._attempt, [led for led in lane.leaders if led.is_wanted], FLUSHED_AT_ONCE)
+            queue.has_urgent = False
+            queue.begun_at = now if queue.begun_at is None else queue.begun_at
+            due_at = now + queue.interval_s if is_due else due_at
+            others = [led for led in queue.leaders if not led.is_wanted and (is_due or led.saved is None or led.is_damaged)]
+            await each(self._attempt, [led for led in queue.leaders if led.is_wanted], FLUSHED_AT_ONCE)
             for led in others:
                 if not self._bucket.is_stopping:
                     await self._attempt(led)
-            if any(led.error for led in lane.leaders):
+            if any(led.error for led in queue.leaders):
                 due_at = min(due_at, self._clock.now() + RETRY_S)
             else:
-                lane.begun_at = None
-                self._health.on_end(lane)
+                queue.begun_at = None
+                self._health.on_end(queue)
 
     # --- metadata
 
@@ -187,12 +189,12 @@ class Backups:
 
     async def _attempt(self, led: LedBackup) -> None:
         try:
-            if self._bucket.is_ours and led in led.lane.leaders:
+            if self._bucket.is_ours and led in led.queue.leaders:
                 await self._save_partition(led)
             led.error = None
         except (ObjectStoreError, SlowRead) as error:
             led.error = str(error)
-            self._health.on_failure(led.lane, error)
+            self._health.on_failure(led.queue, error)
         except ClusterError as error:  # the partition has another leader now, or retention was quicker
             logger.debug("a backup was interrupted: %s", error)
 
@@ -200,7 +202,7 @@ class Backups:
         partition, saved = led.partition, led.saved
         if partition.damage is not None or not partition.replica.knows_committed:  # its backup would replace a longer one
             led.saved = None
-            led.lane.has_urgent |= partition.damage is None
+            led.queue.has_urgent |= partition.damage is None
             return
         last_commit = LastCommit(await self._previous(led), has_delays=partition.config.quorumlog_delay_enable)
         if saved is None or led.is_damaged or self._is_outdated(saved, partition):
@@ -231,7 +233,7 @@ class Backups:
 
     def _may_lose_markers(self, partition: Partition) -> bool:
         image = self._cluster.image
-        return image.level >= JOURNEYS and TRANSACTIONS_TOPIC in image.topics and not is_internal(partition.tp.topic)
+        return image.level >= DISASTER_RECOVERY and TRANSACTIONS_TOPIC in image.topics and not is_internal(partition.tp.topic)
 
     async def _newest_list(self, partition: Partition) -> BackupKey | None:
         listed = await self._bucket.store.list(backup_folder(partition.topic_id, partition.tp.partition))
@@ -291,7 +293,7 @@ class Backups:
             if partition.has_delayed_records and dropped != _dropped(partition):  # waiting records were moved to the end
                 end, dropped = partition.high_watermark, _dropped(partition)
         backup = PartitionBackup(min(partition.log_start_offset, offset), offset, wall_ms, tuple(pieces))
-        if saved.level < JOURNEYS:
+        if saved.level < DISASTER_RECOVERY:
             return backup
         if saved.backup.pieces and saved.backup.start_offset == backup.start_offset:
             event_ids = saved.backup.event_ids + await self._save_event_ids(led, first, compacted_to)

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 from quorumlog.metadata.features.declaration import Declaration
 from quorumlog.metadata.features.delays import DELAYS
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.partition import Partition, Role
 from quorumlog.wire.acls import Operation, ResourceType
@@ -88,7 +88,7 @@ class TieredStorage(Feature):
 
     def state_in(self, partition: Partition) -> list[Declaration]:
         """A version without level 4 cannot read a remote log that has entries of delayed records, even of delivered ones."""
-        if not partition.config.remote_storage_enable or self._leading.cluster.image.level < JOURNEYS:
+        if not partition.config.remote_storage_enable or self._leading.cluster.image.level < DISASTER_RECOVERY:
             return []
         led = None if self.tiering is None else self.tiering.led.get(partition)
         return [DELAYS] if led is None or led.may_have_delays or partition.has_delayed_records else []

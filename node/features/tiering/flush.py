@@ -19,7 +19,7 @@ from .backups import Backups
 from .bucket import Bucket
 from .goal import Goal, Upload
 from .health import Health
-from .horizons import HorizonWriter
+from .watermark_writer import WatermarkWriter
 
 logger = logging.getLogger(__name__)
 
@@ -44,7 +44,7 @@ class Flushes:
     bucket: Bucket
     health: Health
     backups: Backups
-    horizons: HorizonWriter
+    watermarks: WatermarkWriter
     uploads: Callable[[], Sequence[Upload]]
     begin_work: Callable[[], None]
     _by_id: dict[str, Flush] = field(default_factory=dict)
@@ -79,7 +79,7 @@ class Flushes:
             await self.bucket.catch_up()
             flush.has_begun = True
         if not self._pursue(flush) and not flush.has_metadata:
-            await self.horizons.save(is_flush=True)
+            await self.watermarks.save(is_flush=True)
             await self.backups.flush_image()
             flush.has_metadata = True
 
@@ -93,7 +93,7 @@ class Flushes:
         await self.backups.flush_image()
         flush.has_metadata = True
         with suppress(ClusterError):  # the last nodes have no controller
-            await self.horizons.save()
+            await self.watermarks.save()
 
     def _pursue(self, flush: Flush) -> list[Goal]:
         """Returns the goals to wait for."""

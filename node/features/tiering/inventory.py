@@ -17,7 +17,7 @@ from quorumlog.wire.ids import Offset
 
 from ...chunks import PAUSE_S, InParts
 from .catalog import Catalog, Outdated
-from .chores import Chore
+from .maintenance import MaintenanceJob
 from .scrub import Scrub
 from .shared import Shared
 
@@ -25,7 +25,7 @@ PARSED_AT_ONCE = 250
 ATTEMPTS = 5  # for one page of the listing, while merges replace the pages of the manifest
 
 
-class Inventory(Chore):
+class Inventory(MaintenanceJob):
     """It is due for a new leader, after failed changes, and at intervals."""
 
     AT_ONCE = 2
@@ -81,17 +81,17 @@ class Inventory(Chore):
         """Returns the orphans. An object that is newer than the `first` manifest need not be in the listing."""
         by_name, names = {key.name: size for key, size in sizes.items()}, {page.name for page in manifest.pages}
         offset = min([start, *(base for key in sizes if (base := key.base_offset) is not None)])
-        doubts = self._scrub.doubts
+        suspect_ranges = self._scrub.suspect_ranges
         while offset < end and (segments := await self._catalog.segments_after(manifest, offset)):
             named = {one.name: one for one in segments}
             names |= named.keys() & by_name.keys()
             expected = ((name, one) for name, one in named.items() if start <= one.base_offset < end and one.stamp < first.stamp)
             self._scrub.suspect(*(absent := [span(one) for name, one in expected if by_name.get(name) != one.object_size]))
-            doubts = doubts.plus(*absent, *(span(one) for one in segments if one.is_gap))
+            suspect_ranges = suspect_ranges.plus(*absent, *(span(one) for one in segments if one.is_gap))
             offset = segments[-1].end_offset
             await sleep(PAUSE_S)
-        if doubts:  # a repair may need any object that begins before the end of a loss
-            names |= {key.name for key in sizes if (base := key.base_offset) is not None and base < doubts.bounds[-1][1]}
+        if suspect_ranges:  # a repair may need any object that begins before the end of a loss
+            names |= {key.name for key in sizes if (base := key.base_offset) is not None and base < suspect_ranges.bounds[-1][1]}
         return unlisted(sizes, manifest, names | {max((name for name in by_name if name.startswith(CHECKS)), default="")})
 
 

@@ -7,7 +7,7 @@ from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.remote.backup import PartitionBackup
 from quorumlog.wire.ids import Offset
 
-from ...leading.duties import Duty
+from ...leading.partition_tasks import PartitionTask
 from .backlog import Backlog, unsaved_bytes
 
 
@@ -24,8 +24,8 @@ class Saved:
 
 
 @dataclass(slots=True, eq=False)
-class Lane:
-    """Partitions that are saved one after the other. Schemas and groups have their own lanes, so no large topic delays them."""
+class BackupQueue:
+    """Partitions that are saved one after the other. Schemas and groups have their own queues, so no large topic delays them."""
 
     interval_s: float
     leaders: dict["LedBackup", None] = field(default_factory=dict)
@@ -34,18 +34,18 @@ class Lane:
     begun_at: float | None = None  # of a round that has not succeeded yet
 
 
-class LedBackup(Duty):
-    """A compacted partition in its lane, for one leader epoch. A restore counts one without any backup as damaged."""
+class LedBackup(PartitionTask):
+    """A compacted partition in its queue, for one leader epoch. A restore counts one without any backup as damaged."""
 
-    def __init__(self, partition: Partition, lane: Lane) -> None:
-        self.partition, self.leader_epoch, self.lane = partition, partition.leader_epoch, lane
+    def __init__(self, partition: Partition, queue: BackupQueue) -> None:
+        self.partition, self.leader_epoch, self.queue = partition, partition.leader_epoch, queue
         self.saved: Saved | None = None
         self.former: PartitionBackup | None = None  # of an earlier leader; it is read only at a stop
         self.error: str | None = None
         self._backlog = Backlog()
         self._wanted = -1
         self._damaged_key: str | None = None
-        lane.leaders[self], lane.has_urgent = None, True
+        queue.leaders[self], queue.has_urgent = None, True
 
     @property
     def saved_to(self) -> Offset:
@@ -85,13 +85,13 @@ class LedBackup(Duty):
         return self._damaged_key is not None and self._damaged_key in self.keys
 
     def on_damaged(self, key: str) -> None:
-        self._damaged_key, self.lane.has_urgent = key, True
+        self._damaged_key, self.queue.has_urgent = key, True
 
     def hurry(self, end: Offset) -> None:
-        self.lane.has_urgent = True
+        self.queue.has_urgent = True
         if end > self._wanted:
             self._wanted = end
-            self.lane.hurried.set()
+            self.queue.hurried.set()
 
     def close(self) -> None:
-        del self.lane.leaders[self]
+        del self.queue.leaders[self]

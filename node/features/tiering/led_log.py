@@ -19,7 +19,7 @@ from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.wording import some_of
 
-from ...leading.duties import Duty
+from ...leading.partition_tasks import PartitionTask
 from .backlog import Backlog, unsaved_bytes
 from .bucket import each
 from .catalog import Catalog
@@ -35,8 +35,8 @@ from .source import RemoteSource
 OBJECTS_AT_ONCE = 4  # of one partition, for one manifest
 
 
-class LedLog(Duty):
-    """The node's tiering runs `work` when it `is_due`, one at a time, and its `chores` beside that."""
+class LedLog(PartitionTask):
+    """The node's tiering runs `work` when it `is_due`, one at a time, and its `maintenance_jobs` beside that."""
 
     def __init__(self, partition: Partition, shared: Shared, on_end: Callable[["LedLog"], None]) -> None:
         self.partition, self._tier, self._shared, self._on_end = partition, partition.tier, shared, on_end
@@ -45,7 +45,7 @@ class LedLog(Duty):
         self._catalog = catalog = Catalog(partition, shared)
         self.scrub = scrub = Scrub(catalog, shared)
         self._source, self._rebuild = RemoteSource(catalog, scrub, shared), Rebuild(catalog, scrub, shared)
-        self.chores = scrub, self._rebuild, Inventory(catalog, scrub, shared), Merger(catalog, scrub, shared)
+        self.maintenance_jobs = scrub, self._rebuild, Inventory(catalog, scrub, shared), Merger(catalog, scrub, shared)
         self._stable, self._committed = Backlog(), Backlog()  # what can be uploaded; what a disaster would lose
         self.lost_since = NEVER
         self._is_working = False

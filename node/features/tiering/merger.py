@@ -19,7 +19,7 @@ from quorumlog.wire.ids import Offset
 
 from .bucket import each
 from .catalog import Catalog, Outdated
-from .chores import Chore
+from .maintenance import MaintenanceJob
 from .scrub import Scrub
 from .shared import Shared
 
@@ -27,7 +27,7 @@ READ_AT_ONCE = 32
 SPARE = 32  # entries; a group that is not merged has fewer beyond the minimum, because their sizes halve
 
 
-class Merger(Chore):
+class Merger(MaintenanceJob):
     AT_ONCE = 4
 
     def __init__(self, catalog: Catalog, scrub: Scrub, shared: Shared) -> None:

@@ -5,7 +5,7 @@ from contextlib import suppress
 from functools import partial
 
 from quorumlog.host.ports import Buffer
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.producers.aborted import AbortedTransaction
 from quorumlog.partitions.remote.layout import Stamp
@@ -22,7 +22,7 @@ async def pack_local(
     """Reads as a consumer of committed transactions does, which checks each batch. It may end early. Raises ClusterError."""
     buffers: list[Buffer] = []
     aborted: dict[AbortedTransaction, None] = {}
-    view = View.STABLE_STORED if shared.leading.cluster.image.level >= JOURNEYS else View.STABLE
+    view = View.STABLE_STORED if shared.leading.cluster.image.level >= DISASTER_RECOVERY else View.STABLE
     scan = shared.leading.scans.on(shared.thread).scan(partition, start, end, view, bytes_max=bytes_max)
     with suppress(SlowRead):  # the object has what was read
         async for read in scan:

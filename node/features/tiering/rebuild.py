@@ -21,7 +21,7 @@ from quorumlog.wire.ids import Offset
 
 from ...chunks import InParts
 from .catalog import Catalog, Outdated, Unreadable
-from .chores import Chore
+from .maintenance import MaintenanceJob
 from .packing import pack_local
 from .salvage import salvage
 from .scrub import Scrub
@@ -33,7 +33,7 @@ PATIENCE_INTERVALS = 30  # until a gap is accepted: a listing can be out of date
 ADDED_AT_ONCE = 100
 
 
-class Rebuild(Chore):
+class Rebuild(MaintenanceJob):
     AT_ONCE = 1
 
     def __init__(self, catalog: Catalog, scrub: Scrub, shared: Shared) -> None:
@@ -55,7 +55,7 @@ class Rebuild(Chore):
         catalog = self._catalog
         with suppress(Unreadable):
             await catalog.load()
-        await self._shared.bucket.catch_up()  # a former leader misses its manifest, too; this ends its duty
+        await self._shared.bucket.catch_up()  # a former leader misses its manifest, too; this ends its partition task
         stamp, end = Stamp(*catalog.recorded.manifest), catalog.recorded.end_offset
         self._shared.health.on_failure(self, f"the manifest of {self.partition.tp} is missing or damaged, and is being rebuilt")
         if (old := catalog.current) is not None:

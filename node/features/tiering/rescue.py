@@ -28,7 +28,7 @@ class Rescue:
             if items := stranded.next_items():
                 size = sum(len(item.body) for item in items)
                 leading.writes.write_decided(partition, partial(stranded.move, items), moved_bytes=size)
-                leading.roster.on_configured(partition)  # if delays are switched off, nothing delivers them yet
+                leading.partition_tasks.on_configured(partition)  # if delays are switched off, nothing delivers them yet
                 await self._committed(partition.log_end_offset)
             else:
                 stranded.clear()

@@ -12,7 +12,7 @@ from functools import partial
 
 from quorumlog.host.objects import NoSuchObject
 from quorumlog.host.ports import NEVER
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.partitions.remote.checks import Findings, Ranges, decode_findings, has_its_turn, span
 from quorumlog.partitions.remote.layout import CHECKS, parse_key
 from quorumlog.partitions.remote.manifest import NO_STAMP, RemoteSegment, size_of
@@ -22,7 +22,7 @@ from quorumlog.wire.ids import Offset
 
 from .bucket import REQUESTS_AT_ONCE, each
 from .catalog import Catalog, damage_text
-from .chores import Chore
+from .maintenance import MaintenanceJob
 from .repair import repair
 from .shared import Shared
 
@@ -42,7 +42,7 @@ class Pass:
     read_bytes: int = 0
 
 
-class Scrub(Chore):
+class Scrub(MaintenanceJob):
     AT_ONCE = 1  # it rests after each step, which limits the node's rate
 
     def __init__(self, catalog: Catalog, shared: Shared) -> None:
@@ -81,7 +81,7 @@ class Scrub(Chore):
         return self._stored is not None
 
     @property
-    def doubts(self) -> Ranges:
+    def suspect_ranges(self) -> Ranges:
         return self.suspected.plus(*self.lost)
 
     def suspect(self, *spans: tuple[Offset, Offset]) -> None:
@@ -144,7 +144,7 @@ class Scrub(Chore):
         doubtful = [one for one, cause in zip(chosen, await each(self._damage_of, chosen), strict=True) if cause]
         if doubtful:
             self.suspect(*map(span, doubtful))
-            await self._shared.bucket.catch_up()  # a later leader may have merged them; this ends the duty
+            await self._shared.bucket.catch_up()  # a later leader may have merged them; this ends the partition task
         for segment, cause in zip(doubtful, await each(self._damage_of, doubtful), strict=True):  # a download can be wrong, too
             if cause and await self._catalog.has(segment):
                 await self._on_damaged(segment, cause)
@@ -181,7 +181,7 @@ class Scrub(Chore):
 
     async def _read_findings(self) -> None:
         found, request = Findings(), self.partition.config.quorumlog_scrub_request
-        if self._shared.leading.cluster.image.level < JOURNEYS:
+        if self._shared.leading.cluster.image.level < DISASTER_RECOVERY:
             found = Findings(request if self._clock.wall_ms() - request > REQUEST_LASTS_MS else 0)
         elif keys := [one.key for one in await self._store.list(self._catalog.directory + CHECKS) if parse_key(one.key)]:
             with suppress(NoSuchObject, CorruptObject):
@@ -190,7 +190,7 @@ class Scrub(Chore):
         self.suspected = self.suspected.plus(*found.lost)
 
     async def _store_findings(self) -> None:
-        if (findings := self._findings) != self._stored and self._shared.leading.cluster.image.level >= JOURNEYS:
+        if (findings := self._findings) != self._stored and self._shared.leading.cluster.image.level >= DISASTER_RECOVERY:
             await self._catalog.put(f"{CHECKS}{self._catalog.new_stamp()}", findings.encode())
         self._stored = findings
 

@@ -10,8 +10,8 @@ from quorumlog.metadata.requests import Request
 from ...config import NodeConfig
 from ...controller.client import ControllerClient
 from ...leading.leading import Leading
-from ...replication.agenda import Changes
 from ...replication.cold_reads import ColdReads
+from ...replication.schedule import Changes
 from ...retry import pause_after
 from ...tasks import Tasks
 from .bucket import Bucket

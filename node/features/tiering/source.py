@@ -51,7 +51,7 @@ class RemoteSource:
             room -= later.size
         return found
 
-    def doubted_from(self) -> Offset:
+    def suspect_from(self) -> Offset:
         doubted = self._scrub.suspected.minus(0, self._tier.local_from)
         return 0 if self._catalog.is_unreadable else next((start for start, _ in doubted), maxsize)
 

@@ -14,23 +14,23 @@ from quorumlog.partitions.remote.checks import span
 from quorumlog.partitions.remote.layout import parse_key
 from quorumlog.partitions.remote.manifest import RemoteSegment
 
-from ...replication.agenda import Agenda
 from ...replication.cold_reads import ColdReads
+from ...replication.schedule import PartitionSchedule
 from ...tasks import Tasks
 from ..feature import Parts
 from .backup_scrub import BackupScrub
 from .backups import Backups
 from .bucket import Bucket
 from .cache import Cache
-from .chores import Chore, Chores
 from .flush import Flushes
 from .goal import Upload
 from .health import Health
-from .horizons import HorizonWriter
 from .led_backup import LedBackup
 from .led_log import OBJECTS_AT_ONCE, LedLog
+from .maintenance import MaintenanceJob, MaintenanceScheduler
 from .shared import Shared
 from .sweeper import Sweeper
+from .watermark_writer import WatermarkWriter
 
 WORKING_MAX = 32  # partitions
 UPLOAD_BYTES_MAX = 96 << 20  # in memory at once
@@ -38,7 +38,7 @@ LOADS_MAX = 16  # of manifests
 
 
 class Tiering:
-    """Owned by the feature if the node has an object store. At intervals, it checks the partitions that are due in its agenda."""
+    """Owned by the feature if the node has an object store. At intervals, it checks the partitions that are due."""
 
     def __init__(self, parts: Parts, store: ObjectStore) -> None:
         config, host, leading, controller = parts.config, parts.host, parts.leading, parts.controller
@@ -67,17 +67,17 @@ class Tiering:
             loads=asyncio.Semaphore(LOADS_MAX),
             sequences=count(),
         )
-        self._chores = Chores(shared)
-        self.backup_scrubs = leading.roster.duties(self._new_backup_scrub, self._backups.led.get)
-        self.led = leading.roster.duties(
+        self._maintenance = MaintenanceScheduler(shared)
+        self.backup_scrubs = leading.partition_tasks.register(self._new_backup_scrub, self._backups.led.get)
+        self.led = leading.partition_tasks.register(
             lambda one: LedLog(one, shared, self._on_end), lambda one: one.config.remote_storage_enable
         )
         self._due: dict[LedLog, None] = {}  # in the order in which they will work
         self._working: dict[LedLog, tuple[asyncio.Task[None], int]] = {}  # with the bytes that each may hold
         self._cluster, self._replicas = leading.cluster, leading.replicas
-        self._changes, self._agenda = parts.changes, Agenda(parts.changes)
-        self._horizons = HorizonWriter(self.bucket, parts, health, self._uploads)
-        self.flushes = Flushes(leading, self.bucket, health, self._backups, self._horizons, self._uploads, self._begin_wanted)
+        self._changes, self._schedule = parts.changes, PartitionSchedule(parts.changes)
+        self._watermarks = WatermarkWriter(self.bucket, parts, health, self._uploads)
+        self.flushes = Flushes(leading, self.bucket, health, self._backups, self._watermarks, self._uploads, self._begin_wanted)
         leading.cluster.subscribe(self._sweeper.on_image)
         leading.cluster.subscribe(self._on_image)
 
@@ -89,7 +89,7 @@ class Tiering:
         self._tasks.spawn(self._run(check_s), "uploads")
         self._tasks.spawn(self._backups.save_metadata(), "backups of the metadata")
         self._tasks.spawn(self._backups.save_partitions(), "backups of compacted topics")
-        self._tasks.spawn(self._horizons.run(), "horizons")
+        self._tasks.spawn(self._watermarks.run(), "upload watermarks")
 
     async def prepare_stop(self) -> None:
         self.bucket.is_stopping = True
@@ -156,7 +156,7 @@ class Tiering:
         self._begin_work()
 
     def _new_backup_scrub(self, partition: Partition) -> BackupScrub:
-        return BackupScrub(self._backups.led.take(partition), self.shared, self._chores.end)
+        return BackupScrub(self._backups.led.take(partition), self.shared, self._maintenance.end)
 
     def _on_downloaded(self, key: str, segment: RemoteSegment, is_sound: bool) -> None:
         parsed = parse_key(key)
@@ -168,8 +168,8 @@ class Tiering:
 
     def _on_end(self, log: LedLog) -> None:
         self._due.pop(log, None)
-        for chore in log.chores:
-            self._chores.end(chore)
+        for job in log.maintenance_jobs:
+            self._maintenance.end(job)
         if log in self._working:
             self._working[log][0].cancel()
 
@@ -178,7 +178,7 @@ class Tiering:
             await sleep(interval_s)
             self.cache.forget_old_failure()
             self.health.forget_passing()
-            async for part in self._agenda.in_parts():
+            async for part in self._schedule.in_parts():
                 for partition in part:
                     self._visit(partition)
                     if partition.tier.manifest and partition.tier.manifest.pages:  # retention may have gone through a page
@@ -186,23 +186,23 @@ class Tiering:
                 self._begin_work()
 
     def _visit(self, partition: Partition) -> None:
-        now, chores = self._clock.now(), list[Chore]()
+        now, maintenance_jobs = self._clock.now(), list[MaintenanceJob]()
         until_ms: float | None = NEVER
         if (log := self.led.get(partition)) is not None:
             self._check(log)
-            chores += log.chores
+            maintenance_jobs += log.maintenance_jobs
             until_ms = None if log in self._due else log.idle_until_ms(now)
         elif (scrub := self.backup_scrubs.get(partition)) is not None:
             scrub.led.note_waiting(now)
-            chores.append(scrub)
-        due_at = min(map(self._chores.offer, chores), default=NEVER)
+            maintenance_jobs.append(scrub)
+        due_at = min(map(self._maintenance.offer, maintenance_jobs), default=NEVER)
         if until_ms is not None and due_at > now:
-            self._agenda.postpone(partition, min(until_ms, self._clock.wall_ms() + 1000 * (due_at - now)))
+            self._schedule.postpone(partition, min(until_ms, self._clock.wall_ms() + 1000 * (due_at - now)))
 
     def _on_image(self, _old: Image, _image: Image, records: tuple[Record, ...] | None) -> None:
         """A remote log can change without the local one."""
         if records is None:  # a snapshot
-            self._agenda.review_all()
+            self._schedule.review_all()
         for one in records or ():
             if isinstance(one, RemoteRecord) and (partition := self._replicas.by_id.get((one.topic_id, one.partition))):
                 self._changes.note(partition)

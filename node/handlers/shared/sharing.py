@@ -5,7 +5,7 @@ from typing import Any
 from uuid import UUID
 
 from quorumlog.coordinators.deliveries.acknowledgments import AcknowledgmentBatch, Kind, acknowledgments_in
-from quorumlog.coordinators.groups.share.records import Place
+from quorumlog.coordinators.groups.share.records import TopicIdPartition
 from quorumlog.host.shield import shielded
 from quorumlog.metadata.levels import QUEUES
 from quorumlog.partitions.partition import Partition
@@ -22,19 +22,19 @@ from ...kafka.services import ShareServices
 from .leader_hints import endpoints_of, leader_hint
 
 ShareCall = Call[requests.ShareFetch] | Call[requests.ShareAcknowledge]
-Outcomes = dict[Place, Stored | ClusterError]
+Outcomes = dict[TopicIdPartition, Stored | ClusterError]
 Fields = dict[str, Any]
 NO_HINT = {"leader_id": -1, "leader_epoch": -1}
 
 
-def led_partition(services: ShareServices, call: ShareCall, place: Place) -> Partition:
+def led_partition(services: ShareServices, call: ShareCall, place: TopicIdPartition) -> Partition:
     """Raises ClusterError unless this node leads the partition, and the client may read it."""
     partition = services.replicas.get(TopicPartition(_readable_topic(services, call, place), place[1]), services.image)
     partition.status.check_leads(-1)
     return partition
 
 
-def _readable_topic(services: ShareServices, call: ShareCall, place: Place) -> str:
+def _readable_topic(services: ShareServices, call: ShareCall, place: TopicIdPartition) -> str:
     image, authorizer = services.image, services.authorizer
     if (topic := image.topic_names.get(place[0])) is None:
         raise ClusterError(ErrorCode.unknown_topic_id, f"there is no topic with id {place[0]}")
@@ -57,8 +57,8 @@ def acknowledge(services: ShareServices, call: ShareCall, session: ShareSession,
     return outcomes
 
 
-def batches_in(call: ShareCall) -> dict[Place, list[AcknowledgmentBatch]]:
-    batches: dict[Place, list[AcknowledgmentBatch]] = {}
+def batches_in(call: ShareCall) -> dict[TopicIdPartition, list[AcknowledgmentBatch]]:
+    batches: dict[TopicIdPartition, list[AcknowledgmentBatch]] = {}
     for topic in call.message.topics:
         for item in topic.partitions:
             batches.setdefault((topic.topic_id, item.partition_index), []).extend(item.acknowledgement_batches)
@@ -66,7 +66,7 @@ def batches_in(call: ShareCall) -> dict[Place, list[AcknowledgmentBatch]]:
 
 
 def _acknowledge(
-    services: ShareServices, call: ShareCall, session: ShareSession, place: Place, batches: list[AcknowledgmentBatch]
+    services: ShareServices, call: ShareCall, session: ShareSession, place: TopicIdPartition, batches: list[AcknowledgmentBatch]
 ) -> Stored:
     shares, share = services.shares, services.shares.find(session.group_id, place)
     is_absent = share is None or share.deliveries is None
@@ -104,8 +104,8 @@ def response_of(
     services: ShareServices,
     call: ShareCall,
     group_id: str,
-    partitions: Mapping[Place, Fields],
-    errors: Mapping[Place, ClusterError],
+    partitions: Mapping[TopicIdPartition, Fields],
+    errors: Mapping[TopicIdPartition, ClusterError],
 ) -> Fields:
     """Partitions whose error sends the client to another node get their leader (KIP-951)."""
     image, topics, hints = services.image, dict[UUID, list[Fields]](), []

@@ -19,8 +19,8 @@ from tests.chaos.screen import Screen
 from tests.chaos.stage import Stage
 from tests.chaos.targets import Target
 
-from .journeys import JOURNEYS, Journey
-from .plan import draw_journey, draw_topics
+from .drills import DRILLS, Drill
+from .plan import draw_drill, draw_topics
 from .work import Work
 
 SETTINGS = {**local_target.SETTINGS, **tiered_target.SETTINGS, "log_cleaner_backoff_ms": "1000"}
@@ -28,13 +28,13 @@ SETTINGS = {**local_target.SETTINGS, **tiered_target.SETTINGS, "log_cleaner_back
 
 @click.command()
 @click.option("--minutes", default=1.0, show_default=True, help="How long faults are injected.")
-@click.option("--seed", type=int, default=lambda: random.randrange(1 << 32), help="Determines features, faults and journey.")
+@click.option("--seed", type=int, default=lambda: random.randrange(1 << 32), help="Determines features, faults and drill.")
 @click.option("--faults", default="", callback=chosen_faults, help="Only these, separated by commas; by default all.")
-@click.option("--journey", type=click.Choice(list(JOURNEYS)), help="In place of the seed's journey.")
-def main(minutes: float, seed: int, faults: Sequence[str], journey: str | None) -> None:
+@click.option("--drill", type=click.Choice(list(DRILLS)), help="In place of the seed's drill.")
+def main(minutes: float, seed: int, faults: Sequence[str], drill: str | None) -> None:
     """Use all features during faults, move to a second cluster, and check that everything has arrived."""
     signal.signal(signal.SIGTERM, lambda *_signal: sys.exit(128 + signal.SIGTERM))  # so that the nodes are stopped
-    wrong = run(seed=seed, seconds=minutes * 60, faults=faults, way=journey or draw_journey(seed))
+    wrong = run(seed=seed, seconds=minutes * 60, faults=faults, way=drill or draw_drill(seed))
     for sentence in wrong:
         click.echo(f"WRONG: {sentence}")
     sys.exit(1 if wrong else 0)
@@ -43,13 +43,13 @@ def main(minutes: float, seed: int, faults: Sequence[str], journey: str | None) 
 def run(*, seed: int, seconds: float, faults: Sequence[str], way: str) -> list[str]:
     kept, topics = new_directory(f"everything-{way}-{seed}"), draw_topics(seed)
     work = Work(topics)
-    click.echo("\n".join([*map(str, topics), f"journey: {way}"]))
+    click.echo("\n".join([*map(str, topics), f"drill: {way}"]))
     with (
         closing(local_target.LocalTarget(SETTINGS | {"remote_storage_url": str(kept / "bucket")})) as target,
-        closing(JOURNEYS[way](target, topics, bucket=kept / "bucket", directory=kept / "second")) as journey,
+        closing(DRILLS[way](target, topics, bucket=kept / "bucket", directory=kept / "second")) as drill,
     ):
         try:
-            wrong = play(target, work, journey, seed=seed, seconds=seconds, faults=faults)
+            wrong = play(target, work, drill, seed=seed, seconds=seconds, faults=faults)
         except (*FAILURES, LocalClusterError) as error:
             wrong = [str(error)]
         if wrong and work.writers:
@@ -60,21 +60,21 @@ def run(*, seed: int, seconds: float, faults: Sequence[str], way: str) -> list[s
     return wrong
 
 
-def play(target: Target, work: Work, journey: Journey, *, seed: int, seconds: float, faults: Sequence[str]) -> list[str]:
+def play(target: Target, work: Work, drill: Drill, *, seed: int, seconds: float, faults: Sequence[str]) -> list[str]:
     with Screen(seconds) as screen:
         stage, plan = Stage(target), planned(target, seed=seed, seconds=seconds, faults=faults, screen=screen)
         target.start()
         work.begin(target.bootstrap, seed=seed, seconds=seconds)
-        journey.prepare()
+        drill.prepare()
         screen.begin(work)
         course = Round(stage, work, screen).play(plan, seconds)
         if course.complaints:
             return course.complaints
-        screen.say("the journey begins")
-        journey.travel()
+        screen.say("the drill begins")
+        drill.travel()
         screen.say(f"the second cluster has taken over, with {len(work.waiting_timers())} timers that still wait")
         differences = stopped_and_compared(stage, [ledger.topic.name for ledger in work.ledgers], course)
-        return course.complaints + differences + work.resume(journey.bootstrap)
+        return course.complaints + differences + work.resume(drill.bootstrap)
 
 
 def new_directory(name: str) -> Path:

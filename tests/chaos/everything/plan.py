@@ -1,4 +1,4 @@
-"""The features of each topic and the journey, as a seed determines them."""
+"""The features of each topic and the drill, as a seed determines them."""
 
 import random
 from dataclasses import dataclass
@@ -44,8 +44,8 @@ def draw_topics(seed: int) -> list[Topic]:
     return [Topic(f"{PREFIX}{index}", _draw_features(rng)) for index in range(TOPIC_COUNT)]
 
 
-def draw_journey(seed: int) -> str:
-    return random.Random(f"journey {seed}").choice(["promotion", "restore"])
+def draw_drill(seed: int) -> str:
+    return random.Random(f"drill {seed}").choice(["promotion", "restore"])
 
 
 def _draw_features(rng: random.Random) -> frozenset[Feature]:

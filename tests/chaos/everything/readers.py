@@ -55,7 +55,7 @@ def _member(bootstrap: str, ledger: Ledger, kind: Feature) -> Consumer | ShareCo
     settings = {"bootstrap.servers": bootstrap, "group.id": group_of(ledger.topic, kind), "logger": logger}
     if kind is Feature.SHARE_GROUPS:
         return ShareConsumer(settings)
-    # Only a new group starts at the beginning. So a group skips records if the journey has lost its offsets.
+    # Only a new group starts at the beginning. So a group skips records if the drill has lost its offsets.
     return Consumer(settings if ledger.groups[kind] else settings | {"auto.offset.reset": "earliest"})
 
 

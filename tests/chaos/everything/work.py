@@ -1,4 +1,4 @@
-"""What the clients do before the journey and after it."""
+"""What the clients do before the drill and after it."""
 
 import math
 import random
@@ -20,7 +20,7 @@ from .readers import read_log, run_member
 from .writer import DELAY_MS_MAX, Writer
 
 GROUPS = (Feature.CONSUMER_GROUPS, Feature.SHARE_GROUPS)
-JOURNEY_S = 60.0  # timers wait for so long after the faults
+DRILL_S = 60.0  # timers wait for so long after the faults
 
 
 class Work:
@@ -34,7 +34,7 @@ class Work:
 
     def begin(self, bootstrap: str, *, seed: int, seconds: float) -> None:
         self._first = bootstrap
-        late_ms = _ms_after(seconds + 2 * JOURNEY_S)
+        late_ms = _ms_after(seconds + 2 * DRILL_S)
         self.writers = [_set_up(bootstrap, ledger, seed=seed, late_ms=late_ms) for ledger in self.ledgers]
         self._writing = Crew({f"the producer of {writer.topic.name}": writer.run for writer in self.writers})
         self._members = self._join_groups(bootstrap)
@@ -43,8 +43,8 @@ class Work:
         """Stop the clients of the first cluster, and leave unread records and waiting timers. Raises WorkloadError."""
         self._writing.stop(timeout_s)
         if wrong := self._finish_groups(due_by_ms=_ms_after(0)) + self._check_logs(self._first, due_by_ms=0):
-            raise WorkloadError(f"before the journey: {'; '.join(wrong)}")
-        late_ms = _ms_after(JOURNEY_S)
+            raise WorkloadError(f"before the drill: {'; '.join(wrong)}")
+        late_ms = _ms_after(DRILL_S)
         for writer in self.writers:
             writer.late_ms = late_ms
             writer.resend_all()

@@ -26,7 +26,7 @@ ABORTED_SHARE = RESENT_SHARE = 0.2
 
 
 class Writer:
-    """Sends one batch at a time. `late_ms` is the due time of the timers that are to wait during the journey."""
+    """Sends one batch at a time. `late_ms` is the due time of the timers that are to wait during the drill."""
 
     def __init__(self, ledger: Ledger, rng: random.Random, *, schema_id: int, late_ms: int) -> None:
         self.ledger, self.topic, self.late_ms = ledger, ledger.topic, late_ms

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from quorumlog.clients.retries.names import dead_topic, retry_topic
 from quorumlog.clients.retries.records import Message, Output, Record, Spot, number, texts
-from quorumlog.clients.retries.worker import LINGER_S, GroupOffset, LaneId, Opened, Policy, Refused, Unready, Worker
+from quorumlog.clients.retries.worker import LINGER_S, ChainId, GroupOffset, Opened, Policy, Refused, Unready, Worker
 
 SOURCE, DONE, GROUP = "orders", "done", "billing"
 LEVELS = 3
@@ -94,12 +94,12 @@ class Member:
         self._risk()
         self._world.time_s += 0.1
 
-    def open(self, lanes: Sequence[LaneId]) -> Mapping[LaneId, Opened]:
+    def open(self, chains: Sequence[ChainId]) -> Mapping[ChainId, Opened]:
         self._risk()
         self._fail()
         found = {}
-        for lane in lanes:
-            spots = [Spot(*lane, level) for level in range(LEVELS + 1)]
+        for chain in chains:
+            spots = [Spot(*chain, level) for level in range(LEVELS + 1)]
             known = {spot: self._world.positions[spot] for spot in spots if spot in self._world.positions}
             self._next |= {spot: known.get(spot, GroupOffset(0)).offset for spot in spots}
             waiting = [
@@ -107,12 +107,12 @@ class Member:
                 for spot in spots[1:]
                 for message in self._world.log_of(spot)[self._next[spot] :]
             ]
-            found[lane] = Opened(known, waiting)
+            found[chain] = Opened(known, waiting)
         return found
 
-    def release(self, lanes: Sequence[LaneId]) -> None:
-        self._next = {spot: offset for spot, offset in self._next.items() if spot[:2] not in lanes}
-        self._paused = {spot for spot in self._paused if spot[:2] not in lanes}
+    def release(self, chains: Sequence[ChainId]) -> None:
+        self._next = {spot: offset for spot, offset in self._next.items() if spot[:2] not in chains}
+        self._paused = {spot for spot in self._paused if spot[:2] not in chains}
 
     def commit(self, outputs: Sequence[Output], positions: Mapping[Spot, GroupOffset]) -> Refused | None:
         self._risk()
@@ -146,15 +146,15 @@ def run(world: World, policy: Policy, handle: Callable[[Record], None], *, moves
 
     `moves` is the probability with which, in a step, the members exchange their partitions.
     """
-    lanes: list[LaneId] = [(SOURCE, number) for number in range(world.partitions)]
+    chains: list[ChainId] = [(SOURCE, number) for number in range(world.partitions)]
     kills = 0
 
-    def start(owned: Sequence[LaneId]) -> Worker:
+    def start(owned: Sequence[ChainId]) -> Worker:
         worker = Worker(Member(world), policy, handle)
         worker.on_assigned(owned)
         return worker
 
-    owned = [lanes[::2], lanes[1::2]]
+    owned = [chains[::2], chains[1::2]]
     workers = [start(part) for part in owned]
     for _ in range(steps_max):
         if world.is_finished():

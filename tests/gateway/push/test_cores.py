@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumlog.admin import InvalidInput
-from quorumlog.admin.subscriptions.member import Locked, Place, Record
+from quorumlog.admin.subscriptions.member import Locked, Record, RecordPosition
 from quorumlog.admin.subscriptions.stored import Outage
 from quorumlog.web.gateway.push.allow import AllowList
 from quorumlog.web.gateway.push.flow import PAUSE_MAX_S, Flow, retry_after_s
@@ -137,9 +137,9 @@ def test_failures_that_last_are_an_outage_which_any_gateway_can_end():
     first, second, outage = Outages(), Outages(), Outage(100_000, "requests")
     second.on_accepted(99)
     for offset in (0, 1):
-        first.on_refused(100, Place(0, offset), is_retry=False)
+        first.on_refused(100, RecordPosition(0, offset), is_retry=False)
     assert first.to_store(None, 114) is None
-    first.on_refused(115, Place(0, 0), is_retry=True)
+    first.on_refused(115, RecordPosition(0, 0), is_retry=True)
     assert [first.to_store(None, now) for now in (115, 116)] == [outage, None]
     second.on_connected(120)
     assert [second.to_store(one, 120) for one in (outage, Outage(100_000, "connections"))] == [outage, None]
@@ -150,16 +150,16 @@ def test_failures_that_last_are_an_outage_which_any_gateway_can_end():
 @pytest.mark.parametrize("is_quiet", [False, True])
 def test_one_record_that_fails_is_no_outage(is_quiet):
     outages = Outages()
-    outages.on_refused(100, Place(0, 0), is_retry=False)
+    outages.on_refused(100, RecordPosition(0, 0), is_retry=False)
     if not is_quiet:
         outages.on_accepted(101)
     for now in (105, 115, 135):
-        outages.on_refused(now, Place(0, 0), is_retry=True)
+        outages.on_refused(now, RecordPosition(0, 0), is_retry=True)
         assert outages.to_store(None, now) is None
 
 
 def headers_of(**fields):
-    return message_of(SUBSCRIPTION, Locked(Place(0, 0), 1, Record(**fields)), ["whsec_" + "A" * 32], 0).headers
+    return message_of(SUBSCRIPTION, Locked(RecordPosition(0, 0), 1, Record(**fields)), ["whsec_" + "A" * 32], 0).headers
 
 
 NAMES = st.sampled_from(

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from quorumlog.admin.subscriptions.member import Locked, Place, Record
+from quorumlog.admin.subscriptions.member import Locked, Record, RecordPosition
 from quorumlog.web.gateway.push.flow import PAUSE_MAX_S, TOLERATED_MAX, Flow
 from quorumlog.web.gateway.push.waiting import Waiting
 
@@ -31,7 +31,7 @@ def push(written_at, respond, *, seconds, concurrency=32):
             for offset in sorted(one for one in due if due[one] <= now)[:wanted]:
                 del due[offset]
                 attempts[offset] += 1
-                waiting.add("node", Locked(Place(0, offset), attempts[offset], Record()))
+                waiting.add("node", Locked(RecordPosition(0, offset), attempts[offset], Record()))
         while taken := flow.begin(waiting, now):
             requests[taken[1]] = now, *respond(taken[1].place.offset, now)
         assert len(requests) <= concurrency

@@ -2,14 +2,14 @@
 
 import pytest
 
-from quorumlog.admin.subscriptions.member import Acknowledgment, Locked, Place, Record
+from quorumlog.admin.subscriptions.member import Acknowledgment, Locked, Record, RecordPosition
 from quorumlog.web.gateway.push.holding import Holding
 from quorumlog.wire.codes import ErrorCode
 
 
 @pytest.mark.parametrize("refusal", [None, ErrorCode.invalid_record_state])
 def test_only_the_renewal_decides_whether_a_prefetched_record_is_sent(refusal):
-    holding, (done, waiting) = Holding(), [Locked(Place(0, offset), 1, Record()) for offset in range(2)]
+    holding, (done, waiting) = Holding(), [Locked(RecordPosition(0, offset), 1, Record()) for offset in range(2)]
     assert holding.add(done, 0, 30) and holding.add(waiting, 0, 30)
     holding.settle(done, Acknowledgment.ACCEPT)
     holding.on_answer(holding.due(1), ErrorCode.not_leader_or_follower, 1, 30)

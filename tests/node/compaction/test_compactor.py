@@ -10,7 +10,7 @@ from uuid import UUID
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.node.compaction.cleaner import InlineCleaner
 from quorumlog.node.compaction.compactor import SPARED_S, Compactor
-from quorumlog.node.replication.agenda import Changes
+from quorumlog.node.replication.schedule import Changes
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.log.directory import directory_name
 from quorumlog.partitions.partition import Partition, delete_together

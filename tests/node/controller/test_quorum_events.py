@@ -14,8 +14,8 @@ def test_changes_of_the_voters_become_events() -> None:
     cluster = ClusterView("test")
     listener = QuorumEvents(cluster, lambda call: call(), activate=ignored, deactivate=ignored, on_voters=ignored)
     alone = Admitted.of({1: "a"})
-    two = alone.seating((1, 2)).including(2, "b").at(2, "h:2")
-    steps = [None, alone, alone, two, two.at(1, "h:1"), two.at(1, "h:1").without(2), two.seating((2,))]
+    two = alone.with_voter_ids((1, 2)).including(2, "b").at(2, "h:2")
+    steps = [None, alone, alone, two, two.at(1, "h:1"), two.at(1, "h:1").without(2), two.with_voter_ids((2,))]
     for index, (before, after) in enumerate(pairwise(steps)):
         assert after is not None
         listener.on_voters_committed(index, 1000 * index, before, after)

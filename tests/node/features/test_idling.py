@@ -12,7 +12,7 @@ from tests.fakes.virtual_time import run
 from tests.node.cluster import TENANT, TOPIC, cluster_of, on_nodes
 from tests.node.features.test_delays import DELAYS, later
 from tests.node.recovery.disaster import BUCKET
-from tests.node.replication.test_agenda import skip
+from tests.node.replication.test_schedule import skip
 from tests.partitions.delays.stage import record
 
 TIERED = {"remote.storage.enable": "true"}

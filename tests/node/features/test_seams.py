@@ -10,7 +10,7 @@ import pytest
 from quorumlog.metadata.requests import Direction, UpdateLevel
 from quorumlog.node import features
 from quorumlog.node.features.delays.feature import Delays
-from quorumlog.node.leading.duties import Duty
+from quorumlog.node.leading.partition_tasks import PartitionTask
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
@@ -62,17 +62,17 @@ async def test_an_ordinary_topic_has_no_step_and_no_duty(cluster):
     leading, partition = cluster[1].node.leading, cluster[1].partition("t")
     for settings, count in (({}, 0), (DELAYS, 1), (OFF, 0)):
         await cluster.configure(TOPIC, "t", settings)
-        assert len(leading.writes._steps.get(partition, ())) == len(leading.roster.of(partition)) == count
+        assert len(leading.writes._steps.get(partition, ())) == len(leading.partition_tasks.of(partition)) == count
 
 
-# --- duties
+# --- partition tasks
 
 
 @on_nodes(3)
 async def test_a_duty_lives_for_one_leadership_and_is_woken_by_commits(cluster):
     events = []
 
-    class Noted(Duty):
+    class Noted(PartitionTask):
         def __init__(self, partition):
             self.partition = partition
             events.append("begun")
@@ -83,7 +83,7 @@ async def test_a_duty_lives_for_one_leadership_and_is_woken_by_commits(cluster):
         def close(self):
             events.append("closed")
 
-    cluster[2].node.leading.roster.duties(Noted, lambda partition: partition.tp.topic == "t")
+    cluster[2].node.leading.partition_tasks.register(Noted, lambda partition: partition.tp.topic == "t")
     await cluster.create("other", [2])
     await cluster.create("t", [2, 3])
     await cluster[2].produce("other", [record(b"v")])

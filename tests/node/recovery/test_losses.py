@@ -1,4 +1,4 @@
-"""Restores from buckets that have lost markers, entries or horizons."""
+"""Restores from buckets that have lost markers, entries or upload watermarks."""
 
 import asyncio
 
@@ -125,7 +125,7 @@ def test_an_object_that_is_put_back_fills_the_gaps_on_both_sides_of_its_parts():
     on_cluster(test, **MERGING)
 
 
-def test_damaged_horizons_are_named_if_the_cut_removes_something():
+def test_damaged_watermarks_are_named_if_the_cut_removes_something():
     async def test(cluster, objects):
         _, writer = await begin(cluster)
         await commit(writer, b"1", "ab", 3)

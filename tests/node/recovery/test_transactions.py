@@ -196,12 +196,12 @@ async def test_uploads_that_are_switched_on_again_do_not_take_the_partners_back_
 
 
 @on_nodes(1, **BUCKET)
-async def test_a_bucket_without_its_horizons_is_damaged(cluster):
+async def test_a_bucket_without_its_watermarks_is_damaged(cluster):
     _, writer = await begin(cluster)
     for value in (b"1", b"2"):
         await commit(writer, value, "ab")
     objects = {key: data for key, data in cluster.objects.objects.items() if "horizons" not in key}
-    with patch.object(restoration, "FIRST_HORIZON_MS", 5_000), pytest.raises(restoration.Refused, match="horizons/ is empty"):
+    with patch.object(restoration, "FIRST_WATERMARK_MS", 5_000), pytest.raises(restoration.Refused, match="horizons/ is empty"):
         async with restored(objects):
             pass
 
@@ -251,7 +251,7 @@ async def test_a_deletion_that_outlasts_the_marker_of_its_transaction_is_reporte
 
 
 @on_nodes(1, **BUCKET)
-async def test_horizons_from_before_a_downgrade_remove_nothing(cluster):
+async def test_watermarks_from_before_a_downgrade_remove_nothing(cluster):
     _, writer = await begin(cluster)
     await commit(writer, b"1", "ab")
     block(cluster.objects, "horizons")
@@ -266,7 +266,7 @@ async def test_horizons_from_before_a_downgrade_remove_nothing(cluster):
 
 
 @on_nodes(1, **BUCKET)
-async def test_transactions_of_level_3_are_in_doubt_until_later_horizons_confirm_them(cluster):
+async def test_transactions_of_level_3_are_in_doubt_until_later_watermarks_confirm_them(cluster):
     ids, writer = await begin(cluster)
     await commit(writer, b"1", "ab")
     assert await downgrade(cluster) is None
@@ -335,7 +335,7 @@ async def commit_a_timer_and_delete_its_marker(cluster, writer):
 
 
 @on_nodes(1, **BUCKET)
-async def test_horizons_that_lack_a_later_commit_hide_no_expired_marker(cluster):
+async def test_watermarks_that_lack_a_later_commit_hide_no_expired_marker(cluster):
     ids, writer = await begin(cluster)
     await commit(writer, b"1", "a")
     for stuck in ("horizons", ids["a"]):
@@ -399,7 +399,7 @@ async def leave_a_deletion(cluster, writer, topic):
         ("c", leave_a_deletion, False),
     ],
 )
-def test_a_transaction_without_any_marker_or_later_horizon_is_reported(topic, leave, is_marker_uploaded):
+def test_a_transaction_without_any_marker_or_later_watermark_is_reported(topic, leave, is_marker_uploaded):
     @on_nodes(1, **BUCKET, shutdown_timeout_ms="100")
     async def scenario(cluster):
         ids, writer = await begin(cluster)
@@ -428,7 +428,7 @@ def test_a_transaction_without_any_marker_or_later_horizon_is_reported(topic, le
 
 
 @on_nodes(1, **BUCKET)
-async def test_a_new_leader_casts_no_doubt_on_markers_that_expired_after_their_horizons(cluster):
+async def test_a_new_leader_casts_no_doubt_on_markers_that_expired_after_their_watermarks(cluster):
     _, writer = await begin(cluster)
     await leave_a_deletion(cluster, writer, "c")
     await cluster[1].stop()

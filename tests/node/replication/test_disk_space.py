@@ -8,9 +8,9 @@ from uuid import UUID
 
 from quorumlog.host.ports import Volume
 from quorumlog.metadata.requests import ReportDamage, ReportDamageReply
-from quorumlog.node.replication.agenda import Changes
 from quorumlog.node.replication.disk_space import BYTES_MAX, DiskSpace
 from quorumlog.node.replication.isr_updates import IsrUpdates
+from quorumlog.node.replication.schedule import Changes
 from quorumlog.partitions.partition import Role
 from tests.fakes.clock import SimClock
 from tests.node.replication.test_streams import Stage, image_of, play

@@ -14,8 +14,8 @@ from quorumlog.metadata.image import Evidence, Symptom
 from quorumlog.metadata.records import PartitionChange
 from quorumlog.metadata.requests import AlterIsr, AlterIsrReply, IsrResult, ReportDamage, ReportDamageReply
 from quorumlog.node.controller.cluster_view import ClusterView
-from quorumlog.node.replication.agenda import Changes
 from quorumlog.node.replication.isr_updates import DAMAGE_RETRY_S, IsrUpdates
+from quorumlog.node.replication.schedule import Changes
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.partition import Role
 from quorumlog.partitions.results import Damage

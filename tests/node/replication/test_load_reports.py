@@ -9,8 +9,8 @@ import pytest
 from quorumlog.metadata.image import Image
 from quorumlog.metadata.levels import HOSTS, ONLY_CHANGES, SERVICES
 from quorumlog.metadata.replicas.requests import UNKNOWN, ReportLoads
-from quorumlog.node.replication.agenda import Changes
 from quorumlog.node.replication.load_reports import INTERVAL_S, RETRY_S, LoadReports
+from quorumlog.node.replication.schedule import Changes
 from quorumlog.partitions.partition import Partition
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.fakes.virtual_time import LoopClock, run

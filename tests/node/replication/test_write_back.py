@@ -74,7 +74,7 @@ def play(script: Callable[[Node], Awaitable[None]], **options: int) -> None:
         assert (node.errors, node.watch.violation) == ([], None)
         expected = node.values()
         node.cut_power()
-        assert node.start().doubts == {}
+        assert node.start().torn_tails == {}
         assert node.values() == expected
 
     run(main())

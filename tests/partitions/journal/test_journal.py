@@ -34,7 +34,7 @@ def test_a_full_ring_is_not_overwritten() -> None:
     storage.logs.pop()
     storage.commit(*MANY)
     storage.cut_power()
-    assert storage.start().doubts == {}
+    assert storage.start().torn_tails == {}
     assert (storage.values(0), storage.values(1)) == ([b"first", b"a", *MANY], [b"first", b"a"])
 
 
@@ -48,7 +48,7 @@ def test_a_revocation_fits_at_every_step_of_a_write_back() -> None:
         list(itertools.islice(write_back, steps))
         storage.logs[0].follower._truncate(1)
         storage.cut_power()
-        assert storage.start().doubts == {}
+        assert storage.start().torn_tails == {}
         assert (storage.values(0), storage.values(1)) == ([b"first"], [b"first", b"a", *MANY[:rounds]])
 
 

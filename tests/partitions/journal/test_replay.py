@@ -54,7 +54,7 @@ def test_a_replay_without_space_can_be_repeated() -> None:
     storage.disk.fail_next("append", errno.ENOSPC)
     with pytest.raises(StorageError, match="ENOSPC"):
         storage.start()
-    assert storage.start().doubts == {}
+    assert storage.start().torn_tails == {}
     assert storage.values() == ALL
 
 
@@ -89,7 +89,7 @@ def test_a_torn_entry_causes_no_doubt() -> None:
         storage.append(b"x" * 3000)
         next(storage.round())
         storage.cut_power()
-        assert storage.start().doubts == {}
+        assert storage.start().torn_tails == {}
 
 
 def test_a_missing_journal_puts_all_logs_in_doubt() -> None:
@@ -154,7 +154,7 @@ def test_a_bad_sector_of_a_segment_concerns_only_its_log() -> None:
             storage.disk.fail_next(operation, path=storage.logs[0].log.directory)
         storage.killed_after = step
         with suppress(Killed):
-            assert list(storage.start().doubts) == [storage.logs[0].log.directory]
+            assert list(storage.start().torn_tails) == [storage.logs[0].log.directory]
         storage.cut_power()
         storage.start()
         assert storage.logs[0].damage is not None or storage.values(0) == ALL
@@ -164,5 +164,5 @@ def test_a_bad_sector_of_a_segment_concerns_only_its_log() -> None:
 def test_a_journal_with_a_read_error_is_read_block_by_block() -> None:
     storage = after_power_cut()
     storage.disk.fail_next("read", path=JOURNAL)
-    assert storage.start().doubts == {}
+    assert storage.start().torn_tails == {}
     assert storage.values() == ALL

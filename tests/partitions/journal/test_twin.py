@@ -115,10 +115,10 @@ class Run(Storage):
         self.crash(power=first_power)
         self.killed_after = number >> 2
         with suppress(Killed):
-            assert self.start().doubts == {}
+            assert self.start().torn_tails == {}
             self.create()
         self.crash(power=second_power)
-        assert self.start().doubts == {}
+        assert self.start().torn_tails == {}
         self.create()
         for log, twin in zip(self.logs, self.twins, strict=True):
             if log.damage is not None:

@@ -284,7 +284,7 @@ def run(host: Host, steps: list[tuple[Any, ...]]) -> None:
 
 
 def reopened(host: Host, *, power: bool) -> Partition:
-    """After a crash: only a power failure may leave a doubt, which the next election ends."""
+    """After a crash: only a power failure may leave a torn tail, which the next election resolves."""
     partition = host.open()
     assert partition.damage is None or (power and not partition.damage.is_certain), partition.damage
     return partition

@@ -1,1 +1,1 @@
-"""The workload `everything`: each topic draws its own features, and a run can end with a journey to another cluster."""
+"""The workload `everything`: each topic draws its own features, and a run can end with a disaster recovery drill."""

@@ -1,4 +1,4 @@
-"""What a seed decides for the workload: topics, groups, the journey, and the cluster at its end."""
+"""What a seed decides for the workload: topics, groups, the drill, and the cluster at its end."""
 
 import random
 from dataclasses import replace
@@ -13,7 +13,7 @@ from tests.sim.plan import OLDER_COPY, EverythingPlan, Options, Plan, draw_falls
 
 STAY, PROMOTION, MIGRATION, FAILOVER = "none", "promotion", "migration and the way back", "failover and the way back"
 RESTORE, FLUSHED_RESTORE = "restore", "restore after a flush"
-JOURNEYS = (STAY, PROMOTION, FAILOVER, RESTORE, MIGRATION, FLUSHED_RESTORE)
+DRILLS = (STAY, PROMOTION, FAILOVER, RESTORE, MIGRATION, FLUSHED_RESTORE)
 LASTS_S = (3.5, 4.5)
 SETTINGS = {
     "segment_bytes": 1024,
@@ -31,15 +31,15 @@ def draw_everything_settings(rng: random.Random) -> dict[str, int | str]:
 
 
 def with_everything(rng: random.Random, plan: Plan) -> Plan:
-    """Consecutive seeds take the journeys in turn."""
-    topics, journey, lasts_s = draw_topics(rng), JOURNEYS[plan.seed % len(JOURNEYS)], plan.heal_at_s
+    """Consecutive seeds take the drills in turn."""
+    topics, drill, lasts_s = draw_topics(rng), DRILLS[plan.seed % len(DRILLS)], plan.heal_at_s
     falls = () if any(one.kind == OLDER_COPY for one in plan.faults) else draw_falls(rng, lasts_s)
     everything = EverythingPlan(
         topics,
         _draw_readers(rng, topics, lasts_s),
         tuple(_draw_workers(rng, one, topics[-1]) for one in topics if one.has(SHARES)),
-        journey,
-        _draw_destination(rng, plan, journey),
+        drill,
+        _draw_destination(rng, plan, drill),
         lost_at_s=round(rng.uniform(lasts_s / 2, lasts_s), 4),
     )
     return replace(plan, faults=_by_time((*plan.faults, *falls, *draw_object_faults(rng, lasts_s))), everything=everything)
@@ -64,11 +64,11 @@ def _draw_workers(rng: random.Random, topic: Topic, last: Topic) -> share_plan.S
     return replace(group, settings=settings, failures=min(group.failures, 0.2))
 
 
-def _draw_destination(rng: random.Random, plan: Plan, journey: str) -> Plan:
+def _draw_destination(rng: random.Random, plan: Plan, drill: str) -> Plan:
     """One node, which is quick to simulate, or three. Its clocks are right. It has faults while it mirrors the traffic."""
     nodes, lasts_s, faults = rng.choice((1, 1, 3)), plan.heal_at_s, ()
     options = Options(nodes=nodes, voters=nodes, settings=plan.options.settings)
-    if journey in (PROMOTION, FAILOVER):
+    if drill in (PROMOTION, FAILOVER):
         own = _draw_some(rng, ALONE, lasts_s) if nodes == 1 else draw_faults(rng, options, lasts_s)
         faults = (*(one for one in own if one.kind != "wall clock"), *_draw_some(rng, (CUT_OFF,), lasts_s)[:2])
     return Plan(-1 - plan.seed, options, _by_time(faults), lasts_s, WorkloadPlan((), (), ()))

@@ -1,4 +1,4 @@
-"""Creates topics, settings and rules, and compares what an administrator sees of them before and after a journey."""
+"""Creates topics, settings and rules, and compares what an administrator sees of them before and after a drill."""
 
 import json
 from typing import Any, NamedTuple

@@ -34,7 +34,7 @@ class Sent:
     delay_s: float
     is_event: bool
     transaction: Transaction | None
-    is_promised: bool = False  # it was acknowledged or read, and no journey may have lost it since
+    is_promised: bool = False  # it was acknowledged or read, and no drill may have lost it since
     acknowledged_offset: int | None = None
     read_offset: int | None = None
 
@@ -94,7 +94,7 @@ class Ledger:
             self._overtaken_at[place], self.read_to[place] = self.now(), start
         self.starts[place] = max(start, self.starts[place])
 
-    # --- journeys that lose records
+    # --- drills that lose records
 
     def cut(self, ends: Mapping[Place, int]) -> None:
         """These partitions have arrived at least up to their ends. Transactions in them need new evidence."""

@@ -18,7 +18,7 @@ from tests.sim.invariants.mirrors import TRANSACTION_KEY
 from tests.sim.invariants.sight import Violation
 
 MOVERS = "movers"  # the group whose offsets the transactions commit
-FAR_S = 900.0  # such a timer waits until the clocks are advanced, after the last journey
+FAR_S = 900.0  # such a timer waits until the clocks are advanced, after the last drill
 DELAYS_S = (0.0, 0.0, 0.0, 0.2, 0.8, FAR_S)
 VALUE_BYTES, FIRST_SCHEMA = 100, b"\0\0\0\0\1"
 

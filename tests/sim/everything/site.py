@@ -1,4 +1,4 @@
-"""One of the two clusters of a run. It has its own faults and invariants, and is started and stopped by the journey."""
+"""One of the two clusters of a run. It has its own faults and invariants, and is started and stopped by the drill."""
 
 import asyncio
 import random

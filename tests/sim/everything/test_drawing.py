@@ -3,19 +3,17 @@
 from itertools import combinations
 
 from quorumlog.metadata import features as declared
-from tests.sim.everything.drawing import JOURNEYS
+from tests.sim.everything.drawing import DRILLS
 from tests.sim.everything.topics import SETTINGS, is_permitted
 from tests.sim.run import draw_everything_plan
 
 
-def test_each_permitted_pair_of_features_occurs_on_one_topic_and_each_feature_on_each_journey() -> None:
+def test_each_permitted_pair_of_features_occurs_on_one_topic_and_each_feature_on_each_drill() -> None:
     plans = [draw_everything_plan(seed).everything for seed in range(200)]
     pairs = {pair for plan in plans for topic in plan.topics for pair in combinations(topic.features, 2)}
     assert pairs == set(filter(is_permitted, combinations(sorted(SETTINGS), 2)))
-    for journey in JOURNEYS:
-        assert {one for plan in plans if plan.journey == journey for topic in plan.topics for one in topic.features} == {
-            *SETTINGS
-        }
+    for drill in DRILLS:
+        assert {one for plan in plans if plan.drill == drill for topic in plan.topics for one in topic.features} == {*SETTINGS}
 
 
 def test_each_declared_feature_is_drawn_or_named_here() -> None:

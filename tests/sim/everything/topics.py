@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from quorumlog.metadata import features as declared
 from quorumlog.metadata.features.conflicts import CONFLICTS
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 
 TRANSACTIONS, RETENTION, GROUPS = "transactions", "retention", "consumer groups"
 COMPACTION, DEDUPLICATION, DELAYS = declared.COMPACTION.name, declared.DEDUPLICATION.name, declared.DELAYS.name
@@ -61,7 +61,9 @@ def draw_topics(rng: random.Random) -> tuple[Topic, ...]:
 
 
 def is_permitted(features: Collection[str]) -> bool:
-    return not any(one.holds_at(JOURNEYS) and one.feature.name in features and one.other.name in features for one in CONFLICTS)
+    return not any(
+        one.holds_at(DISASTER_RECOVERY) and one.feature.name in features and one.other.name in features for one in CONFLICTS
+    )
 
 
 def _draw_topic(rng: random.Random, number: int, features: list[str]) -> Topic:

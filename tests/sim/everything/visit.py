@@ -29,7 +29,7 @@ class Visit:
         self._plan, self.site, self._ledger = plan, site, ledger
 
     async def arrive(self, ends: Mapping[Place, int]) -> None:
-        """Read everything. `ends` has the partitions of which the journey may have lost records."""
+        """Read everything. `ends` has the partitions of which the drill may have lost records."""
         site, ledger = self.site, self._ledger
         topics = (await blocking(site.admin.metadata, list(ledger.topics))).topics
         self._steps = {name: growth.steps_of(site.image(), name) for name in topics}

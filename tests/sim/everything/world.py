@@ -1,4 +1,4 @@
-"""A run of `everything`: traffic and faults in the first cluster, the journeys, and more traffic after each of them."""
+"""A run of `everything`: traffic and faults in the first cluster, the drills, and more traffic after each of them."""
 
 import asyncio
 from collections.abc import Mapping
@@ -37,7 +37,7 @@ class EverythingWorld(Site):
         await self.within(self._clients, self._travel())
 
     async def _travel(self) -> None:
-        journeys = {
+        drills = {
             drawing.STAY: self._work_among_faults,
             drawing.PROMOTION: self._promotion,
             drawing.MIGRATION: self._migration,
@@ -49,13 +49,13 @@ class EverythingWorld(Site):
         await create_all(self, self._everything)
         self._visit = Visit(self._everything, self, self._ledger)
         await self._visit.arrive({})
-        await journeys[self._everything.journey]()
+        await drills[self._everything.drill]()
         self._advance_clocks()
         await self._visit.finish()
         await self._visit.site.stop()
         self.events_sent = len(self._ledger.sent)
 
-    # --- the journeys
+    # --- the drills
 
     async def _promotion(self) -> None:
         await self._mirror(self, self._destination)

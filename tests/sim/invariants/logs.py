@@ -153,7 +153,9 @@ class HeadersTellTheTime(Invariant):
             start = self._read.get(key, 0)
             self._read[key] = len(headers)
             for header in headers[start:]:
-                if header.attributes & DELETE_HORIZON:  # a mirror commits compacted batches, whose first timestamp is the horizon
+                if (
+                    header.attributes & DELETE_HORIZON
+                ):  # a mirror commits compacted batches, whose first timestamp is the delete horizon
                     continue
                 if header.record_count and not header.is_log_append_time and header.max_timestamp < header.base_timestamp:
                     raise self.broken(

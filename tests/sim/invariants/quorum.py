@@ -54,8 +54,8 @@ class CommittedEntriesStay(Invariant):
     def finish(self) -> None:
         """Committed changes of the voters have added or removed one voter each."""
         named = [parse_admitted(entry.command[1:]) for _, entry in sorted(self._entries.items()) if entry.command[0] == ADMITTED]
-        seats = [set(admitted.seats) for admitted in named if admitted.seats]
-        for before, after in pairwise(seats):
+        voter_ids = [set(admitted.voter_ids) for admitted in named if admitted.voter_ids]
+        for before, after in pairwise(voter_ids):
             if len(before ^ after) > 1:
                 raise self.broken(f"the voters changed from {sorted(before)} to {sorted(after)} at once")
 

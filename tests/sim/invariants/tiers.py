@@ -5,7 +5,6 @@ from quorumlog.metadata.configs.topic import TopicConfig, effective_topic_config
 from quorumlog.metadata.image import Image, RemoteLog
 from quorumlog.partitions.producers.aborted import AbortedTransaction
 from quorumlog.partitions.remote.commits import decode_note
-from quorumlog.partitions.remote.horizons import HORIZONS, decode_horizons
 from quorumlog.partitions.remote.layout import (
     MANIFESTS,
     SEGMENTS,
@@ -19,6 +18,7 @@ from quorumlog.partitions.remote.layout import (
 from quorumlog.partitions.remote.manifest import Manifest, RemoteSegment, completed, decode_head
 from quorumlog.partitions.remote.sealed import CorruptObject, check_seal
 from quorumlog.partitions.remote.segment_object import unpack
+from quorumlog.partitions.remote.upload_watermarks import WATERMARKS_FOLDER, decode_watermarks
 from quorumlog.wire.batches import BatchHeader, check_crc, iterate_headers
 from quorumlog.wire.records.markers import read_marker
 from tests.sim.clients.plan import WorkloadPlan
@@ -132,7 +132,7 @@ class TierWatch:
             for position, header in iterate_headers(data):
                 check_crc(data[position : position + header.size], header)
                 if header.is_control and self._is_steady(key):
-                    self._check_horizons(key, data[position : position + header.size], header)
+                    self._check_watermarks(key, data[position : position + header.size], header)
             if headers != _between(ledger, segment.base_offset, segment.end_offset):
                 raise Violation("remote-is-committed", f"{path} has other batches than {self._name(key)} has committed")
             marked_to = {header.producer_id: header.base_offset for header in ledger.headers if header.is_control}
@@ -146,16 +146,22 @@ class TierWatch:
             raise Violation("remote-keeps-aborts", f"{path} lacks the transaction that was aborted at {min(missing)}")
         known.update(own)
 
-    def _check_horizons(self, key: PartitionKey, batch: bytes, header: BatchHeader) -> None:
-        """No horizon has covered a transaction before this upload of its marker. A repeated marker ends no transaction."""
+    def _check_watermarks(self, key: PartitionKey, batch: bytes, header: BatchHeader) -> None:
+        """No watermark has covered a transaction before this upload of its marker. A repeated marker ends no transaction."""
         marker, bucket, before = read_marker(batch, header), self._model.newest.bucket, self._image.remote(*key) or RemoteLog()
         note = decode_note(marker.note, bucket.bucket_id) if marker and bucket else None
         own = [one for one in _between(self._model.ledgers[key], 0, header.base_offset) if one.producer_id == header.producer_id]
         if note is None or not own or own[-1].is_control or header.base_offset < before.end_offset:
             return
         for path, data in self._keys.items():
-            if path.startswith(HORIZONS) and _is_sound(data) and decode_horizons(data).of(key, note.shard) >= note.decision:
-                raise Violation("horizons-are-uploaded", f"{path} covers the marker at {header.base_offset} of {self._name(key)}")
+            if (
+                path.startswith(WATERMARKS_FOLDER)
+                and _is_sound(data)
+                and decode_watermarks(data).of(key, note.shard) >= note.decision
+            ):
+                raise Violation(
+                    "watermarks-are-uploaded", f"{path} covers the marker at {header.base_offset} of {self._name(key)}"
+                )
 
     def _check_bucket_alone(self) -> None:
         """After a disaster at this instant, the newest sound manifest of each partition would be complete."""

@@ -18,10 +18,10 @@ from .compaction import COMPACTION
 from .controller import CONTROLLER
 from .dedup import DEDUP
 from .delays import DELAYS
+from .disaster_recovery import DISASTER_RECOVERY
 from .groups import GROUPS
 from .growth import GROWTH
 from .journal import JOURNAL
-from .journeys import JOURNEYS
 from .mirroring import MIRRORING
 from .mutant import Mutant
 from .raft import RAFT
@@ -57,7 +57,7 @@ CATALOGUE: tuple[Mutant, ...] = (
     *SHARES,
     *TIERING,
     *MIRRORING,
-    *JOURNEYS,
+    *DISASTER_RECOVERY,
 )
 
 

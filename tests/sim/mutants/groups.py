@@ -27,10 +27,10 @@ GROUPS: tuple[Mutant, ...] = (
         needs="A coordinator that is deposed and elected again in one life, with commits at another one in between.",
         edits=(
             edit(
-                "quorumlog.node.leading.duties:Duties.review",
+                "quorumlog.node.leading.partition_tasks:PartitionTasks.review",
                 (
                     "if (purpose, partition.role) == (old_purpose, role) and",
-                    "if hasattr(duty, 'loaded') and not partition.status.is_retired "
+                    "if hasattr(task, 'loaded') and not partition.status.is_retired "
                     "or (purpose, partition.role) == (old_purpose, role) and",
                 ),
             ),

@@ -24,7 +24,10 @@ MIRRORING: tuple[Mutant, ...] = (
         name="trusts-a-new-source-leader",
         breaks="Each new leader at the source may have truncated its log, so the last batch is compared again.",
         needs="An unclean election at the source, while the mirror keeps its leader.",
-        edits=(edit("quorumlog.node.features.mirror.led:LedCopy.follow", ("self.copy.doubt()", "pass")), WITHOUT_EPOCHS),
+        edits=(
+            edit("quorumlog.node.features.mirror.led:LedCopy.follow", ("self.copy.require_comparison()", "pass")),
+            WITHOUT_EPOCHS,
+        ),
         seeds=40,
         judge="mirror",
     ),

@@ -4,7 +4,7 @@ from .mutant import Mutant, edit
 
 CHANGES = "quorumlog.raft.engine.changes:VoterChanges"
 CORE = "quorumlog.raft.pysyncobj_core:Core"
-ELECTORATE = "quorumlog.raft.engine.electorate:Electorate"
+VOTER_SET = "quorumlog.raft.engine.voter_set:VoterSet"
 FOLLOWER = "quorumlog.raft.engine.follower:Follower"
 JOURNAL = "quorumlog.raft.journal:Journal"
 LIBRARY = "pysyncobj.syncobj:SyncObj"
@@ -119,8 +119,8 @@ RAFT: tuple[Mutant, ...] = (
         breaks="A voter that comes with another disk neither votes nor acknowledges before it is admitted.",
         needs="A voter that loses its disk, and one that was away when something was committed; no other lives.",
         edits=(
-            edit(f"{ELECTORATE}.counts", ("return admitted.storage_of(", "return True or admitted.storage_of(")),
-            edit(f"{ELECTORATE}.may_vote_for", ("return candidate.expects == self._storage_id", "return True")),
+            edit(f"{VOTER_SET}.counts", ("return admitted.storage_of(", "return True or admitted.storage_of(")),
+            edit(f"{VOTER_SET}.may_vote_for", ("return candidate.expects == self._storage_id", "return True")),
         ),
         judge="unit",
     ),
@@ -128,16 +128,14 @@ RAFT: tuple[Mutant, ...] = (
         name="raft-begins-with-a-majority",
         breaks="A new cluster begins with all of its voters: two blank disks may be a majority that lost theirs.",
         needs="Two of three voters that lose their disks while the third one is down.",
-        edits=(edit(f"{ELECTORATE}.others_needed", ("return len(self.others) if", "return 1 if")),),
+        edits=(edit(f"{VOTER_SET}.others_needed", ("return len(self.others) if", "return 1 if")),),
         judge="unit",
     ),
     Mutant(
         name="raft-admits-too-early",
         breaks="A replaced disk counts when it has the log.",
-        needs="A leader that falls while a newcomer copies the log.",
-        edits=(
-            edit("quorumlog.raft.engine.newcomers:Newcomers.next_change", ("newcomer.matched >= newcomer.goal", "newcomer.goal")),
-        ),
+        needs="A leader that falls while a learner copies the log.",
+        edits=(edit("quorumlog.raft.engine.learners:Learners.next_change", ("learner.matched >= learner.goal", "learner.goal")),),
         judge="unit",
     ),
     Mutant(

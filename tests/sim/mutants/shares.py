@@ -128,10 +128,10 @@ SHARES: tuple[Mutant, ...] = (
         needs="A leadership that moves away and returns within seconds.",
         edits=(
             edit(
-                "quorumlog.node.leading.duties:Duties.review",
+                "quorumlog.node.leading.partition_tasks:PartitionTasks.review",
                 (
                     "if (purpose, partition.role) == (old_purpose, role) and",
-                    "if hasattr(duty, 'by_group') or (purpose, partition.role) == (old_purpose, role) and",
+                    "if hasattr(task, 'by_group') or (purpose, partition.role) == (old_purpose, role) and",
                 ),
             ),
         ),

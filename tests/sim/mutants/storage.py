@@ -145,7 +145,7 @@ STORAGE: tuple[Mutant, ...] = (
         name="elects-any-replica-in-doubt",
         breaks="If all complete replicas may have lost the ends of their logs, the one with the longest log leads.",
         needs="A power failure of all nodes that tears the logs of several replicas, and a flipped bit in one of them.",
-        edits=(edit("quorumlog.metadata.doubts:judged", ("best = max(", "best = min(")),),
+        edits=(edit("quorumlog.metadata.torn_tails:judged", ("best = max(", "best = min(")),),
         judge="unit",
     ),
     Mutant(

@@ -122,8 +122,8 @@ TIERING: tuple[Mutant, ...] = (
         edit("quorumlog.partitions.remote.orphans:unlisted", ("key.stamp < recorded.stamp", "key.stamp[0] < recorded.stamp[0]")),
     ),
     _in_cluster(
-        "horizons-pass-the-uploads",
-        "A horizon covers only transactions whose markers are uploaded.",
+        "watermarks-pass-the-uploads",
+        "An upload watermark covers only transactions whose markers are uploaded.",
         "A transaction that ends between two uploads.",
         edit("quorumlog.node.features.tiering.goal:Goal.is_reached", (" and self._upload.saved_to >= self.end", "")),
         seeds=40,

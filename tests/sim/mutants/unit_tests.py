@@ -3,7 +3,7 @@
 UNIT_TESTS = {
     "forgets-the-last-commit": (
         "node/recovery/test_transactions.py::"
-        "test_a_transaction_without_any_marker_or_later_horizon_is_reported[b-leave_a_timer-True]"
+        "test_a_transaction_without_any_marker_or_later_watermark_is_reported[b-leave_a_timer-True]"
     ),
     "keeps-old-acknowledgments": "partitions/test_replica.py::test_follower_counts_only_after_its_log_matched",
     "forgets-a-proposal": "partitions/test_replica.py::test_unanswered_proposal_goes_on_counting",
@@ -19,7 +19,7 @@ UNIT_TESTS = {
     "takes-rot-for-a-torn-tail": (
         "partitions/log/test_torn_or_rotten.py::test_rotten_bytes_behind_the_last_checkpoint_are_never_cut_silently[True]"
     ),
-    "elects-any-replica-in-doubt": "metadata/test_doubts.py::test_of_all_in_doubt_the_one_with_the_most_leads[ends0-2]",
+    "elects-any-replica-in-doubt": "metadata/test_torn_tails.py::test_of_all_in_doubt_the_one_with_the_most_leads[ends0-2]",
     "leads-before-it-reports-damage": (
         "node/controller/test_broker_session.py::test_it_is_kept_out_until_the_controller_knows_of_its_damage"
     ),
@@ -54,11 +54,11 @@ UNIT_TESTS = {
     "takes-an-old-proposal": "metadata/test_isr.py::test_what_does_not_fit_is_refused_alone",
     "forgets-the-failover": "metadata/test_sweep.py::test_the_next_controller_completes_a_fail_over",
     "forgets-the-evacuation": "metadata/test_evacuation.py::test_replicas_leave_a_decommissioned_node_a_few_at_a_time",
-    "raft-counts-any-disk": "raft/test_newcomers.py::test_a_replaced_disk_elects_nobody_who_lacks_what_it_had",
-    "raft-begins-with-a-majority": "raft/test_newcomers.py::test_two_replaced_disks_begin_no_new_cluster",
-    "raft-admits-too-early": "raft/test_newcomers.py::test_a_newcomer_is_admitted_only_when_it_has_caught_up",
-    "raft-forgets-what-was-committed": "raft/test_newcomers.py::test_a_voter_refuses_a_leader_that_lacks_what_was_committed",
-    "raft-trusts-an-older-copy": "raft/test_newcomers.py::test_a_voter_that_is_set_back_counts_again_when_it_has_caught_up[0]",
+    "raft-counts-any-disk": "raft/test_learners.py::test_a_replaced_disk_elects_nobody_who_lacks_what_it_had",
+    "raft-begins-with-a-majority": "raft/test_learners.py::test_two_replaced_disks_begin_no_new_cluster",
+    "raft-admits-too-early": "raft/test_learners.py::test_a_learner_is_admitted_only_when_it_has_caught_up",
+    "raft-forgets-what-was-committed": "raft/test_learners.py::test_a_voter_refuses_a_leader_that_lacks_what_was_committed",
+    "raft-trusts-an-older-copy": "raft/test_learners.py::test_a_voter_that_is_set_back_counts_again_when_it_has_caught_up[0]",
     "raft-changes-two-voters-at-once": "raft/test_voters.py::test_a_second_change_waits_for_the_first",
     "raft-confirms-a-change-before-its-commit": "raft/test_voters.py::test_a_leader_that_is_removed_hands_over",
     "raft-heeds-a-removed-voter": "raft/test_voters.py::test_a_voter_that_was_removed_while_it_was_down_disrupts_nothing",

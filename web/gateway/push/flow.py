@@ -8,7 +8,7 @@ from collections import deque
 from email.utils import mktime_tz, parsedate_tz
 from itertools import islice
 
-from quorumlog.admin.subscriptions.member import Locked, Place
+from quorumlog.admin.subscriptions.member import Locked, RecordPosition
 
 from .waiting import Source, Waiting
 
@@ -35,7 +35,7 @@ class Flow:
         self._pause_s = 0.0
         self._second, self._finished, self._finished_before = 0, 0, 0
         self._tolerance = float(TOLERATED_MAX)
-        self._blamed: deque[Place] = deque(maxlen=BLAMED_MAX)
+        self._blamed: deque[RecordPosition] = deque(maxlen=BLAMED_MAX)
         self._has_just_failed = False
         self._is_slow = False  # the last successful request was
         self._open: dict[Locked, float] = {}  # with the times at which their requests began, in order
@@ -88,7 +88,7 @@ class Flow:
         self._tolerance = min(TOLERATED_MAX, self._tolerance + TOLERATED_PER_SUCCESS)
         self._limit = min(self.limit_max, self._limit + (1 / self._limit if self._has_met_overload else 1))
 
-    def on_failure(self, place: Place, *, began_at: float, now: float, retry_after_s: float = 0.0) -> None:
+    def on_failure(self, place: RecordPosition, *, began_at: float, now: float, retry_after_s: float = 0.0) -> None:
         """A status of OVERLOADED, or no response. With Retry-After, the receiver itself says that it is overloaded."""
         self._has_just_failed = True
         if retry_after_s:

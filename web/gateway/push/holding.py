@@ -9,21 +9,21 @@ because a fetch ends the locks that the leader has inherited, unless they were r
 from collections.abc import Callable, Mapping
 
 from quorumlog.admin import ErrorCode
-from quorumlog.admin.subscriptions.member import Acknowledgment, Locked, Place
+from quorumlog.admin.subscriptions.member import Acknowledgment, Locked, RecordPosition
 
 RENEWALS_PER_LOCK = 3
 REST_S = 1.0  # after a failure in doubt, so that the other partitions of the node are fetched
 UNDECIDED = (ErrorCode.not_leader_or_follower, ErrorCode.leader_not_available, ErrorCode.request_timed_out)
 
-Acknowledgments = Mapping[Place, Acknowledgment]
+Acknowledgments = Mapping[RecordPosition, Acknowledgment]
 
 
 class Holding:
     """Lives as long as the gateway's member. The feed of the partition's leader serves it."""
 
     def __init__(self) -> None:
-        self.held: dict[Place, Locked] = {}
-        self.settled: dict[Place, Acknowledgment] = {}  # until a leader has decided on them
+        self.held: dict[RecordPosition, Locked] = {}
+        self.settled: dict[RecordPosition, Acknowledgment] = {}  # until a leader has decided on them
         self.is_in_doubt = False
         self.wake: Callable[[], None] = lambda: None  # its feed
         self._postponed: list[Locked] = []

@@ -1,6 +1,6 @@
 """Decides when a receiver counts as down, and when it is back. The cluster stores that, for its health and its metrics."""
 
-from quorumlog.admin.subscriptions.member import Place
+from quorumlog.admin.subscriptions.member import RecordPosition
 from quorumlog.admin.subscriptions.stored import CONNECTIONS, REQUESTS, Outage
 
 LASTING_S = 10.0
@@ -12,7 +12,7 @@ class Outages:
 
     def __init__(self) -> None:
         self._present: Outage | None = None
-        self._suspect: Place | None = None  # the first record that has failed since one was accepted
+        self._suspect: RecordPosition | None = None  # the first record that has failed since one was accepted
         self._failed_at = self._due_at = 0.0
         self._worked_at = {CONNECTIONS: 0.0, REQUESTS: 0.0}
 
@@ -28,7 +28,7 @@ class Outages:
     def on_unreachable(self, now: float) -> None:
         self._on_failure(CONNECTIONS, now)
 
-    def on_refused(self, now: float, place: Place, *, is_retry: bool) -> None:
+    def on_refused(self, now: float, place: RecordPosition, *, is_retry: bool) -> None:
         """One record alone says nothing about the receiver. Neither does one that fails again after another was accepted."""
         self.on_connected(now)
         if self._present is not None or not is_retry or not self._worked_at[REQUESTS]:

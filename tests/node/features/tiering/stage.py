@@ -17,9 +17,9 @@ from quorumlog.node.controller.answers import Answer
 from quorumlog.node.controller.cluster_view import ClusterView
 from quorumlog.node.features.tiering.tiering import Tiering
 from quorumlog.node.leading.leading import Leading
-from quorumlog.node.replication.agenda import Changes
 from quorumlog.node.replication.disk_space import DiskSpace
 from quorumlog.node.replication.replicas import Replicas
+from quorumlog.node.replication.schedule import Changes
 from quorumlog.node.tasks import Tasks
 from quorumlog.partitions.log.residence import Prefetched
 from quorumlog.partitions.remote.layout import Stamp, manifest_name, partition_directory

@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumlog.metadata.machine import dump_image, load_image
-from quorumlog.metadata.replicas.places import Places
+from quorumlog.metadata.replicas.failure_domains import FailureDomains
 from tests.metadata.given import broker_record, image_of
 
 HOSTS = st.one_of(st.none(), st.sampled_from("123"))
@@ -15,7 +15,7 @@ RACKS = st.one_of(st.none(), st.sampled_from("ab"))
 def test_apart_is_what_shares_least(drawn: list[tuple[str | None, str | None]], data: st.DataObject) -> None:
     """First no host, then no rack, also if the nodes of a host say that they are in different racks."""
     image = image_of([broker_record(node, node + 1, host=host, rack=rack) for node, (host, rack) in enumerate(drawn)])
-    places, nodes = Places(image.brokers), list(range(len(drawn)))
+    places, nodes = FailureDomains(image.brokers), list(range(len(drawn)))
     chosen = data.draw(st.sets(st.sampled_from(nodes)))
 
     def shared(node: int) -> tuple[bool, bool]:

@@ -20,86 +20,86 @@ DISTANCE_ENTRIES_MAX = 1000
 
 
 @dataclass(slots=True)
-class _Newcomer:
+class _Learner:
     storage: str
     matched: int  # up to there its log is the same as the leader's
     goal: int  # when it matches up to there, it has caught up
 
 
-class Newcomers:
+class Learners:
     """One leader's view of nodes whose disk is not admitted, reset at each election."""
 
     def __init__(self) -> None:
-        self._newcomers: dict[int, _Newcomer] = {}
+        self._learners: dict[int, _Learner] = {}
         self._set_back: set[int] = set()
 
     def are_among(self, voters: Iterable[int]) -> bool:
-        return not self._newcomers.keys().isdisjoint(voters)
+        return not self._learners.keys().isdisjoint(voters)
 
     def storage_of(self, node: int) -> str | None:
         """None if the node has sent nothing in this term."""
-        newcomer = self._newcomers.get(node)
-        return None if newcomer is None else newcomer.storage
+        learner = self._learners.get(node)
+        return None if learner is None else learner.storage
 
     def missing(self, node: int, *, last_index: int, held_by_all: int) -> int:
         """How many entries the node has to copy before it can become a voter. It must have what all voters have, what the log had
         when the node's first message came, and almost everything since.
         """
-        newcomer = self._newcomers[node]
-        return max(held_by_all, newcomer.goal, last_index - DISTANCE_ENTRIES_MAX, newcomer.matched) - newcomer.matched
+        learner = self._learners[node]
+        return max(held_by_all, learner.goal, last_index - DISTANCE_ENTRIES_MAX, learner.matched) - learner.matched
 
     def begin_term(self) -> None:
-        self._newcomers.clear()
+        self._learners.clear()
         self._set_back.clear()
 
     def on_message(self, voter: int, storage: str, last_index: int) -> bool:
         """A message from a disk that is not admitted. True if it is the first one."""
-        held = self._newcomers.get(voter)
+        held = self._learners.get(voter)
         if held is not None and held.storage == storage:
             return False
-        self._newcomers[voter] = _Newcomer(storage, matched=0, goal=last_index)
+        self._learners[voter] = _Learner(storage, matched=0, goal=last_index)
         return True
 
     def on_set_back(self, voter: int, storage: str, last_index: int) -> None:
         """An admitted disk lacks what it acknowledged in this term: an older copy is in its place."""
         self._set_back.add(voter)
-        self._newcomers[voter] = _Newcomer(storage, matched=0, goal=last_index)
+        self._learners[voter] = _Learner(storage, matched=0, goal=last_index)
 
     def is_set_back(self, voter: int) -> bool:
         return voter in self._set_back
 
     def on_match(self, voter: int, index: int) -> None:
-        self._newcomers[voter].matched = max(self._newcomers[voter].matched, index)
+        self._learners[voter].matched = max(self._learners[voter].matched, index)
 
     def matched(self, voter: int) -> int | None:
-        """None: not a newcomer."""
-        newcomer = self._newcomers.get(voter)
-        return None if newcomer is None else newcomer.matched
+        """None: not a learner."""
+        learner = self._learners.get(voter)
+        return None if learner is None else learner.matched
 
-    def next_change(self, admitted: Admitted, seats: Collection[int], silent: set[int]) -> Admitted | None:
+    def next_change(self, admitted: Admitted, voter_ids: Collection[int], silent: set[int]) -> Admitted | None:
         """The disks that should replace `admitted`, which is committed. None if no change is needed now.
 
         `silent` are the voters whose admitted disk has not answered for long. As long as it answers, another disk with the same
         node id is a mistake and is not admitted.
         """
-        for voter, newcomer in sorted(self._newcomers.items()):
-            if voter not in seats:
+        for voter, learner in sorted(self._learners.items()):
+            if voter not in voter_ids:
                 continue
             held = admitted.storage_of(voter)
             if held and (voter in silent or voter in self._set_back):
                 return admitted.without(voter)
-            if not held and newcomer.matched >= newcomer.goal:
-                return admitted.including(voter, newcomer.storage)
+            if not held and learner.matched >= learner.goal:
+                return admitted.including(voter, learner.storage)
         return None
 
     def on_changed(self, before: Admitted, after: Admitted, last_index: int) -> None:
         """The change was appended, as the log's last entry."""
-        for voter in list(self._newcomers):
+        for voter in list(self._learners):
             if before.storage_of(voter) and not after.storage_of(voter):
                 self._set_back.discard(voter)
-                self._newcomers[voter].goal = last_index
-            elif after.storage_of(voter) == self._newcomers[voter].storage and voter not in self._set_back:
-                del self._newcomers[voter]
+                self._learners[voter].goal = last_index
+            elif after.storage_of(voter) == self._learners[voter].storage and voter not in self._set_back:
+                del self._learners[voter]
 
 
 class Standing:

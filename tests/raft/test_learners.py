@@ -6,7 +6,7 @@ import pytest
 
 from quorumlog.host.ports import WriteBatch
 from quorumlog.raft.admitted import Admitted
-from quorumlog.raft.engine.newcomers import Newcomers
+from quorumlog.raft.engine.learners import Learners
 from quorumlog.raft.errors import Fatal, SetBack, StorageRefused
 from quorumlog.raft.identity import allow_old_cluster
 from quorumlog.raft.journal import ADMITTED, NO_OP, _entry_value, _parse_entry
@@ -112,7 +112,7 @@ def test_a_disk_replaced_under_a_living_leader_is_admitted_when_it_has_caught_up
     assert [one.name for one in outcome] == ["COMMITTED"]
 
 
-def test_a_newcomer_does_not_commit() -> None:
+def test_a_learner_does_not_commit() -> None:
     """Voter 3 is away: what only the leader and a blank disk have is not committed."""
     cluster = Cluster().start_all()
     assert cluster.elect(2, [1, 3])
@@ -133,10 +133,10 @@ def test_while_the_admitted_disk_lives_another_one_with_its_id_is_not_let_in() -
     cluster = Cluster().start_all()
     assert cluster.elect(2, [1, 3])
     cluster.settle()
-    newcomers = cluster.nodes[2]._engine._membership._newcomers
+    learners = cluster.nodes[2]._engine._membership._learners
     for _ in range(50):
         cluster.run(0.1)
-        newcomers.on_message(1, "other", journal_of(cluster.nodes[2]).last.index)
+        learners.on_message(1, "other", journal_of(cluster.nodes[2]).last.index)
     assert storages(cluster, 2) == {1: "s1", 2: "s2", 3: "s3"}
 
 
@@ -209,19 +209,19 @@ def test_an_operator_lets_new_disks_in_when_most_are_lost() -> None:
     assert [lack(cluster, voter) for voter in cluster.voters] == ["", "", ""]
 
 
-def test_a_newcomer_is_admitted_only_when_it_has_caught_up() -> None:
+def test_a_learner_is_admitted_only_when_it_has_caught_up() -> None:
     """First it is committed that the voter does not count. Its log must then reach the end that the leader's had at that time."""
-    newcomers, everybody = Newcomers(), Admitted.of({1: "s1", 2: "s2", 3: "s3"})
-    assert newcomers.on_message(1, "new", last_index=8)
-    assert newcomers.next_change(everybody, (1, 2, 3), silent=set()) is None, "the disk that the cluster knows may still be there"
-    without = newcomers.next_change(everybody, (1, 2, 3), silent={1})
+    learners, everybody = Learners(), Admitted.of({1: "s1", 2: "s2", 3: "s3"})
+    assert learners.on_message(1, "new", last_index=8)
+    assert learners.next_change(everybody, (1, 2, 3), silent=set()) is None, "the disk that the cluster knows may still be there"
+    without = learners.next_change(everybody, (1, 2, 3), silent={1})
     assert without == Admitted.of({2: "s2", 3: "s3"})
-    newcomers.on_changed(everybody, without, last_index=9)
+    learners.on_changed(everybody, without, last_index=9)
     for index in (1, 8):
-        newcomers.on_match(1, index)
-        assert newcomers.next_change(without, (1, 2, 3), silent={1}) is None
-    newcomers.on_match(1, 9)
-    assert newcomers.next_change(without, (1, 2, 3), silent={1}) == everybody.including(1, "new")
+        learners.on_match(1, index)
+        assert learners.next_change(without, (1, 2, 3), silent={1}) is None
+    learners.on_match(1, 9)
+    assert learners.next_change(without, (1, 2, 3), silent={1}) == everybody.including(1, "new")
 
 
 def set_back(cluster: Cluster, voter: int, older: tuple[object, object]) -> None:

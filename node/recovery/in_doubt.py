@@ -1,6 +1,6 @@
 """Finds the transactions that the cut cannot check, because the bucket has no note of them. No I/O.
 
-docs/architecture/restore.md#doubts has the rules and their limits.
+docs/architecture/restore.md#in-doubt-transactions has the rules and their limits.
 """
 
 from collections.abc import Mapping, Sequence
@@ -9,26 +9,26 @@ from heapq import nlargest
 from sys import maxsize
 
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from quorumlog.partitions.remote.commits import Place
+from quorumlog.partitions.remote.commits import TopicIdPartition
 
 from .copied import Copied
 from .survey import Survey
 
 
 @dataclass(frozen=True, slots=True)
-class Doubt:
+class InDoubtTransactions:
     """Transactions may have a part in `keeping`, and lack one in `late`."""
 
-    keeping: list[Place]
-    late: list[Place]
+    keeping: list[TopicIdPartition]
+    late: list[TopicIdPartition]
 
 
-def unchecked_commits(found: Survey, partitions: Sequence[Copied]) -> Doubt | None:
+def unchecked_commits(found: Survey, partitions: Sequence[Copied]) -> InDoubtTransactions | None:
     """About markers without a usable note: those of a level below 4, or of another cluster."""
-    return _doubt({one.source.place: one.progress.trace.unchecked_ms for one in partitions}, _confirmed_ms(found))
+    return _in_doubt({one.source.place: one.progress.trace.unchecked_ms for one in partitions}, _confirmed_ms(found))
 
 
-def expired_markers(found: Survey, partitions: Sequence[Copied]) -> Doubt | None:
+def expired_markers(found: Survey, partitions: Sequence[Copied]) -> InDoubtTransactions | None:
     """About delayed records and deletions of keys, which can outlast the markers of this cluster's transactions."""
     mirrored = {one.place for one in found.sources if one.topic in found.image.mirrored}
     logs = [one.log for one in found.sources if one.log and one.place in found.forgotten_ms and one.place not in mirrored]
@@ -37,28 +37,30 @@ def expired_markers(found: Survey, partitions: Sequence[Copied]) -> Doubt | None
         return None
     confirmed_ms = {place: time_ms for place, time_ms in _confirmed_ms(found).items() if place not in mirrored}
     if found.reach is None:
-        return _doubt(found.forgotten_ms | _compacted_ms(partitions), confirmed_ms)
-    # If the horizons themselves are out of date, only a marker or its recorded time shows that there were later decisions.
+        return _in_doubt(found.forgotten_ms | _compacted_ms(partitions), confirmed_ms)
+    # If the watermarks themselves are out of date, only a marker or its recorded time shows that there were later decisions.
     decided_ms = max({one.progress.doubted_ms for one in partitions} - {maxsize} | {committed_ms})
     behind = {place: time_ms for place, time_ms in confirmed_ms.items() if found.reach.is_behind(place) or time_ms < decided_ms}
-    return _doubt(found.forgotten_ms, behind)
+    return _in_doubt(found.forgotten_ms, behind)
 
 
-def _doubt(kept_ms: Mapping[Place, int], confirmed_ms: Mapping[Place, int]) -> Doubt | None:
+def _in_doubt(
+    kept_ms: Mapping[TopicIdPartition, int], confirmed_ms: Mapping[TopicIdPartition, int]
+) -> InDoubtTransactions | None:
     """A partition casts no doubt on itself, because its records precede their marker."""
     newest = nlargest(2, kept_ms, key=kept_ms.__getitem__)
     late = [place for place, time_ms in confirmed_ms.items() if any(time_ms < kept_ms[one] for one in newest if one != place)]
     if not late:
         return None
     since_ms = min(confirmed_ms[place] for place in late)
-    return Doubt([place for place, time_ms in kept_ms.items() if time_ms > since_ms], late)
+    return InDoubtTransactions([place for place, time_ms in kept_ms.items() if time_ms > since_ms], late)
 
 
-def _confirmed_ms(found: Survey) -> dict[Place, int]:
+def _confirmed_ms(found: Survey) -> dict[TopicIdPartition, int]:
     return {one.place: 0 for one in found.sources if one.is_uploaded} if found.reach is None else found.reach.confirmed_ms()
 
 
-def _compacted_ms(partitions: Sequence[Copied]) -> dict[Place, int]:
+def _compacted_ms(partitions: Sequence[Copied]) -> dict[TopicIdPartition, int]:
     """Below level 4, a backup does not say how far it is compacted. It then has fewer records than offsets."""
     return {
         one.source.place: backup.written_ms

@@ -14,7 +14,7 @@ from .plan import PREFIX, Feature, Topic
 from .topics import tier
 
 
-class Journey(ABC):
+class Drill(ABC):
     """Owns the second cluster, which has one node, until `close`."""
 
     def __init__(self, source: Target, topics: Sequence[Topic], *, bucket: Path, directory: Path) -> None:
@@ -43,7 +43,7 @@ class Journey(ABC):
         self._cluster.up(node_count=1, base_port=self._ports.base_port, restore_from=restore_from)
 
 
-class Promotion(Journey):
+class Promotion(Drill):
     def prepare(self) -> None:
         self._start()
         selection = ["--topics", f"{PREFIX}.*", "--groups", f"{PREFIX}.*", "--schemas"]
@@ -58,7 +58,7 @@ class Promotion(Journey):
                 tier(self.bootstrap, topic)
 
 
-class Restore(Journey):
+class Restore(Drill):
     def prepare(self) -> None:
         """The source fills its bucket by itself."""
 
@@ -73,4 +73,4 @@ class Restore(Journey):
             raise Disorder(f"the restore after a flush is incomplete: see {self._cluster.node(1).log_file}")
 
 
-JOURNEYS = {"promotion": Promotion, "restore": Restore}
+DRILLS = {"promotion": Promotion, "restore": Restore}

@@ -2,7 +2,7 @@
 
 import logging
 
-from quorumlog.raft.engine.newcomers import Newcomers
+from quorumlog.raft.engine.learners import Learners
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.journal import FIRST_ENTRY
 from quorumlog.raft.messages import Envelope
@@ -10,22 +10,22 @@ from quorumlog.raft.messages import Envelope
 log = logging.getLogger(__name__)
 
 
-class Electorate:
+class VoterSet:
     """The voters as one node's log has them. A node that is no voter is a *learner*: it receives the log, and neither votes nor
     stands nor counts. Owned by the Engine.
     """
 
-    def __init__(self, parts: Parts, newcomers: Newcomers) -> None:
-        self._config, self._journal, self._newcomers = parts.config, parts.journal, newcomers
+    def __init__(self, parts: Parts, learners: Learners) -> None:
+        self._config, self._journal, self._learners = parts.config, parts.journal, learners
         self._storage_id = parts.identity.storage_id
         self._only_new_cluster = parts.identity.only_new_cluster
         self._older_copies: set[int] = set()  # that were logged
 
     @property
-    def seats(self) -> tuple[int, ...]:
+    def voter_ids(self) -> tuple[int, ...]:
         """All voters, by the newest entry that names them, committed or not; before it, those that the disk was formatted for."""
         admitted = self._journal.admitted
-        return admitted.seats if admitted is not None and admitted.seats else self._config.voters
+        return admitted.voter_ids if admitted is not None and admitted.voter_ids else self._config.voters
 
     @property
     def addresses(self) -> tuple[tuple[int, str], ...]:
@@ -36,14 +36,14 @@ class Electorate:
     @property
     def others(self) -> tuple[int, ...]:
         """The other voters, ascending."""
-        return tuple(sorted(voter for voter in self.seats if voter != self._config.node_id))
+        return tuple(sorted(voter for voter in self.voter_ids if voter != self._config.node_id))
 
     @property
-    def has_seat(self) -> bool:
-        return self._config.node_id in self.seats
+    def is_voter(self) -> bool:
+        return self._config.node_id in self.voter_ids
 
     def counts_itself(self) -> bool:
-        if not self.has_seat:
+        if not self.is_voter:
             return False
         admitted = self._journal.admitted
         if admitted is None:
@@ -54,7 +54,7 @@ class Electorate:
         """Whether this node may become the leader. A voter whose removal may not be committed yet still can: if only this one has
         the entry, no other is elected (Ongaro's thesis, 4.2.2).
         """
-        if self.has_seat:
+        if self.is_voter:
             return self.counts_itself()
         journal = self._journal
         if journal.admitted_index <= journal.committed:
@@ -66,12 +66,12 @@ class Electorate:
         """Whether the sender is a voter with the disk that the log admits for it. With another disk it has forgotten what it
         promised.
         """
-        if envelope.source not in self.seats:
+        if envelope.source not in self.voter_ids:
             return False
         admitted = self._journal.admitted
         if admitted is None:
             return True
-        return admitted.storage_of(envelope.source) == envelope.storage and not self._newcomers.is_set_back(envelope.source)
+        return admitted.storage_of(envelope.source) == envelope.storage and not self._learners.is_set_back(envelope.source)
 
     def may_elect(self, envelope: Envelope) -> bool:
         """Whether the sender's vote counts. A vote from an older copy of a disk would elect a leader that lacks committed
@@ -92,7 +92,7 @@ class Electorate:
         """How many other voters elect this one. A new cluster needs all of them: a majority of blank disks may have replaced the
         disks of an old cluster, while its data are on a voter that is down.
         """
-        return len(self.others) if self._journal.is_blank else len(self.seats) // 2 + 1 - self.has_seat
+        return len(self.others) if self._journal.is_blank else len(self.voter_ids) // 2 + 1 - self.is_voter
 
     def may_vote_for(self, candidate: Envelope, last_log_index: int) -> bool:
         """Whether the candidate's log admits our disk. If it admits no disk at all, the candidate begins a new cluster, or its
@@ -104,15 +104,15 @@ class Electorate:
 
     def may_follow(self, leader: Envelope) -> bool:
         """A voter's disk that was emptied by accident, as a container's volume can be, does not join an old cluster by itself."""
-        return not (self._only_new_cluster and self._journal.is_blank and self.has_seat) or leader.expects == self._storage_id
+        return not (self._only_new_cluster and self._journal.is_blank and self.is_voter) or leader.expects == self._storage_id
 
     def storage_expected_of(self, peer: int) -> str | None:
         """The storage id that counts for the peer: empty if none does, None if the log does not name the voters yet, or if the
         peer is none of them.
         """
-        if peer not in self.seats:
+        if peer not in self.voter_ids:
             return None
         admitted = self._journal.admitted
-        if self._newcomers.is_set_back(peer):
+        if self._learners.is_set_back(peer):
             return ""
         return None if admitted is None else admitted.storage_of(peer)

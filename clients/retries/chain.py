@@ -1,6 +1,6 @@
 """Which record of a key may be handled. Plain functions over one state: no I/O, no time.
 
-A lane is a partition of a source topic with the partitions of the retry topics that belong to it. One member of the group
+A retry chain is a partition of a source topic with the partitions of the retry topics that belong to it. One member of the group
 reads all of them. The offset in the source topic says which of two records is older, wherever they wait. A record may be
 handled if no older record of its key waits. Otherwise it moves to the end of the partition in which the youngest of these
 waits, and is read again after that one.
@@ -9,7 +9,7 @@ waits, and is read again after that one.
 from collections.abc import Iterable
 
 
-class Lane:
+class RetryChain:
     """The records that wait in the retry topics. Records without a key wait for no other one."""
 
     def __init__(self, waiting: Iterable[tuple[bytes | None, int, int]] = ()) -> None:

@@ -14,24 +14,24 @@ from quorumlog.wire.values import Value
 from ..image import Broker
 
 
-class Place(Value, frozen=True):
+class FailureDomain(Value, frozen=True):
     host: str | NodeId  # the node itself if it has no such setting
     rack: str | None
 
 
-class Places:
+class FailureDomains:
     """Of some nodes of one image."""
 
     def __init__(self, brokers: Mapping[NodeId, Broker]) -> None:
-        self._of = {node: Place(broker.host or node, broker.rack) for node, broker in brokers.items()}
+        self._of = {node: FailureDomain(broker.host or node, broker.rack) for node, broker in brokers.items()}
         self._all = tuple(dict.fromkeys(self._of.values()))
         self._hosts = {place.host for place in self._all}
         self._racks = {place.rack for place in self._all}
         self.are_equal = len(self._racks) <= 1 and len(self._hosts) == len(self._of)  # it does not matter which nodes are chosen
 
-    def __getitem__(self, node: NodeId) -> Place:
+    def __getitem__(self, node: NodeId) -> FailureDomain:
         """A replica may be on a node that is not registered any more."""
-        return self._of.get(node) or Place(node, None)
+        return self._of.get(node) or FailureDomain(node, None)
 
     def apart(self, nodes: Sequence[NodeId], chosen: Collection[NodeId]) -> Sequence[NodeId]:
         """Those of `nodes` that share least with the chosen ones."""

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from quorumlog.node.replication.agenda import REVIEW_MS, Agenda
+from quorumlog.node.replication.schedule import REVIEW_MS, PartitionSchedule
 from quorumlog.wire.records.record import Record
 from tests.node.cluster import TOPIC, Cluster, on_nodes
 
@@ -67,13 +67,13 @@ async def test_an_idle_producer_is_forgotten(cluster: Cluster) -> None:
 @on_nodes(2)
 async def test_a_partition_is_due_after_new_settings_and_at_each_review_until_it_leaves(cluster: Cluster) -> None:
     await cluster.create("t", [1, 2])
-    agenda, partition = Agenda(cluster[2].node.changes), cluster[2].partition("t")
-    assert agenda.due() == [partition]
+    schedule, partition = PartitionSchedule(cluster[2].node.changes), cluster[2].partition("t")
+    assert schedule.due() == [partition]
     for change in cluster.configure(TOPIC, "t", {"retention.ms": MINUTE}), skip(cluster, REVIEW_MS):
-        agenda.postpone(partition)
-        assert agenda.due() == []
+        schedule.postpone(partition)
+        assert schedule.due() == []
         await change
-        assert agenda.due() == [partition]
+        assert schedule.due() == [partition]
     await cluster.elect("t", [1])
     await skip(cluster, REVIEW_MS)
-    assert agenda.due() == []
+    assert schedule.due() == []

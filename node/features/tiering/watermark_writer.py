@@ -1,4 +1,4 @@
-"""Records the horizons of this node's partitions in the bucket (docs/architecture/restore.md#the-cut).
+"""Records the upload watermarks of this node's partitions in the bucket (docs/architecture/restore.md#the-cut).
 
 read the others' objects -> add what this node knows to be decided -> a goal for each partition ... reached -> put, delete
 """
@@ -10,11 +10,11 @@ from functools import reduce
 from quorumlog.host.objects import NoSuchObject, ObjectStoreError
 from quorumlog.host.sleep import sleep
 from quorumlog.metadata.internal_topics import TRANSACTIONS_TOPIC
-from quorumlog.metadata.levels import JOURNEYS
+from quorumlog.metadata.levels import DISASTER_RECOVERY
 from quorumlog.metadata.remote_logs import is_uploaded
-from quorumlog.partitions.remote.commits import Place
-from quorumlog.partitions.remote.horizons import HORIZONS, Decisions, Horizons, decode_horizons
+from quorumlog.partitions.remote.commits import TopicIdPartition
 from quorumlog.partitions.remote.sealed import CorruptObject
+from quorumlog.partitions.remote.upload_watermarks import WATERMARKS_FOLDER, Decisions, UploadWatermarks, decode_watermarks
 from quorumlog.wire.errors import ClusterError
 
 from ..feature import Parts
@@ -25,18 +25,18 @@ from .health import Health
 INTERVAL_MIN_S = 1.0
 
 
-class HorizonWriter:
-    """Owned by the node's tiering, which runs it. It writes only after transactions, flushes and journeys."""
+class WatermarkWriter:
+    """Owned by the node's tiering, which runs it. It writes only after transactions, flushes, promotions and restores."""
 
     def __init__(self, bucket: Bucket, parts: Parts, health: Health, uploads: Callable[[], Sequence[Upload]]) -> None:
         self._bucket, self._health, self._uploads = bucket, health, uploads
         self._clock = parts.leading.clock
         self._cluster, self._replicas, self._new_uuid = parts.leading.cluster, parts.leading.replicas, parts.host.new_uuid
         self._interval_s = max(parts.config.remote_upload_interval_ms / 1000, INTERVAL_MIN_S)
-        self._known = Horizons()
-        self._stored: dict[str, Horizons] = {}  # by key
-        self._goals: dict[Upload, tuple[Goal, Decisions, int]] = {}  # each with its horizon and time
-        self._outdated: set[Upload] = set()  # their horizons need a new time, even without a new decision
+        self._known = UploadWatermarks()
+        self._stored: dict[str, UploadWatermarks] = {}  # by key
+        self._goals: dict[Upload, tuple[Goal, Decisions, int]] = {}  # each with its upload watermark and time
+        self._outdated: set[Upload] = set()  # their upload watermarks need a new time, even without a new decision
         self._mirrored: set[str] = set()
         self._turn = asyncio.Lock()
 
@@ -58,27 +58,27 @@ class HorizonWriter:
         """
         image = self._cluster.image
         may_have_commits = TRANSACTIONS_TOPIC in image.topics or image.lineages or image.mirrored or self._mirrored
-        if image.level < JOURNEYS or not (may_have_commits or is_flush) or not self._bucket.is_ours:
+        if image.level < DISASTER_RECOVERY or not (may_have_commits or is_flush) or not self._bucket.is_ours:
             return
         async with self._turn:
             if is_flush or self._mirrored.difference(image.mirrored):
                 self._outdated = set(self._uploads())
             self._mirrored = set(image.mirrored)
-            self._stored = {one.key: await self._read(one.key) for one in await self._bucket.store.list(HORIZONS)}
-            stored = reduce(Horizons.merged, self._stored.values(), Horizons())
-            self._known = self._known.merged(stored).merged(Horizons(self._decided()))
+            self._stored = {one.key: await self._read(one.key) for one in await self._bucket.store.list(WATERMARKS_FOLDER)}
+            stored = reduce(UploadWatermarks.merged, self._stored.values(), UploadWatermarks())
+            self._known = self._known.merged(stored).merged(UploadWatermarks(self._decided()))
             await self._advance()
             topic_ids = self._cluster.image.topic_names
             self._known = self._known.within(topic_ids)
-            if self._known != stored.within(topic_ids) or Horizons() in self._stored.values():
+            if self._known != stored.within(topic_ids) or UploadWatermarks() in self._stored.values():
                 await self._replace_stored()
 
-    async def _read(self, key: str) -> Horizons:
-        """Empty if the object is gone or damaged. The leaders then record their horizons again."""
+    async def _read(self, key: str) -> UploadWatermarks:
+        """Empty if the object is gone or damaged. The leaders then record their upload watermarks again."""
         try:
-            return self._stored.get(key) or decode_horizons(await self._bucket.store.get(key))
+            return self._stored.get(key) or decode_watermarks(await self._bucket.store.get(key))
         except (NoSuchObject, CorruptObject):
-            return Horizons()
+            return UploadWatermarks()
 
     def _decided(self) -> Decisions:
         if (topic := self._cluster.image.topics.get(TRANSACTIONS_TOPIC)) is None:
@@ -96,7 +96,7 @@ class HorizonWriter:
             # A mirror can still copy commits of any time.
             self._goals |= {one: (Goal(one), decided, 0 if one.partition.mirror else wall_ms) for one in behind}
             self._outdated.difference_update(behind)
-            self._known = self._known.merged(Horizons((), dict.fromkeys(self._switched_off(decided), decided)))
+            self._known = self._known.merged(UploadWatermarks((), dict.fromkeys(self._switched_off(decided), decided)))
             self._collect()
 
     def _needs_goal(self, upload: Upload) -> bool:
@@ -104,9 +104,9 @@ class HorizonWriter:
         needs_time = upload.partition.mirror is None and (upload in self._outdated or not known.times_ms.get(place))
         return needs_time or known.reached.get(place) != known.decided
 
-    def _switched_off(self, decided: Decisions) -> list[Place]:
-        """Their horizons advance without uploads. When these begin again, an old horizon would cast doubt on old transactions."""
-        image, older = self._cluster.image, [place for place, horizon in self._known.reached.items() if horizon != decided]
+    def _switched_off(self, decided: Decisions) -> list[TopicIdPartition]:
+        """Their watermarks advance without uploads. When these resume, an old watermark would put old transactions in doubt."""
+        image, older = self._cluster.image, [place for place, watermark in self._known.reached.items() if watermark != decided]
         names = {topic_id: image.topic_names[topic_id] for topic_id, _ in older if topic_id in image.topic_names}
         off = {topic_id for topic_id, name in names.items() if not is_uploaded(image, name, self._replicas.broker_defaults)}
         return [place for place in older if place[0] in off]
@@ -118,14 +118,14 @@ class HorizonWriter:
         reached = {_place(one): goals[one][1] for one in recorded if goals[one][0].is_reached()}
         self._goals = {one: goal for one, goal in goals.items() if _place(one) not in reached}
         times_ms = {_place(one): wall_ms for one, (_, _, wall_ms) in goals.items() if _place(one) in reached}
-        self._known = self._known.merged(Horizons((), reached, times_ms))
+        self._known = self._known.merged(UploadWatermarks((), reached, times_ms))
 
     async def _replace_stored(self) -> None:
-        key = HORIZONS + self._new_uuid().hex
+        key = WATERMARKS_FOLDER + self._new_uuid().hex
         await self._bucket.store.put_verified(key, self._known.encode())
         merged, self._stored = list(self._stored), {key: self._known}
         await self._bucket.delete(merged)
 
 
-def _place(upload: Upload) -> Place:
+def _place(upload: Upload) -> TopicIdPartition:
     return upload.partition.topic_id, upload.partition.tp.partition

@@ -1,6 +1,6 @@
 """Lets periodic work visit only the partitions that need it, so that idle partitions cost nothing.
 
-    a partition changes -> Changes.note    ...    Agenda.due -> the work -> Agenda.postpone
+    a partition changes -> Changes.note    ...    PartitionSchedule.due -> the work -> PartitionSchedule.postpone
 
 A partition stays due until the work postpones it. It is due again when it changes, or at the time that the work has named.
 """
@@ -20,12 +20,12 @@ REVIEW_MS = 3_600_000  # all partitions are due at this interval: a change witho
 
 
 class Changes(Listener):
-    """Owned by the node. A notification costs one call, however many agendas there are."""
+    """Owned by the node. A notification costs one call, however many schedules there are."""
 
     def __init__(self, replicas: Replicas, clock: Clock, *, part_size: int) -> None:
         self.clock, self.part_size = clock, part_size
         self.noted = asyncio.Event()
-        self.agendas: list[Agenda] = []
+        self.schedules: list[PartitionSchedule] = []
         self._replicas = replicas
         self._new: dict[Partition, None] = {}
         replicas.effects.subscribe(self)
@@ -42,15 +42,15 @@ class Changes(Listener):
         self._new.update(dict.fromkeys(self._replicas.by_id.values()))
 
     def distribute(self) -> None:
-        """Pass on to all agendas what was noted."""
+        """Pass on to all schedules what was noted."""
         if self._new:
             changed, self._new = self._new, {}
             retired = [partition for partition in changed if partition.status.is_retired]
-            for agenda in self.agendas:
-                agenda.update(changed, retired)
+            for schedule in self.schedules:
+                schedule.update(changed, retired)
 
 
-class Agenda:
+class PartitionSchedule:
     """Of one kind of work, which owns it. All partitions are due at first."""
 
     def __init__(self, changes: Changes) -> None:
@@ -59,7 +59,7 @@ class Agenda:
         self._until_ms: dict[Partition, float] = {}
         self._next_ms = NEVER
         self._reviewed_ms = changes.clock.wall_ms()
-        changes.agendas.append(self)
+        changes.schedules.append(self)
         changes.note_all()
 
     def due(self) -> list[Partition]:

@@ -3,7 +3,7 @@
 import pytest
 
 from quorumlog.metadata.controller import Controller
-from quorumlog.metadata.image import NO_LEADER, Doubt, PartitionState
+from quorumlog.metadata.image import NO_LEADER, PartitionState, TornTail
 from quorumlog.metadata.records import BrokerRecord
 from quorumlog.metadata.requests import BrokerHeartbeat, ElectLeaders, ReportDamage, ReportDamageReply
 
@@ -17,8 +17,8 @@ def fenced(*node_ids: int) -> list[BrokerRecord]:
 
 def report(controller: Controller, node_id: int, last_epoch: int, end_offset: int) -> bool:
     """The replica is in doubt; whether it is told to fetch the end of the log again."""
-    doubt = Doubt(node_id, last_epoch, end_offset)
-    reply = controller.decide(ReportDamage(node_id, node_id, TOPIC_ID, 0, doubt), 0.1).reply
+    torn_tail = TornTail(node_id, last_epoch, end_offset)
+    reply = controller.decide(ReportDamage(node_id, node_id, TOPIC_ID, 0, torn_tail), 0.1).reply
     assert isinstance(reply, ReportDamageReply)
     return reply.excluded
 
@@ -54,7 +54,7 @@ def test_it_waits_for_one_that_is_sure(controller_of: ControllerOf) -> None:
     assert members(controller) == (NO_LEADER, (), (1, 2))
     come_back(controller, 2)
     assert members(controller) == (2, (2,), ())
-    assert held(controller).doubts == ()
+    assert held(controller).torn_tails == ()
 
 
 @pytest.mark.parametrize(

@@ -1,8 +1,8 @@
-"""Bugs in the journeys of a cluster: each loses one kind of state that travels with the records."""
+"""Bugs in promotions and restores: each loses one kind of state that travels with the records."""
 
 from .mutant import Mutant, edit
 
-JOURNEYS: tuple[Mutant, ...] = (
+DISASTER_RECOVERY: tuple[Mutant, ...] = (
     Mutant(
         name="mirror-drops-timers",
         breaks="A mirror copies the delayed records that wait.",
@@ -123,8 +123,8 @@ JOURNEYS: tuple[Mutant, ...] = (
     Mutant(
         name="forgets-the-last-commit",
         breaks="A restore reports a transaction that may be incomplete, even if all its markers are gone.",
-        needs="A timer that outlasts its marker, while the uploads of another partition and of the horizons are stuck.",
-        edits=(edit("quorumlog.node.recovery.doubts:expired_markers", ("log.committed_ms or 0", "0")),),
+        needs="A timer that outlasts its marker, while the uploads of another partition and of the upload watermarks are stuck.",
+        edits=(edit("quorumlog.node.recovery.in_doubt:expired_markers", ("log.committed_ms or 0", "0")),),
         judge="unit",
     ),
 )

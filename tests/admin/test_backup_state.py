@@ -24,8 +24,8 @@ from quorumlog.admin.records.letters import REPLAYED, read_letters
 from quorumlog.admin.records.renumbering import Numbering
 from quorumlog.admin.subscriptions import control
 from quorumlog.admin.subscriptions.stored import read_secrets, read_subscription
-from quorumlog.metadata.features.cargo import Outcome, Way
-from quorumlog.metadata.features.journeys import cargoes
+from quorumlog.metadata.features.all_state_kinds import state_kinds
+from quorumlog.metadata.features.state_kind import CopyMethod, Outcome
 from quorumlog.testing import Cluster
 from tests.admin.test_restore import ask, values
 from tests.cluster.raw import eventually
@@ -52,8 +52,8 @@ def send(cluster: Cluster, topic: str, *texts: str | None, **fields: Any) -> Non
 
 
 def test_each_declaration_has_a_step_or_a_finder() -> None:
-    assert set(STEPS) == set(cargoes(Way.FILES, Outcome.CARRIED))
-    assert set(FINDERS) == {*cargoes(Way.FILES, Outcome.LEFT), *cargoes(Way.MIRROR, Outcome.LEFT)}
+    assert set(STEPS) == set(state_kinds(CopyMethod.FILES, Outcome.CARRIED))
+    assert set(FINDERS) == {*state_kinds(CopyMethod.FILES, Outcome.LEFT), *state_kinds(CopyMethod.MIRROR, Outcome.LEFT)}
 
 
 @given(st.sets(st.integers(0, 20)), st.integers(0, 9))

@@ -2,7 +2,7 @@
 
     the role, the epoch or the settings change -> wanted? -> begin    ...    wake at each commit    ...    close
 
-A partition without duties costs one lookup for each commit.
+A partition without tasks costs one lookup for each commit.
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -15,7 +15,7 @@ from quorumlog.wire.ids import LeaderEpoch
 from ..replication.effects import Effects, Listener
 
 
-class Duty:
+class PartitionTask:
     """The work of one feature on one partition. A subclass overrides what it needs."""
 
     partition: Partition
@@ -28,7 +28,7 @@ class Duty:
         """The high watermark or the log start has advanced. On a follower: it has synced records."""
 
     def close(self) -> None:
-        """The duty has ended. It must not use the partition any more."""
+        """The task has ended. It must not use the partition any more."""
 
     @property
     def promised_bytes(self) -> int:
@@ -40,16 +40,18 @@ class Duty:
         return False
 
 
-D = TypeVar("D", bound=Duty)
+D = TypeVar("D", bound=PartitionTask)
 Wanted = Callable[[Partition], Hashable]
-"""Returns a false value if a partition needs no duty. If the value changes, the duty is replaced."""
+"""Returns a false value if a partition needs no task. If the value changes, the task is replaced."""
 
 
-class Duties(Generic[D]):
-    """The duties of one kind. The roster creates it."""
+class PartitionTasks(Generic[D]):
+    """The tasks of one kind. The registry creates it."""
 
-    def __init__(self, roster: "Roster", begin: Callable[[Partition], D], wanted: Wanted | None, on_followers: bool) -> None:
-        self._roster, self._begin, self._wanted, self._on_followers = roster, begin, wanted, on_followers
+    def __init__(
+        self, registry: "PartitionTaskRegistry", begin: Callable[[Partition], D], wanted: Wanted | None, on_followers: bool
+    ) -> None:
+        self._registry, self._begin, self._wanted, self._on_followers = registry, begin, wanted, on_followers
         self._held: dict[Partition, tuple[D, Hashable, Role, LeaderEpoch]] = {}
         self._is_closed = False
 
@@ -65,67 +67,69 @@ class Duties(Generic[D]):
         return None if held is None else held[0]
 
     def review(self, partition: Partition) -> None:
-        """Begin, replace or end the duty of a partition. The owner calls it if something else than role or settings decides."""
+        """Begin, replace or end the task of a partition. The owner calls it if something else than role or settings decides."""
         is_served = partition.role is Role.LEADER or (self._on_followers and not partition.status.is_retired)
         wanted = self._wanted or self._held.__contains__
         purpose = is_served and not self._is_closed and wanted(partition)
         if (held := self._held.get(partition)) is not None:
-            duty, old_purpose, role, epoch = held
-            if (purpose, partition.role) == (old_purpose, role) and (partition.leader_epoch == epoch or duty.outlasts_epoch()):
+            task, old_purpose, role, epoch = held
+            if (purpose, partition.role) == (old_purpose, role) and (partition.leader_epoch == epoch or task.outlasts_epoch()):
                 return
             self.end(partition)
         if purpose:
             self.take(partition, purpose)
 
     def take(self, partition: Partition, purpose: Hashable = True) -> D:
-        """The duty of a partition that this node leads. It begins now if there is none."""
+        """The task of a partition that this node leads. It begins now if there is none."""
         if partition not in self._held:
-            duty = self._begin(partition)
-            self._held[partition] = duty, purpose, partition.role, partition.leader_epoch
-            self._roster.add(duty)
+            task = self._begin(partition)
+            self._held[partition] = task, purpose, partition.role, partition.leader_epoch
+            self._registry.add(task)
         return self._held[partition][0]
 
     def end(self, partition: Partition) -> None:
-        duty = self._held.pop(partition)[0]
-        self._roster.remove(duty)
-        duty.close()
+        task = self._held.pop(partition)[0]
+        self._registry.remove(task)
+        task.close()
 
     def close(self) -> None:
-        """End all duties, and begin no more."""
+        """End all tasks, and begin no more."""
         self._is_closed = True
         for partition in list(self._held):
             self.end(partition)
 
 
-class Roster(Listener):
-    """All duties on a node, which owns it."""
+class PartitionTaskRegistry(Listener):
+    """All tasks on a node, which owns it."""
 
     def __init__(self, effects: Effects) -> None:
-        self._kinds: list[Duties[Any]] = []
-        self._by_partition: dict[Partition, tuple[Duty, ...]] = {}
+        self._kinds: list[PartitionTasks[Any]] = []
+        self._by_partition: dict[Partition, tuple[PartitionTask, ...]] = {}
         effects.subscribe(self)
 
-    def duties(self, begin: Callable[[Partition], D], wanted: Wanted | None = None, *, on_followers: bool = False) -> Duties[D]:
-        """A new kind of duty. Without `wanted`, its owner begins and ends each one with `take` and `end`."""
-        self._kinds.append(duties := Duties(self, begin, wanted, on_followers))
-        return duties
+    def register(
+        self, begin: Callable[[Partition], D], wanted: Wanted | None = None, *, on_followers: bool = False
+    ) -> PartitionTasks[D]:
+        """A new kind of task. Without `wanted`, its owner begins and ends each one with `take` and `end`."""
+        self._kinds.append(tasks := PartitionTasks(self, begin, wanted, on_followers))
+        return tasks
 
-    def of(self, partition: Partition) -> Sequence[Duty]:
+    def of(self, partition: Partition) -> Sequence[PartitionTask]:
         return self._by_partition.get(partition, ())
 
-    def add(self, duty: Duty) -> None:
-        self._by_partition[duty.partition] = (*self.of(duty.partition), duty)
+    def add(self, task: PartitionTask) -> None:
+        self._by_partition[task.partition] = (*self.of(task.partition), task)
 
-    def remove(self, duty: Duty) -> None:
-        if others := tuple(one for one in self._by_partition.pop(duty.partition) if one is not duty):
-            self._by_partition[duty.partition] = others
+    def remove(self, task: PartitionTask) -> None:
+        if others := tuple(one for one in self._by_partition.pop(task.partition) if one is not task):
+            self._by_partition[task.partition] = others
 
     def on_role_changed(self, partition: Partition) -> None:
-        for duties in self._kinds:
-            duties.review(partition)
+        for tasks in self._kinds:
+            tasks.review(partition)
 
     def on_watermarks(self, partition: Partition) -> None:
-        for duty in self._by_partition.get(partition, ()):
-            duty.wake()
+        for task in self._by_partition.get(partition, ()):
+            task.wake()
 
     on_configured, on_follower_flushed = on_role_changed, on_watermarks

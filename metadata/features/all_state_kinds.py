@@ -1,0 +1,20 @@
+"""The kinds of state that mirrors, backups and restores carry, in the order in which they must be applied."""
+
+from collections.abc import Iterable, Iterator
+
+from . import FEATURES
+from .core import CORE
+from .state_kind import CopyMethod, Outcome, StateKind
+
+
+def _after_their_needs(state_kinds: Iterable[StateKind]) -> Iterator[StateKind]:
+    for one in state_kinds:
+        yield from _after_their_needs(one.needs)
+        yield one
+
+
+STATE_KINDS = tuple(dict.fromkeys(_after_their_needs([*CORE, *(one for feature in FEATURES for one in feature.state_kinds)])))
+
+
+def state_kinds(method: CopyMethod, *outcomes: Outcome) -> list[StateKind]:
+    return [one for one in STATE_KINDS if one.handling(method).outcome in outcomes]

@@ -1,0 +1,89 @@
+"""Runs the background work on remote logs in steps: merges, inventories, checks and rebuilds. The partitions take turns."""
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections import defaultdict
+from functools import partial
+from typing import ClassVar
+
+from quorumlog.host.objects import ObjectStoreError
+from quorumlog.host.ports import NEVER
+from quorumlog.partitions.partition import Partition
+from quorumlog.wire.errors import ClusterError
+
+from .catalog import Unreadable
+from .shared import Shared
+
+
+class MaintenanceJob(ABC):
+    """One kind of work on one partition, for one leader epoch. The partition task of that partition owns it."""
+
+    AT_ONCE: ClassVar[int]  # partitions of a node
+
+    def __init__(self, partition: Partition, shared: Shared) -> None:
+        self.partition, self._shared, self._clock = partition, shared, shared.leading.clock
+        self.failures, self.paused_until = 0, 0.0
+
+    @abstractmethod
+    def due_at(self) -> float:
+        """When it next has work, unless the partition changes."""
+
+    @abstractmethod
+    async def step(self) -> None:
+        """Raises ObjectStoreError or ClusterError."""
+
+
+class MaintenanceScheduler:
+    """Owned by the node's tiering. Each kind has its own queue, so that a long check delays no merge."""
+
+    def __init__(self, shared: Shared) -> None:
+        self._shared, self._now = shared, shared.leading.clock.now
+        self._waiting: dict[type[MaintenanceJob], dict[MaintenanceJob, None]] = defaultdict(dict)
+        self._running: dict[type[MaintenanceJob], dict[MaintenanceJob, asyncio.Task[None]]] = defaultdict(dict)
+
+    def offer(self, job: MaintenanceJob) -> float:
+        """Queue the job if it is due. Returns when to offer it again; the end of a step counts as a change."""
+        kind, bucket = type(job), self._shared.bucket
+        if job in self._waiting[kind] or job in self._running[kind]:
+            return NEVER
+        if (due_at := job.due_at()) > self._now():
+            self._shared.health.on_end(job)
+        if (due_at := max(due_at, job.paused_until)) > self._now() or not bucket.is_ours or bucket.is_stopping:
+            return due_at
+        self._waiting[kind][job] = None
+        self._begin(kind)
+        return NEVER
+
+    def end(self, job: MaintenanceJob) -> None:
+        job.paused_until = NEVER
+        self._shared.health.on_end(job)
+        self._waiting[type(job)].pop(job, None)
+        if task := self._running[type(job)].get(job):
+            task.cancel()
+
+    def _begin(self, kind: type[MaintenanceJob]) -> None:
+        waiting, running = self._waiting[kind], self._running[kind]
+        while waiting and len(running) < kind.AT_ONCE:
+            del waiting[job := next(iter(waiting))]
+            running[job] = self._shared.tasks.spawn(self._step(job), f"{kind.__name__} of {job.partition.tp}")
+            running[job].add_done_callback(partial(self._on_stepped, job))
+
+    async def _step(self, job: MaintenanceJob) -> None:
+        try:
+            if self._shared.bucket.is_ours:
+                await job.step()
+        except (ObjectStoreError, ClusterError) as error:
+            job.failures += 1
+            job.paused_until = self._now() + self._shared.backoff_s(job.failures)
+            if not isinstance(error, ClusterError | Unreadable):  # these have their own reports
+                self._shared.health.on_failure(job, error)
+        else:
+            job.failures = 0
+            self._shared.health.on_end(job)
+
+    def _on_stepped(self, job: MaintenanceJob, task: asyncio.Task[None]) -> None:
+        del self._running[type(job)][job]
+        self._shared.changes.note(job.partition)
+        if not task.cancelled() and task.exception() is None:
+            self.offer(job)
+        self._begin(type(job))

@@ -1,0 +1,70 @@
+"""The upload watermark of each partition: the transactions whose markers it has uploaded or deleted. No I/O.
+
+    horizons/RANDOM-ID    JSON, sealed: [decided, [[[watermark, time], {topic id: [partition, ...]}], ...]]
+
+A watermark has one offset for each partition of `__transaction_state`, and covers the decisions below them. It stays true for
+ever, so any node may merge any of these objects into a new one, and then delete them. The time is only for reports: all that
+the partition had committed by then is uploaded or deleted.
+"""
+
+import json
+from collections.abc import Container, Mapping
+from dataclasses import dataclass, field
+from itertools import zip_longest
+from uuid import UUID
+
+from quorumlog.host.ports import Buffer
+from quorumlog.wire.ids import Offset
+
+from .commits import TopicIdPartition
+from .sealed import CorruptObject, opened, sealed
+
+WATERMARKS_FOLDER, MAGIC = "horizons/", b"QLH1"
+Decisions = tuple[Offset, ...]  # by shard
+
+
+@dataclass(frozen=True, slots=True)
+class UploadWatermarks:
+    decided: Decisions = ()  # high watermarks, for the nodes that have no replica of a shard
+    reached: Mapping[TopicIdPartition, Decisions] = field(default_factory=dict)
+    times_ms: Mapping[TopicIdPartition, int] = field(default_factory=dict)
+
+    def of(self, place: TopicIdPartition, shard: int) -> Offset:
+        watermark = self.reached.get(place, ())
+        return watermark[shard] if shard < len(watermark) else 0
+
+    def merged(self, other: "UploadWatermarks") -> "UploadWatermarks":
+        pairs = {place: (self.reached.get(place, ()), watermark) for place, watermark in other.reached.items()}
+        latest = {pair: _latest(*pair) for pair in set(pairs.values())}  # most partitions have the same
+        reached = {place: latest[pair] for place, pair in pairs.items()}
+        times_ms = {place: max(self.times_ms.get(place, 0), other.times_ms.get(place, 0)) for place in reached}
+        return UploadWatermarks(_latest(self.decided, other.decided), {**self.reached, **reached}, {**self.times_ms, **times_ms})
+
+    def within(self, topic_ids: Container[UUID]) -> "UploadWatermarks":
+        reached = {place: watermark for place, watermark in self.reached.items() if place[0] in topic_ids}
+        return UploadWatermarks(self.decided, reached, {place: self.times_ms.get(place, 0) for place in reached})
+
+    def encode(self) -> bytes:
+        groups: dict[tuple[Decisions, int], dict[str, list[int]]] = {}
+        for (topic_id, partition), watermark in self.reached.items():
+            time_ms = self.times_ms.get((topic_id, partition), 0)
+            groups.setdefault((watermark, time_ms), {}).setdefault(topic_id.hex, []).append(partition)
+        return sealed([json.dumps([self.decided, list(groups.items())]).encode()], MAGIC)
+
+
+def decode_watermarks(data: Buffer) -> UploadWatermarks:
+    """Raises CorruptObject."""
+    try:
+        decided, groups = json.loads(bytes(opened(data, MAGIC)))
+        reached, times_ms = dict[TopicIdPartition, Decisions](), dict[TopicIdPartition, int]()
+        for (watermark, time_ms), topics in groups:
+            places = [(UUID(topic), number) for topic, numbers in topics.items() for number in numbers]
+            reached |= dict.fromkeys(places, tuple(watermark))
+            times_ms |= dict.fromkeys(places, time_ms)
+        return UploadWatermarks(tuple(decided), reached, times_ms)
+    except (ValueError, TypeError) as error:
+        raise CorruptObject(str(error)) from error
+
+
+def _latest(one: Decisions, other: Decisions) -> Decisions:
+    return tuple(max(pair) for pair in zip_longest(one, other, fillvalue=0))
