@@ -20,6 +20,7 @@ from quorumlog.wire.leader_hints import CurrentLeader, NodeEndpoint, encoded_end
 from .ids import BrokerEpoch, LeaderEpoch, NodeId, Offset
 
 VERSIONS = range(4, 19)
+MIRROR_CLIENT_ID_PREFIX = "quorumlog-mirror-"  # a node recognizes a mirror by it, and returns the batches as they are stored
 SESSIONS_FROM = 7
 FLEXIBLE_FROM = 12
 TOPIC_IDS_FROM = 13

@@ -30,6 +30,7 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.fetch import (
     FINAL_EPOCH,
     INITIAL_EPOCH,
+    MIRROR_CLIENT_ID_PREFIX,
     TOPIC_IDS_FROM,
     VERSIONS,
     AbortedTransaction,
@@ -45,7 +46,6 @@ from quorumlog.wire.packed_fetch import PackedTopics, decode_packed_fetch
 from quorumlog.wire.records.emptied_markers import without_emptied_markers
 from quorumlog.wire.records.placeholders import Placeholders
 
-from ..features.mirror.source import CLIENT_ID_PREFIX as MIRROR
 from ..kafka.api import Api, Call
 from ..kafka.fetch_sessions import NO_SESSION, FetchSession, ReadSummary, wanted_in
 from ..kafka.large_requests import STRUCTS_AT_ONCE_MAX
@@ -171,7 +171,7 @@ def _gets_placeholders(call: Call[FetchRequest]) -> bool:
 
 
 def _is_of_mirror(call: Call[FetchRequest]) -> bool:
-    return (call.client_id or "").startswith(MIRROR)
+    return (call.client_id or "").startswith(MIRROR_CLIENT_ID_PREFIX)
 
 
 class Fetch:

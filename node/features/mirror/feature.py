@@ -15,6 +15,7 @@ from quorumlog.metadata.requests import MirrorReport, ReportMirrored
 from quorumlog.partitions.partition import Partition
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.fetch import MIRROR_CLIENT_ID_PREFIX
 from quorumlog.wire.ids import NodeId, Offset, TopicPartition
 from quorumlog.wire.reports import MIRROR, MIRROR_TRANSACTIONS, MIRROR_VERIFICATION, MirrorState, TransactionPart, Verified
 from quorumlog.wire.values import Value
@@ -27,7 +28,7 @@ from ..feature import Feature, Parts
 from .copier import Copier
 from .led import LedCopy
 from .round import Ends
-from .source import CLIENT_ID_PREFIX, CONTROLLER_TIMEOUT_S, Dialer
+from .source import CONTROLLER_TIMEOUT_S, Dialer
 from .sync import Sync
 from .verifier import Verifier
 
@@ -71,7 +72,7 @@ class Mirrors(Feature):
         self._parts, host, leading = parts, parts.host, parts.leading
         self._cluster, self._clock, self._tasks = leading.cluster, leading.clock, Tasks(leading.tasks.on_fatal)
         self._worker = host.make_worker("passwords of mirrors")
-        self._dialer = Dialer(host.dial, f"{CLIENT_ID_PREFIX}{parts.config.node_id}", self._worker, host.new_uuid)
+        self._dialer = Dialer(host.dial, f"{MIRROR_CLIENT_ID_PREFIX}{parts.config.node_id}", self._worker, host.new_uuid)
         self._led = leading.partition_tasks.register(self._begin, self._mirror_of)
         self._running: dict[str, Running] = {}
         self._reporting: asyncio.Task[None] | None = None

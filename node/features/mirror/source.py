@@ -18,7 +18,6 @@ from quorumlog.wire.ids import NO_TOPIC_ID
 from quorumlog.wire.values import Value
 
 CONTROLLER_TIMEOUT_S = 5.0
-CLIENT_ID_PREFIX = "quorumlog-mirror-"  # a source recognises a mirror by it, and returns its batches as they are stored
 CONNECT_TIMEOUT_S, REQUEST_TIMEOUT_S = 5.0, 30.0
 OPENING_BYTES_MAX = 1 << 20  # of a response, until the server is known to speak Kafka's protocol
 RESPONSE_BYTES_MAX = 128 << 20
