@@ -16,6 +16,7 @@ from quorumlog.raft.pysyncobj_core import AT_ONCE, Core
 from quorumlog.raft.pysyncobj_guard import entered
 from tests.fakes.clock import SimClock
 from tests.fakes.store import SimStore
+from tests.sources import code_mentions
 
 
 class Owner:
@@ -140,4 +141,4 @@ def test_no_other_module_uses_the_private_names_of_the_library() -> None:
     packages = [marker.parent for marker in core.parents[1].glob("*/py.typed")]
     assert core.parent in packages
     modules = [module for package in packages for module in package.rglob("*.py")]
-    assert [module for module in modules if "_SyncObj__" in module.read_text()] == [core]
+    assert [module for module in modules if code_mentions(module, "_SyncObj__")] == [core]

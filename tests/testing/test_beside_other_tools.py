@@ -14,6 +14,7 @@ import time_machine
 from confluent_kafka import Consumer, Producer
 
 from quorumlog.testing import Cluster, LocalClusterError, Record
+from tests.sources import code_mentions
 
 ROOT = Path(__file__).parents[2]
 forks = pytest.mark.skipif(not hasattr(os, "fork"), reason="this system cannot fork")
@@ -32,7 +33,8 @@ def produce(cluster, topic, **more):
 
 def test_no_node_calls_the_sleep_that_tests_replace():
     sources = [path for folder in ("node", "host", "raft", "local/memory") for path in (ROOT / folder).rglob("*.py")]
-    assert [path.name for path in sources if "asyncio.sleep" in path.read_text(encoding="utf-8")] == ["sleep.py"]
+    assert [path.name for path in sources if code_mentions(path, "asyncio.sleep")] == []
+    assert code_mentions(Path(__file__), "asyncio.sleep"), "the search finds this line"
 
 
 @pytest.mark.slow
