@@ -3,6 +3,8 @@
 This folder is installed as `quorumlog`, and pyproject.toml puts the other packages of the repository's root inside it. It has
 another name here, because a folder `quorumlog/` would hide the installed package from programs that run in a clone.
 
+PYTEST_DONT_REWRITE keeps pytest from warning if a program has imported quorumlog before it starts pytest.
+
 Change here: `quorumlog.__version__`, and `python -m quorumlog`.
 """
 
@@ -19,6 +21,9 @@ if not TYPE_CHECKING:  # otherwise a type checker would accept any attribute
         """Look up the version on first use. Every command imports this module, and `importlib.metadata` is slow to import."""
         if name != "__version__":
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from importlib.metadata import version
+        from importlib.metadata import PackageNotFoundError, version
 
-        return version("quorumlog")
+        try:
+            return version("quorumlog")
+        except PackageNotFoundError as error:
+            raise AttributeError("quorumlog has no __version__, because the metadata of its installation is missing") from error

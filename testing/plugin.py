@@ -8,8 +8,10 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Generator, Iterator
+import sys
+from collections.abc import Generator, Iterator, Sequence
 from contextlib import nullcontext
+from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -25,6 +27,25 @@ MARKERS = (
     "quorumlog_chaos(faults, seed): drawn faults in the cluster of the fixture quorumlog while the test runs",
 )
 CHAOS: pytest.StashKey[Chaos] = pytest.StashKey()
+
+
+class _PlainImports:
+    """Imports the modules of quorumlog without pytest's rewriting of assertions.
+
+    pytest rewrites the whole package of each plugin. For the 800 modules of a cluster that takes seconds, and ignores the
+    bytecode that pip has compiled.
+    """
+
+    @staticmethod
+    def find_spec(name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:
+        return PathFinder.find_spec(name, path) if name.startswith("quorumlog.") else None
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    finder = _PlainImports()
+    sys.meta_path.insert(0, finder)
+    early_config.add_cleanup(lambda: sys.meta_path.remove(finder))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -110,6 +110,15 @@ def test_the_number_of_nodes_in_native_toml(value: str, tmp_path: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+def test_pytest_does_not_rewrite_the_modules_of_quorumlog(tmp_path: Path) -> None:
+    """pytest marks the package only if it is installed from a wheel, so the test marks it itself."""
+    (tmp_path / "conftest.py").write_text("import pytest; pytest.register_assert_rewrite('quorumlog')")
+    test = "def test_one(): import quorumlog.wire.ids as ids; assert type(ids.__loader__).__name__ == 'SourceFileLoader'"
+    (tmp_path / "test_one.py").write_text(test)
+    done = python("-m", "pytest", "-W", "error", directory=tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
 def test_the_plugin_imports_nothing_else() -> None:
     code = "import sys, pytest; before = set(sys.modules); import quorumlog.testing.plugin; print(*set(sys.modules) - before)"
     assert sorted(python("-c", code).stdout.split()) == ["quorumlog", "quorumlog.testing", "quorumlog.testing.plugin"]
