@@ -14,6 +14,8 @@ BY_FILE := --dist loadfile --no-loadscope-reorder
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
+# Several targets install into the same .venv.
+.NOTPARALLEL:
 .PHONY: help demo shop test test-rest test-all coverage verify fix proto bench figures picture chaos attacks sim clients reactions streams foreign-suites million nightly weekly compose-test docs tutorials pages wheels lowest release clean
 
 help: ## say what can be made

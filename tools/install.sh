@@ -2,7 +2,7 @@
 # Installs packages into .venv, which it creates if necessary. The Makefile runs it, with the arguments of `pip install`.
 #
 # uv needs a tenth of pip's time, so it is installed first if the machine lacks it. uv does not read pip's settings. If these name
-# another index, or if uv cannot do the work, pip does it.
+# another index or a proxy, or if uv cannot do the work, pip does it.
 set -eu
 PYTHON=${PYTHON:-python3}
 
@@ -24,14 +24,26 @@ pip_install() {
   .venv/bin/pip install --quiet --disable-pip-version-check --use-pep517 "$@"
 }
 
-PATH=$PATH:$PWD/.venv/bin
-if ! command -v uv >/dev/null && ! .venv/bin/pip config list | grep -qE 'index-url|no-index'; then
-  pip_install --only-binary :all: uv || true
-fi
+# Whether pip is configured for a source of packages that uv would not know of.
+only_pip_knows_the_index() {
+  .venv/bin/pip config list | grep -qE 'index-url|no-index|proxy' && ! env | grep -qE '^UV_[A-Z_]*INDEX'
+}
 
+PATH=$PATH:$PWD/.venv/bin
+
+# An interrupted installation can leave a package with its metadata and without its files, which both installers accept. So each
+# command leaves a marker until it has succeeded, and everything is installed again while there is one.
 echo "Installing $*"
-if command -v uv >/dev/null; then
-  uv pip install --quiet --python .venv/bin/python "$@" && exit
+marker=.venv/.unfinished-$(echo "$*" | cksum | cut -d ' ' -f 1)
+if ls .venv/.unfinished-* >/dev/null 2>&1; then
+  set -- --force-reinstall "$@"
+fi
+touch "$marker"
+
+if ! only_pip_knows_the_index; then
+  command -v uv >/dev/null || pip_install --only-binary :all: -c constraints.txt uv || true
+  command -v uv >/dev/null && uv pip install --quiet --python .venv/bin/python "$@" && rm "$marker" && exit
   echo "uv has failed, so pip tries. That takes a few minutes." >&2
 fi
 pip_install "$@"
+rm "$marker"

@@ -1,0 +1,48 @@
+"""tools/install.sh chooses between uv and pip, and repairs an interrupted installation. Both installers are stand-ins here."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+SCRIPT = Path(__file__).resolve().parents[2] / "tools" / "install.sh"
+INSTALLER = """#!/bin/sh
+[ "$1" = config ] && { echo "$PIP_SETTINGS"; exit; }
+name=$(basename "$0")
+case "$*" in *--force-reinstall*) echo "$name again" ;; *) echo "$name" ;; esac >> calls
+case "$FAILING" in *"$name"*) exit 1 ;; esac
+"""
+
+
+@pytest.fixture
+def install(tmp_path):
+    """`install("package", FAILING="uv")` returns the script's exit status, and the installers that it has called."""
+    (tmp_path / ".venv/bin").mkdir(parents=True)
+    for name in ("python", "pip", "uv"):
+        (tmp_path / ".venv/bin" / name).write_text(INSTALLER)
+        (tmp_path / ".venv/bin" / name).chmod(0o755)
+
+    def run(package, **variables):
+        (tmp_path / "calls").write_text("")
+        environment = {"PATH": f"{tmp_path}/.venv/bin{os.pathsep}{os.defpath}", **variables}
+        done = subprocess.run([SCRIPT, package], cwd=tmp_path, env=environment, capture_output=True, timeout=60, check=False)
+        return done.returncode, (tmp_path / "calls").read_text().splitlines()
+
+    return run
+
+
+def test_pip_takes_over_if_uv_fails(install):
+    assert install("a") == (0, ["uv"])
+    assert install("a", FAILING="uv") == (0, ["uv", "pip"])
+
+
+def test_an_index_that_only_pip_knows_is_not_bypassed(install):
+    settings = "global.index-url='https://packages.example/simple'"
+    assert install("a", PIP_SETTINGS=settings) == (0, ["pip"])
+    assert install("a", PIP_SETTINGS=settings, UV_DEFAULT_INDEX="https://packages.example/simple") == (0, ["uv"])
+
+
+def test_packages_are_installed_again_until_the_unfinished_command_has_succeeded(install):
+    assert install("a", FAILING="uv pip") == (1, ["uv", "pip"])
+    assert [install(package) for package in "baa"] == [(0, ["uv again"]), (0, ["uv again"]), (0, ["uv"])]
