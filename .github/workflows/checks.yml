@@ -18,6 +18,7 @@ on:
       suite:
         type: choice
         options: [nightly, weekly, ci]
+        default: nightly
 
 permissions:
   contents: read
@@ -71,10 +72,10 @@ jobs:
         run: curl --fail --silent --show-error --location --output "$QUORUMLOG_REAL_EVENTS" "$URL"
       - name: Restore the seeds that have found the planted bugs
         if: matrix.job == 'planted-bugs'
-        uses: actions/cache@v4
+        uses: actions/cache/restore@v4
         with:
           path: build/planted-bugs
-          key: planted-bugs-${{ github.run_id }}
+          key: planted-bugs-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: planted-bugs-
       # Root installs packages, and may create the mounts and networks of the chaos tests.
       - if: env.SUITE == 'ci'
@@ -83,6 +84,12 @@ jobs:
         run: sudo --preserve-env env PATH="$PATH" CI="$IS_STRICT" .ci/run "$JOB"
       - if: env.SUITE != 'ci'
         run: sudo --preserve-env env PATH="$PATH" make "$SUITE" JOB="$JOB"
+      - name: Save these seeds, also after a failure
+        if: always() && matrix.job == 'planted-bugs'
+        uses: actions/cache/save@v4
+        with:
+          path: build/planted-bugs
+          key: planted-bugs-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
