@@ -500,6 +500,7 @@ class SessionFetch(WatchingFetch):
         attempt = self._new_attempt()
         for item in self._session.changed:
             if attempt.size and attempt.room <= 0:
+                attempt.has_backlog = True
                 break  # the others come first the next time
             read = self._read(attempt, item)
             self._session.watch(item, read.tp)

@@ -130,7 +130,7 @@ class Dispatcher:
     def _unsupported(self, api: AnyApi, header: RequestHeader, client: Client) -> "Response":
         if api.key != API_VERSIONS:
             raise BadRequest(
-                f"{api.name} version {header.api_version} is not offered; versions {api.versions[0]} to {api.versions[-1]} are"
+                f"{api.name} version {header.api_version} is not served; versions {api.versions[0]} to {api.versions[-1]} are"
             )
         result = api.handle(self._services, Call(header.api_version, None, header.client_id, client))
         return _encoded(api, header._replace(api_version=0), result)
