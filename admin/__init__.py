@@ -5,18 +5,21 @@ Admin -> Topics, ... -> Transport (retries, partial failure) -> Connection (TLS,
 Change here: a request to a cluster, its retries and its errors.
 """
 
-from quorumlog.wire.codes import ErrorCode
+from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
 from .client import Admin
 from .errors import AdminError, InvalidInput, NotFound, PartialFailure, Refused, Unavailable, Unsupported, partly
 from .observer import Observer
+from .settings.oauth import GivenTokens, TokenSource
 from .settings.servers import Security, Servers
 
 __all__ = [
     "Admin",
     "AdminError",
+    "ApiKey",
     "ErrorCode",
+    "GivenTokens",
     "InvalidInput",
     "NotFound",
     "Observer",
@@ -24,6 +27,7 @@ __all__ = [
     "Refused",
     "Security",
     "Servers",
+    "TokenSource",
     "TopicPartition",
     "Unavailable",
     "Unsupported",

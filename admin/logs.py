@@ -25,7 +25,7 @@ from .transport import Transport
 from .waiting import BLOCKED_S, STALLED_S, Stalled, Standstill
 from .wording import counted
 
-__all__ = ["Compaction", "Directory", "Log", "Logs", "Verification"]
+__all__ = ["BucketCheck", "Compaction", "Directory", "Flushed", "Log", "Logs", "Verification"]
 
 COMPACTION, SCRUB = "quorumlog.compaction", "quorumlog.scrub"  # each has the setting .request
 COMPACTION_S = 3600.0  # for one pass over one replica, whose progress is not visible

@@ -52,7 +52,7 @@ class Quotas:
         ]
 
     def alter(self, entity: Entity, limits: Mapping[str, float | None]) -> None:
-        """Set quotas of an entity. None deletes one."""
+        """Set quotas of an entity such as `{"user": "alice"}`; other keys are `client-id` and `ip`. None deletes one."""
         entry = {
             "entity": [{"entity_type": kind, "entity_name": name} for kind, name in entity.items()],
             "ops": [{"key": key, "value": float(value or 0), "remove": value is None} for key, value in limits.items()],

@@ -12,11 +12,12 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from quorumlog.local.cluster import NodeStatus
-    from quorumlog.local.controls import Controls
+    from quorumlog.local.controls import Addresses, Controls
     from quorumlog.local.layout import LocalClusterError, LocalNode
-    from quorumlog.local.memory.cluster import Cluster
+    from quorumlog.local.memory.cluster import Cluster, MemoryNode
     from quorumlog.local.memory.injection import Injection
     from quorumlog.local.memory.objects import MemoryObjects, ObjectFaults
+    from quorumlog.local.probe import GroupMember
     from quorumlog.local.records import Record
     from quorumlog.testing.chaos import Chaos
     from quorumlog.testing.histories.history import History
@@ -24,15 +25,18 @@ if TYPE_CHECKING:
     from quorumlog.testing.sharing import ClusterMixin
 
 __all__ = [
+    "Addresses",
     "Chaos",
     "Cluster",
     "ClusterMixin",
     "Controls",
+    "GroupMember",
     "History",
     "Injection",
     "LocalCluster",
     "LocalClusterError",
     "LocalNode",
+    "MemoryNode",
     "MemoryObjects",
     "NodeStatus",
     "ObjectFaults",
@@ -40,15 +44,18 @@ __all__ = [
 ]
 
 _MODULES = {
+    "Addresses": "local.controls",
     "Chaos": "testing.chaos",
     "Cluster": "local.memory.cluster",
     "ClusterMixin": "testing.sharing",
     "Controls": "local.controls",
+    "GroupMember": "local.probe",
     "History": "testing.histories.history",
     "Injection": "local.memory.injection",
     "LocalCluster": "testing.local",
     "LocalClusterError": "local.layout",
     "LocalNode": "local.layout",
+    "MemoryNode": "local.memory.cluster",
     "MemoryObjects": "local.memory.objects",
     "NodeStatus": "local.cluster",
     "ObjectFaults": "local.memory.objects",

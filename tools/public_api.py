@@ -40,6 +40,7 @@ PUBLIC_MODULES = (
     # Libraries on the admin client
     "quorumlog.admin.backup.catalogue",
     "quorumlog.admin.backup.create",
+    "quorumlog.admin.backup.objects",
     "quorumlog.admin.backup.restore",
     "quorumlog.admin.backup.verify",
     "quorumlog.admin.diagnosis.disks",
@@ -47,13 +48,17 @@ PUBLIC_MODULES = (
     "quorumlog.admin.diagnosis.health",
     "quorumlog.admin.diagnosis.hot.report",
     "quorumlog.admin.growth",
+    "quorumlog.admin.records.block",
     "quorumlog.admin.records.copying",
     "quorumlog.admin.records.letters",
+    "quorumlog.admin.records.lines",
     "quorumlog.admin.records.positions",
     "quorumlog.admin.records.reading",
+    "quorumlog.admin.records.shown",
     "quorumlog.admin.records.writing",
     "quorumlog.admin.schemas.checking",
     "quorumlog.admin.schemas.directory",
+    "quorumlog.admin.schemas.earlier",
     "quorumlog.admin.schemas.export",
     "quorumlog.admin.schemas.importing",
     "quorumlog.admin.schemas.registry",
@@ -65,3 +70,17 @@ PUBLIC_MODULES = (
 # release had there must keep working under its name, if necessary as an alias. Names that were added later are private.
 RELEASES_WITH_OPEN_PACKAGES = ("0.3.0", "0.4.0")
 OPEN_PACKAGES = ("quorumlog.admin.backup", "quorumlog.admin.diagnosis", "quorumlog.admin.records", "quorumlog.admin.schemas")
+
+# Up to version 0.4, public functions took or returned these classes, and a program had to import them from these modules.
+UNLISTED_CLASSES = (
+    "quorumlog.admin.flushing:Flushed",
+    "quorumlog.admin.settings.oauth:GivenTokens",
+    "quorumlog.admin.settings.oauth:TokenSource",
+    "quorumlog.admin.tiers:TopicTiers",
+    "quorumlog.local.controls:Addresses",
+    "quorumlog.local.memory.cluster:MemoryNode",
+    "quorumlog.local.memory.cluster:Selection",
+    "quorumlog.local.probe:GroupMember",
+    "quorumlog.wire.codes:ApiKey",
+    "quorumlog.wire.reports:BucketCheck",
+)

@@ -34,7 +34,7 @@ from quorumlog.host.files import (
 from .blocks import DamagedFile, Place
 from .objects import ObjectPath, leased
 
-__all__ = ["Backup", "Catalogue"]
+__all__ = ["Backup", "Catalogue", "locked"]
 
 FORMAT = 1
 FORMAT_WITH_EARLIER = 2  # has earlier copies (generations.py), which older versions would ignore and delete
@@ -307,7 +307,7 @@ def writing(path: Place) -> Iterator[None]:
 
 @contextlib.contextmanager
 def locked(root: Place) -> Iterator[None]:
-    """Only one command at a time changes a directory. Raises AdminError."""
+    """Lock the directory or bucket of a backup against other commands. A directory must exist. Raises AdminError."""
     if isinstance(root, ObjectPath):
         with leased(root):
             yield

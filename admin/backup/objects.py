@@ -16,6 +16,8 @@ from quorumlog.host.object_retries import Retries
 from quorumlog.host.object_stores import open_object_store
 from quorumlog.host.objects import NoSuchObject, ObjectExists, ObjectStore, ObjectStoreError
 
+__all__ = ["opened"]
+
 T = TypeVar("T")
 READ_BYTES = 4 << 20
 LOCK = "lock"

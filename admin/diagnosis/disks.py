@@ -16,7 +16,7 @@ from quorumlog.wire.reports import Tier
 
 from .disk_forecast import Log, days_until, growth
 
-__all__ = ["NodeUsage", "TopicUsage", "Usage", "read_usage"]
+__all__ = ["NodeUsage", "TopicTiers", "TopicUsage", "Usage", "read_usage"]
 
 TOPICS_MAX = 20  # the largest ones
 AS_TOTAL = -2

@@ -12,6 +12,8 @@ from quorumlog.admin.errors import InvalidInput
 from . import exact
 from .headers import headers_of
 
+__all__ = ["LineError", "Record", "read_record", "record_fields"]
+
 Header = tuple[str, bytes | None]
 
 

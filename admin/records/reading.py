@@ -22,7 +22,7 @@ from . import clients
 from .continuity import OUT_OF_RANGE, UNKNOWN, Gap, Position
 from .positions import Span
 
-__all__ = ["Batching", "Polled", "Reader"]
+__all__ = ["Batching", "Gap", "Polled", "Reader"]
 
 POLL_S = 0.2
 BATCH_MAX = 500
@@ -285,7 +285,9 @@ def reads_committed(servers: Servers) -> bool:
 frugal = low_memory_settings
 place_of = partition_of
 
-if not TYPE_CHECKING:  # otherwise a type checker would accept any attribute
+if TYPE_CHECKING:
+    from .member import Member as Member  # noqa: PLC0414 - the alias exports it
+else:
 
     def __getattr__(name: str) -> object:
         """Return `Member` on first use, because its present module imports this one."""

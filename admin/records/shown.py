@@ -11,6 +11,8 @@ from quorumlog.admin.errors import InvalidInput
 
 from .headers import headers_of
 
+__all__ = ["formatted", "line_format"]
+
 FIELD = re.compile(r"\{(\w*)\}")
 CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 ESCAPES = {r"\t": "\t", r"\n": "\n"}

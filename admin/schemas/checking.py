@@ -18,7 +18,7 @@ from quorumlog.registry.requests.settings import config_of
 from quorumlog.registry.schema import Reference, Schema, Version
 from quorumlog.registry.state import State
 
-__all__ = ["Outcome", "Problem", "check"]
+__all__ = ["Outcome", "Problem", "check", "of_directory"]
 
 NEW, UNCHANGED, COMPATIBLE, INCOMPATIBLE, INVALID = "new", "unchanged", "compatible", "incompatible", "invalid"
 BAD = (INCOMPATIBLE, INVALID)

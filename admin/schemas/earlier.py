@@ -22,6 +22,8 @@ from quorumlog.registry.schema import Schema, Version
 from quorumlog.registry.state import State
 from quorumlog.registry.subjects import beside, normal
 
+__all__ = ["of_registry"]
+
 Place = tuple[str, int]
 
 

@@ -56,4 +56,4 @@ class Site:
                 sys.exit(f"quorumlog {path.stem} has ended:\n{path.read_text()}")
 
     def _command(self, words: tuple[str, ...]) -> list[str]:
-        return [sys.executable, "-m", "quorumlog.cli.main", *words, "--bootstrap-server", self.cluster.bootstrap_servers]
+        return [sys.executable, "-m", "quorumlog", *words, "--bootstrap-server", self.cluster.bootstrap_servers]

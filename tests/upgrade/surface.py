@@ -1,6 +1,8 @@
 """Prints, as JSON, what programs and scripts can rely on in the quorumlog that this interpreter imports.
 
-    python surface.py MODULES PACKAGES     the public modules, and the packages that this version offers whole, as JSON lists
+    python surface.py MODULES PACKAGES NAMES
+
+The arguments are JSON lists: the public modules, the packages that this version offers whole, and single names that it may offer.
 
 Each version runs this same file. It therefore imports nothing of the tests, and allows for modules that a version lacks.
 """
@@ -133,7 +135,8 @@ def extras() -> Facts:
 
 
 if __name__ == "__main__":
-    names = sorted(set(offered_names(*map(json.loads, sys.argv[1:]))))
+    public_modules, open_packages, single_names = map(json.loads, sys.argv[1:])
+    names = sorted({*offered_names(public_modules, open_packages), *single_names})
     facts = [
         *commands(module("quorumlog.cli.main").quorumlog, "quorumlog"),
         *commands(module("quorumlog.node.__main__").main, "quorumlog.node"),

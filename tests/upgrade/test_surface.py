@@ -17,7 +17,7 @@ from packaging.version import Version
 
 from quorumlog.admin import Admin
 from quorumlog.local.cluster import LocalProcesses
-from tools.public_api import OPEN_PACKAGES, PUBLIC_MODULES, RELEASES_WITH_OPEN_PACKAGES
+from tools.public_api import OPEN_PACKAGES, PUBLIC_MODULES, RELEASES_WITH_OPEN_PACKAGES, UNLISTED_CLASSES
 
 from .released import RELEASES, ROOT, WORKING_TREE, Program, running
 from .surface import python_api
@@ -39,7 +39,7 @@ def surface_of(program: Program) -> tuple[list[str], dict[str, Any]]:
     """Return the Python names that a version offers, and the facts about them and about everything else."""
     script = Path(__file__).with_name("surface.py")
     open_packages = OPEN_PACKAGES if program.version in RELEASES_WITH_OPEN_PACKAGES else ()
-    command = [program.python, "-P", script, json.dumps(PUBLIC_MODULES), json.dumps(open_packages)]
+    command = [program.python, "-P", script, *map(json.dumps, (PUBLIC_MODULES, open_packages, UNLISTED_CLASSES))]
     surface = json.loads(subprocess.check_output(command, timeout=120))
     return surface["names"], surface["facts"]
 
