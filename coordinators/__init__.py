@@ -1,5 +1,6 @@
-"""What the coordinators of consumer groups and of transactions have in common. Each shard is replayed from one partition of an
-internal topic.
+"""The state machines of groups, share deliveries and transactions, and the code that they share.
+
+A coordinator's *shard* is the state in one partition of an internal topic. It is rebuilt by replaying that partition.
 
 Change here: how an operation returns its records and replies.
 """

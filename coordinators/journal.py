@@ -1,8 +1,8 @@
-"""What one operation logs, answers and brings about, collected while it decides.
+"""Collects the records, replies and effects that one operation of a shard produces.
 
-`log` replays each record at once, so that later steps of the same operation decide on what the earlier ones did, and so that the
-state of a live shard is by construction that of a replayed one. If the append fails afterwards, the shell drops the whole shard
-and the log is replayed anew: nothing has to be undone.
+`Journal.log` replays each record at once. Later steps of the operation therefore see its effect, and the state of a live shard
+always equals the state after a replay. If the append fails afterwards, the shell drops the whole shard and replays the log, so
+nothing has to be undone.
 """
 
 from collections.abc import Callable
@@ -17,7 +17,10 @@ P = ParamSpec("P")
 
 
 class Journal(Generic[RecordT]):
-    """Owned by a shard, and empty between its operations."""
+    """A buffer for the records, replies and effects of a shard's current operation.
+
+    It is owned by the shard, and is empty between operations.
+    """
 
     def __init__(
         self,
@@ -38,13 +41,13 @@ class Journal(Generic[RecordT]):
         return not self._records and not self._replies and not self._effects
 
     def log(self, record: RecordT) -> None:
-        """Add to what will be logged, and let the state follow."""
+        """Queue a record for appending, and apply it to the shard's state at once."""
         assert self._writer is None, "what is logged in a transaction is logged alone"
         self._records.append(self._encode(record))
         self._replay(record)
 
     def log_for(self, writer: Writer, record: RecordT) -> None:
-        """The same, in a producer's transaction."""
+        """Queue a record that belongs to a producer's transaction, and apply it to the shard's state as pending."""
         assert self._replay_for is not None
         assert self._writer is writer or not self._records, "what is logged in a transaction is logged alone"
         self._writer = writer
@@ -52,12 +55,15 @@ class Journal(Generic[RecordT]):
         self._replay_for(writer.producer_id, record)
 
     def reply(self, waiter: Waiter, body: Body) -> None:
+        """Queue a response for a waiting request. The shell sends it when all records logged so far are committed."""
         self._replies.append(Reply(waiter, body))
 
     def effect(self, effect: Any) -> None:
+        """Queue an action that the shell performs when all records logged so far are committed."""
         self._effects.append(effect)
 
     def take(self) -> Result:
+        """Return the collected records, replies and effects, and empty the journal."""
         result = Result(tuple(self._records), tuple(self._replies), tuple(self._effects), self._writer)
         self._records.clear()
         self._replies.clear()
@@ -72,7 +78,7 @@ class HasJournal(Protocol):
 
 
 def decides(operation: Callable[Concatenate[ShardT, P], None]) -> Callable[Concatenate[ShardT, P], Result]:
-    """Makes an operation of a shard return what it has put into the journal."""
+    """Decorate an operation of a shard so that it returns, as a `Result`, what it has put into the shard's journal."""
 
     @wraps(operation)
     def decide(shard: ShardT, /, *args: P.args, **kwargs: P.kwargs) -> Result:

@@ -1,6 +1,8 @@
-"""What goes into a shard and what comes out: a request, and the records and replies that it leads to.
+"""The input and output of a shard: a request, and the records, replies and effects that it causes.
 
-Request -> shard -> Result(records to be logged; replies and effects, once all that was logged so far is committed)
+    Request -> shard -> Result(records, replies, effects)
+
+The shell appends the records at once. It holds replies and effects back until all records logged so far are committed.
 """
 
 from collections.abc import Callable
@@ -12,41 +14,50 @@ from quorumlog.wire.ids import ProducerEpoch
 from quorumlog.wire.values import Value
 
 Message_co = TypeVar("Message_co", covariant=True)
-Waiter = int
-Body = dict[str, Any]
+Waiter = int  # identifies a request that waits for its reply
+Body = dict[str, Any]  # the fields of a response
 Visible = Callable[[tuple[str, ...]], tuple[str, ...]]
-"""Which of these topics a client may describe."""
+"""A filter that returns those of the given topics that a client may describe."""
 
 
 @dataclass(frozen=True, slots=True)
 class Request(Generic[Message_co]):
-    """One request of a client for one group. `waiter` is drawn by the shell: replies name it, now or after other requests."""
+    """A client's request to one group, with the client's identity.
+
+    The shell chooses `waiter`. The reply carries the same number, and may result from a later operation.
+    """
 
     waiter: Waiter
     version: int
     message: Message_co
-    """As the wire's codec gives it; for APIs that name many groups, the struct of this group."""
+    """The decoded request. If the API names many groups, it is only the part for this group."""
     client_id: str = ""
     client_host: str = ""
     visible: Visible | None = None  # None: the client may describe every topic
 
 
 class Reply(Value, frozen=True):
-    """`body` is what the encoder of the API takes (of this group's part, where a request names many)."""
+    """The response to one waiting request.
+
+    `body` is the input of the API's encoder. If the request names many groups, it is only the part for this group.
+    """
 
     waiter: Waiter
     body: Body
 
 
 class LogRecord(Value, frozen=True):
-    """A record as the internal topic holds it, in Apache Kafka's own format; value None is a tombstone."""
+    """An encoded record of a coordinator's internal topic. A `value` of None is a tombstone."""
 
     key: bytes
     value: bytes | None
 
 
 class Writer(Value, frozen=True):
-    """The producer in whose transaction records are logged. The first of them need a guard, unless that has begun there."""
+    """The producer in whose transaction records are logged.
+
+    `guard` represents the verification of the transaction. It is needed unless the transaction is already open on the partition.
+    """
 
     producer_id: int
     producer_epoch: ProducerEpoch
@@ -54,10 +65,13 @@ class Writer(Value, frozen=True):
 
 
 class Result(Value, frozen=True):
-    """Records are in the order in which they must be logged: all of them or none."""
+    """The output of one operation of a shard: records to append, replies to send and effects to perform.
+
+    The records must be appended in this order, all of them or none.
+    """
 
     records: tuple[LogRecord, ...] = ()
     replies: tuple[Reply, ...] = ()
     effects: tuple[Any, ...] = ()
-    """What the shell does next, in this order. A shard that is loaded repeats what its predecessor may not have done."""
+    """Actions for the shell, in order. A newly loaded shard repeats those that the previous coordinator may have missed."""
     writer: Writer | None = None

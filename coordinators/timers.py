@@ -1,4 +1,4 @@
-"""Deadlines by key, for one shard: at most one for each key, the earliest first."""
+"""The timers of one shard: at most one deadline for each key."""
 
 from collections.abc import Hashable
 from heapq import heappop, heappush
@@ -6,51 +6,52 @@ from itertools import count
 
 from quorumlog.host.ports import NEVER
 
-STALE_MIN = 1_000  # entries that may be out of date before the heap is built anew
+STALE_MIN = 1_000  # outdated heap entries that are always tolerated before the heap is rebuilt
 
 Key = tuple[Hashable, ...]
 
 
 class Timers:
-    """Owned by a shard. Times are seconds of the monotonic clock."""
+    """A priority queue of deadlines, with at most one for each key. Times are seconds of the monotonic clock."""
 
     def __init__(self) -> None:
         self._deadlines: dict[Key, float] = {}
-        self._heap: list[tuple[float, int, Key]] = []
-        self._order = count()  # equal deadlines come in the order in which they were set
+        self._heap: list[tuple[float, int, Key]] = []  # an entry is outdated if `_deadlines` has another time for its key
+        self._order = count()  # equal deadlines expire in the order in which they were set
 
     def __len__(self) -> int:
         return len(self._deadlines)
 
     def set(self, key: Key, at: float) -> None:
-        """Instead of the deadline that this key had."""
+        """Set the deadline of a key, replacing any previous one."""
         if self._deadlines.get(key) == at:
-            return  # its entry would never be out of date
+            return  # a duplicate heap entry would never count as outdated
         self._deadlines[key] = at
         heappush(self._heap, (at, next(self._order), key))
         if len(self._heap) > STALE_MIN + 2 * len(self._deadlines):
             self._heap = sorted(entry for entry in self._heap if self._deadlines.get(entry[2]) == entry[0])
 
     def cancel(self, key: Key) -> None:
-        """Nothing happens if there is none."""
+        """Remove the deadline of a key, if it has one."""
         self._deadlines.pop(key, None)
 
     def postpone(self, seconds: float) -> None:
-        """All deadlines by as much."""
+        """Move all deadlines later by this many seconds."""
         current = [entry for entry in self._heap if self._deadlines.get(entry[2]) == entry[0]]
         self._heap = sorted((at + seconds, order, key) for at, order, key in current)
         self._deadlines = {key: at for at, _, key in self._heap}
 
     def deadline(self, key: Key) -> float:
+        """Return the deadline of a key, or NEVER if it has none."""
         return self._deadlines.get(key, NEVER)
 
     def next_deadline(self) -> float:
-        """When `due` has something to give."""
+        """Return the earliest deadline, or NEVER if there is none."""
         self._drop_stale()
         return self._heap[0][0] if self._heap else NEVER
 
     def due(self, now: float) -> Key | None:
-        """The key whose deadline has passed first, which is cancelled with that; None if there is none."""
+        """Remove the earliest expired deadline and return its key. Return None if no deadline has expired."""
         self._drop_stale()
         if not self._heap or self._heap[0][0] > now:
             return None

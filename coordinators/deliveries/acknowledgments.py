@@ -1,4 +1,4 @@
-"""The acknowledgments of one partition in a request, as ranges of one kind each."""
+"""Parses the acknowledgments that a request has for one partition into ranges of one kind each."""
 
 from collections.abc import Iterable
 from enum import IntEnum
@@ -12,11 +12,13 @@ from .ranges import INFINITY
 
 
 class Kind(IntEnum):
+    """The type of an acknowledgment, with its number in Kafka's protocol."""
+
     GAP = 0  # there is no record at this offset
-    ACCEPT = 1
-    RELEASE = 2
-    REJECT = 3
-    RENEW = 4
+    ACCEPT = 1  # the record was processed
+    RELEASE = 2  # deliver it again
+    REJECT = 3  # it cannot be processed; do not deliver it again
+    RENEW = 4  # extend its lock
 
 
 Acknowledgment = tuple[Offset, Offset, Kind]  # first, end
@@ -24,7 +26,7 @@ KINDS = {kind.value: kind for kind in Kind}
 
 
 class AcknowledgmentBatch(Protocol):
-    """As ShareFetch and ShareAcknowledge have it: one type for all offsets, or one for each."""
+    """An acknowledged range in ShareFetch or ShareAcknowledge, with one type for all offsets, or one for each."""
 
     @property
     def first_offset(self) -> int: ...
@@ -35,7 +37,7 @@ class AcknowledgmentBatch(Protocol):
 
 
 def acknowledgments_in(batches: Iterable[AcknowledgmentBatch], *, may_renew: bool) -> list[Acknowledgment]:
-    """Raises INVALID_REQUEST."""
+    """Validate a request's acknowledgment batches, and return them as (first, end, kind). Raises INVALID_REQUEST."""
     found: list[Acknowledgment] = []
     previous_end = 0
     for batch in batches:

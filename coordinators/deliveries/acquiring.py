@@ -1,6 +1,10 @@
-"""Chooses the records that a member gets. The shell reads the batch at `Walk.offset` and offers it, until that is None.
+"""Chooses and locks the records that a member gets from one partition in a ShareFetch.
 
-A walk visits the available records and the due backlogs in the order of their offsets, and then reads on.
+The shell reads the batch at `Walk.offset` and passes it to `Walk.offer`, until `Walk.offset` is None. A walk visits the available
+records and the due backlogs in offset order, and then reads new records.
+
+For example, offset 3 is available again, `end_offset` is 10, and the batches are 0-9 and 10-19. A walk for exactly 4 records
+starts at offset 3, locks it, and continues at 10. It reads 10-19 and locks 10-12. The offsets 13-19 stay available.
 """
 
 from dataclasses import dataclass
@@ -13,25 +17,29 @@ from .deliveries import Deliveries
 from .ranges import Span, spans_of
 from .states import Cause, Failure, Lock
 
-# A batch is read in slices. This bounds by how much it can exceed the limits of the group, and of a member.
+# A batch is read in slices. Their size bounds by how much a fetch can exceed the limits of the group and of the member.
 SLICE_RECORDS, ORDERED_SLICE_RECORDS = 10_000, 64
-DEFERRED_MAX = 4_096  # a response that has records is not delayed by a longer search behind a backlog
-CONGESTED_FROM, FREE_PER_BLOCKED = 48, 3  # of the records that a walk has read: how many wait for their key
+DEFERRED_MAX = 4_096  # a fetch that has records stops reading after this many in a row have gone into backlogs
+# A walk is congested if at least 48 of its new records wait for their keys, and at least one waits for every 3 free ones.
+CONGESTED_FROM, FREE_PER_BLOCKED = 48, 3
 
 
 @dataclass(slots=True)
 class Demand:
-    """What one ShareFetch may still get, from all its partitions."""
+    """The number of records that one ShareFetch may still acquire, shared by all its partitions."""
 
     member_id: str
-    records: int
-    is_exact: bool  # record_limit; otherwise a slice that is begun is taken to its end
-    has_records: bool = False
-    turns: int = 1  # a lock lasts so many times its duration, because the member may first run the jobs of other nodes
+    records: int  # falls as records are acquired
+    is_exact: bool  # the acquire mode `record_limit`; otherwise the fetch takes whole slices, and may exceed `records`
+    has_records: bool = False  # the fetch has already acquired records, in any partition
+    turns: int = 1  # multiplies the lock duration, because the member may first process the records from other nodes
 
 
 class Walk:
-    """One pass over the log of one partition, for one demand. Nothing else may change the deliveries meanwhile."""
+    """One pass over a partition's log that locks records for one ShareFetch.
+
+    Nothing else may change the deliveries during the pass.
+    """
 
     def __init__(self, deliveries: Deliveries, demand: Demand, *, now: float, wall_ms: int) -> None:
         self.demand = demand
@@ -39,23 +47,23 @@ class Walk:
         self._deliveries = deliveries
         self._now, self._wall_ms = now, wall_ms
         self._until = now + demand.turns * deliveries.config.share_record_lock_duration_ms / 1000
-        self._free = self._blocked = 0  # of the records that this walk has read first
+        self._free = self._blocked = 0  # new records that this walk has made available, and queued for their keys
         self._deferred = 0  # the last of them, which have all joined backlogs
-        self.offset = self._next_offset(0)
+        self.offset = self._next_offset(0)  # the shell must offer the batch with this offset next; None when the walk is over
 
     @property
     def searches(self) -> int:
-        """The backlogs for which the next batch may be searched."""
+        """The number of backlogs whose records may have to be searched in the next batch."""
         return len(self._deliveries.backlogs.due)
 
     def skip(self, end: Offset, *, is_deleted: bool = False) -> None:
-        """The log has nothing to deliver from `offset` to `end`: markers, or aborted, compacted or deleted records."""
+        """Advance the walk to `end`, past offsets with nothing to deliver: markers, and aborted, compacted or deleted records."""
         assert self.offset is not None and self.offset < end, (self.offset, end)
         self._deliveries.skip(self.offset, end, self._wall_ms, is_deleted=is_deleted)
         self.offset = self._next_offset(end)
 
     def offer(self, first: Offset, end: Offset, contents: Contents | None) -> list[Span]:
-        """Acquire records of the batch that contains `offset`, and return them."""
+        """Lock available records of the batch `first` to `end`, which contains `self.offset`, and return their offsets."""
         deliveries, taken = self._deliveries, list[Span]()
         while (offset := self.offset) is not None and first <= offset < end:
             if offset == deliveries.end_offset:
@@ -71,10 +79,14 @@ class Walk:
         return taken
 
     def _next_offset(self, least: Offset) -> Offset | None:
-        """The offsets of a response must rise."""
+        """Return the next offset to visit, or None if the walk is over.
+
+        After the first acquired record it is at least `least`, because the offsets in a response must ascend.
+        """
         return self._deliveries.next_offset(least if self.acquired else 0) if self.demand.records > 0 else None
 
     def _read(self, end: Offset, contents: Contents | None) -> None:
+        """Add the next slice of new records to the deliveries, and report congestion if too many wait for their keys."""
         deliveries, order = self._deliveries, self._deliveries.order
         if order is None:
             deliveries.read_to(min(end, deliveries.end_offset + SLICE_RECORDS), contents, self._wall_ms)
@@ -88,7 +100,7 @@ class Walk:
             deliveries.on_congested(self._now)
 
     def _sift(self, offset: Offset, end: Offset, contents: Contents) -> None:
-        """Finish the available offsets that have no record, or an expired one. A replayed record does not expire."""
+        """Finish the available offsets that have no record, and fail those that have expired. Replayed records do not expire."""
         deliveries = self._deliveries
         # If a record is finished, the next one of its key becomes available, and may have expired, too.
         while (first := deliveries.available.first_from(offset)) is not None and first < end:
@@ -101,11 +113,11 @@ class Walk:
                 deliveries.fail(*span, Failure(count, Cause.EXPIRED))
 
     def _acquire(self, offset: Offset, end: Offset, batch_records: int, taken: list[Span]) -> bool:
-        """Lock the available records of a slice. False if the walk must stop before its end."""
+        """Lock the available records of a slice, and add them to `taken`. Return False if the walk must stop here."""
         deliveries, demand, config = self._deliveries, self.demand, self._deliveries.config
         while (run := deliveries.available.run_from(offset, end)) is not None:
             delivered, run_end = run
-            count = min(delivered, config.share_delivery_count_limit - 1)  # a failover alone does not end a record
+            count = min(delivered, config.share_delivery_count_limit - 1)  # a failover alone must not exhaust a record
             isolated = _isolated(count, config, batch_records) if count else None
             room = min(demand.records, deliveries.lock_room) if demand.is_exact else SLICE_RECORDS
             if room <= 0 or (isolated is not None and demand.has_records):
@@ -123,9 +135,10 @@ class Walk:
 
 
 def _isolated(deliveries: int, config: ShareConfig, batch_records: int) -> int | None:
-    """How many records with so many failed deliveries go out together, apart from all others; None if they are not suspect.
+    """Return how many records with this many failed deliveries may be sent together, in a response of their own.
 
-    A record that crashes its consumer must not use up the deliveries of its neighbours. Outside a queue, the rule is Kafka's.
+    Return None if they need no isolation. A record that crashes its consumer must not use up the deliveries of its neighbours. A
+    queue sends such records one by one; other groups follow Kafka's rule.
     """
     if config.limits_members:
         return 1

@@ -1,4 +1,4 @@
-"""The long backlogs of single keys. Their records are not listed, but searched in the log when their key is free again."""
+"""Tracks long backlogs of single keys. Their records are not listed, but are searched in the log when the key is free."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -11,41 +11,51 @@ BACKLOGS_MAX = 1_000
 
 @dataclass(slots=True)
 class Backlog:
-    """No record of its key in this range has been delivered. The key has no later record among those that were read."""
+    """The offset range in which all records of one key still wait for their first delivery.
+
+    The key has no later record among those that were read.
+    """
 
     first: Offset
     end: Offset
-    count: int = 0
-    is_cut: bool = False  # by retention: the records that are not found count as deleted
+    count: int = 0  # the records of the key in the range
+    is_cut: bool = False  # retention has deleted a part of the range, so records that are not found count as deleted
 
 
 class Backlogs:
-    """Owned by `Deliveries`."""
+    """The backlogs of all keys in one share partition. Owned by `Deliveries`."""
 
     def __init__(self) -> None:
         self.by_key: dict[bytes, Backlog] = {}
-        self.due: dict[bytes, Backlog] = {}  # their keys are free
-        self.changed: dict[bytes, Backlog] = {}  # since they were stored
-        self.room = BACKLOGS_MAX  # 0 at a level that cannot store them
+        self.due: dict[bytes, Backlog] = {}  # those whose key has no head, so that their next records can be delivered
+        self.changed: dict[bytes, Backlog] = {}  # since the last write to the coordinator
+        self.room = BACKLOGS_MAX  # the maximum number of backlogs; 0 at a cluster level that cannot store them
 
     @property
     def size(self) -> int:
+        """The number of records in all backlogs."""
         return sum([one.count for one in self.by_key.values()])
 
     def add(self, key: bytes, offset: Offset) -> None:
+        """Append a newly read record to the backlog of its key, creating the backlog if necessary."""
         if (backlog := self.by_key.get(key)) is None:
             backlog = self.by_key[key] = Backlog(offset, offset)
         backlog.end, backlog.count = offset + 1, backlog.count + 1
         self.changed[key] = backlog
 
     def has(self, key: bytes, offset: Offset) -> bool:
+        """Return whether an offset is within the range of a key's backlog."""
         return (backlog := self.by_key.get(key)) is not None and backlog.first <= offset < backlog.end
 
     def due_in(self, first: Offset, end: Offset) -> list[bytes]:
+        """Return the keys whose backlogs are ready for delivery and begin between `first` and `end`."""
         return [key for key, one in self.due.items() if first <= one.first < end]
 
     def search(self, key: bytes, base: Offset, keys: Sequence[bytes | None], count: int) -> list[Offset]:
-        """The first records of a backlog, in the batch where it begins."""
+        """Return the offsets of the first `count` records of a key's backlog, within the batch in which the backlog begins.
+
+        `keys` has the keys of that batch, whose first offset is `base`.
+        """
         backlog, found = self.by_key[key], list[Offset]()
         with suppress(ValueError):
             while len(found) < count:
@@ -54,7 +64,11 @@ class Backlogs:
         return found
 
     def advance(self, key: bytes, first: Offset, *, found: int) -> int:
-        """Returns the number of records that retention has deleted. It is known when the backlog ends."""
+        """Move the start of a key's backlog to `first`, after `found` records were taken out, and remove it if it is empty.
+
+        Return the number of its records that retention has deleted. That is known only when the backlog ends, and is 0 until
+        then.
+        """
         backlog = self.changed[key] = self.by_key[key]
         backlog.first, backlog.count = first, backlog.count - found
         if first < backlog.end:

@@ -1,4 +1,4 @@
-"""Keeps parsed batches, so that one that is delivered in parts is read and parsed once."""
+"""Caches parsed batches, so that a batch that is delivered in parts is read and parsed only once."""
 
 import logging
 from collections import OrderedDict
@@ -16,13 +16,17 @@ NODE_BYTES_MAX = 32 << 20
 
 
 class CacheRoom:
-    """The memory of all caches of a node. The oldest batch leaves first, and the newest always stays."""
+    """The memory budget that all caches of parsed batches on a node share.
+
+    The oldest batch is evicted first. The newest one always stays, even if it exceeds the budget.
+    """
 
     def __init__(self, bytes_max: int = NODE_BYTES_MAX) -> None:
         self._free = bytes_max
         self._owners: OrderedDict[Contents, Ranges[Contents]] = OrderedDict()
 
     def add(self, contents: Contents, owner: Ranges[Contents]) -> None:
+        """Put a parsed batch into the cache `owner`, after evicting the oldest batches of any cache to make room."""
         while self._owners and self._free < contents.memory_bytes:
             self.remove(next(iter(self._owners)))
         owner.add(contents.base, contents.end, contents)
@@ -35,17 +39,21 @@ class CacheRoom:
 
 
 class ContentsCache:
-    """Owned by the reader of one share partition. It has only batches whose records the group may get."""
+    """The cache of parsed batches for one share partition, indexed by offset.
+
+    It is owned by the partition's reader, and has only batches whose records the group may get.
+    """
 
     def __init__(self, config: ShareConfig, room: CacheRoom, decompressed_bytes_max: int) -> None:
         self._config, self._room, self._bytes_max = config, room, decompressed_bytes_max
         self._cached: Ranges[Contents] = Ranges()
 
     def at(self, offset: Offset) -> Contents | None:
+        """Return the cached batch that contains an offset, or None."""
         return self._cached.value_of(offset, offset + 1)
 
     def get(self, batch: Buffer, header: BatchHeader) -> Contents | None:
-        """None if the records cannot be read."""
+        """Return the parsed form of a batch, from the cache if possible. Return None if its records cannot be read."""
         for _, _, known in self._cached.within(header.base_offset, header.next_offset):
             if known.header == header:
                 return known
@@ -59,5 +67,6 @@ class ContentsCache:
         return contents
 
     def drop_below(self, offset: Offset) -> None:
+        """Evict the batches that lie entirely below an offset."""
         while self._cached.size and self._cached.ends[0] <= offset:
             self._room.remove(self._cached.values[0])

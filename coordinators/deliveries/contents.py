@@ -1,4 +1,4 @@
-"""What deliveries need to know of the records inside a batch. Most groups need nothing, and their batches stay opaque."""
+"""Parses a batch for order by key, for expiry, and for partial delivery. Most groups need none of these, and parse nothing."""
 
 from array import array
 from bisect import bisect_left
@@ -25,31 +25,39 @@ TIME_CHARACTERS_MAX = 40
 
 @dataclass(eq=False)
 class Contents:
-    """`keys`, `starts` and `expiries_ms` have an item for each offset from `base` to `end`."""
+    """A parsed record batch, with the key, byte position and expiry time of each record.
+
+    `keys`, `starts` and `expiries_ms` are indexed by offset minus `base`.
+    """
 
     header: BatchHeader
     batch: bytes
     base: Offset
     end: Offset
     records: Buffer  # decompressed
-    starts: Sequence[int]  # in `records`, with their end as the last; empty if the offsets do not rise
-    keys: Sequence[bytes | None]
-    holes: frozenset[Offset]  # without a record, as compaction leaves them
-    expiries_ms: list[int]
-    first_expiry_ms: int
+    starts: Sequence[int]  # byte positions in `records`, plus the end of the last record; empty if the offsets do not ascend
+    keys: Sequence[bytes | None]  # long keys are shortened
+    holes: frozenset[Offset]  # offsets without a record, as compaction leaves them
+    expiries_ms: list[int]  # empty if the group has no expiry
+    first_expiry_ms: int  # the earliest of them, or INFINITY
 
     @cached_property
     def memory_bytes(self) -> int:
+        """An estimate of the memory that this object uses."""
         decompressed = len(self.records) if self.header.compression else 0
         objects = len(self.keys) - self.keys.count(None) + len(self.holes) + len(self.expiries_ms)
         lists = OFFSET_MEMORY_BYTES * len(self.keys) + OBJECT_MEMORY_BYTES * objects
         return BATCH_MEMORY_BYTES + len(self.batch) + decompressed + lists
 
     def expired(self, offsets: Iterable[Offset], wall_ms: int) -> list[Offset]:
+        """Return those of the offsets whose records have expired at `wall_ms`."""
         return [one for one in offsets if self.expiries_ms[one - self.base] <= wall_ms] if self.first_expiry_ms <= wall_ms else []
 
     def only(self, spans: Sequence[Span]) -> bytes:
-        """A batch with these records, which are no holes. It has no others, unless their compression makes it smaller."""
+        """Return a batch with just the records in `spans`, or the original batch if that is no larger.
+
+        The spans must not include holes. The original batch is also returned if its offsets do not ascend.
+        """
         base, starts, records = self.base, self.starts, self.records
         count = sum([end - first for first, end in spans])
         if not starts or count == self.header.record_count:
@@ -59,9 +67,9 @@ class Contents:
 
 
 def contents_of(batch: Buffer, header: BatchHeader, config: ShareConfig, decompressed_bytes_max: int) -> Contents:
-    """Of a batch with records. Raises BatchError."""
+    """Verify, decompress and parse a batch, which must have at least one record. Raises BatchError."""
     whole, base, size = bytes(batch[: header.size]), header.base_offset, header.last_offset_delta + 1
-    if crc32c(memoryview(whole)[CRC_START:]) != header.crc:  # an excerpt gets a new one, which would hide the damage
+    if crc32c(memoryview(whole)[CRC_START:]) != header.crc:  # an excerpt gets a new CRC, which would hide the damage
         raise BatchError(f"the batch at offset {base} does not match its CRC")
     payload = memoryview(whole)[HEADER_SIZE:]
     data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
@@ -92,6 +100,7 @@ def contents_of(batch: Buffer, header: BatchHeader, config: ShareConfig, decompr
 
 
 def _expiry_ms(record: Record, config: ShareConfig) -> int:
+    """Return when a record expires: by its age or by its expiry header, whichever is earlier. INFINITY means never."""
     has_age = config.share_record_expiry_ms >= 0 and record.timestamp >= 0
     by_age = record.timestamp + config.share_record_expiry_ms if has_age else INFINITY
     header = dict(record.headers).get(config.share_record_expiry_header) if config.share_record_expiry_header else None
@@ -99,7 +108,10 @@ def _expiry_ms(record: Record, config: ShareConfig) -> int:
 
 
 def _time_ms(value: bytes) -> int:
-    """A record whose header is no time does not expire by it: a delivery does less harm than a loss."""
+    """Parse an expiry header into ms since 1970. It has either that number, or an ISO 8601 time with a time zone.
+
+    Return INFINITY for anything else, because a late delivery does less harm than a lost record.
+    """
     text = value.strip() if len(value) <= TIME_CHARACTERS_MAX else b""
     if text.isdigit():
         return int(text) if len(text) > 11 else INFINITY  # a shorter one is seconds or a duration, by mistake

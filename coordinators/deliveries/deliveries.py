@@ -11,9 +11,20 @@
                       finished <---- archiving (its dead letter is being written)
 
 An unfinished offset below `end_offset` is in exactly one of these states. A finished one is listed nowhere, so memory depends on
-the records in progress, and not on the distance between them. The start offset is derived.
+the records in progress, and not on the distance between them. The start offset is derived: it is the lowest unfinished offset.
 
-Each change raises `version`, and is noted in `steps`. The shell lets no response leave before the version that it saw is stored.
+An example with offsets 0 to 3, in a group that has a backoff and a dead-letter topic. Delivery counts are in parentheses.
+
+    event                                       available   locked       backing off   archiving   start offset
+    member A fetches                                        0-3 (1), A                             0
+    A accepts 0 and 3, releases 1, rejects 2                             1 (1)         2 (1)       1
+    the dead-letter record of 2 is committed                             1 (1)                     1
+    the backoff ends                            1 (1)                                              1
+    member B fetches                                        1 (2), B                               1
+    B accepts 1                                                                                    4
+
+Each change that must be stored raises `version`, and is recorded in `steps`. The shell holds each response back until the version
+that it saw is stored.
 """
 
 from collections import Counter
@@ -35,40 +46,43 @@ from .locks import Held, Locks
 from .ranges import INFINITY, Ranges, Span, spans_of
 from .states import Cause, Failure, Lock, Pause, State
 
-PATIENCE_S = 0.1
-DOUBLINGS_MAX = 31
-QUEUE_MIN, FULL_QUEUES = 10, 100  # so many keys with a backlog reach the limit of waiting records
+PATIENCE_S = 0.1  # how long after the last acknowledgment reading may pause for busy keys
+DOUBLINGS_MAX = 31  # of the backoff
+QUEUE_MIN, FULL_QUEUES = 10, 100  # a key's queue may use 1/FULL_QUEUES of the limit of waiting records, or QUEUE_MIN
 
-Step = tuple[State | None, list[Span]]  # None: finished, or part of a backlog
+Step = tuple[State | None, list[Span]]  # offsets and their new state; None: finished, or moved into a backlog
 
 
 class Deliveries:
-    """Lives on the leader of the partition. Only this package changes it."""
+    """The delivery state of one partition for one share group: which records are available, locked or waiting.
+
+    It lives on the leader of the partition. Only this package changes it.
+    """
 
     def __init__(self, config: ShareConfig, end_offset: Offset) -> None:
         self.config = config
-        self.end_offset = end_offset
-        self.available: Ranges[int] = Ranges()
+        self.end_offset = end_offset  # the next offset to read; no record from here on has been delivered
+        self.available: Ranges[int] = Ranges()  # records that a member may acquire, with their delivery counts so far
         self.locked = Locks()
-        self.backing_off: Ranges[Pause] = Ranges()
-        self.archiving: Ranges[Failure] = Ranges()
-        self.backlogs = Backlogs()  # they remain if the order is switched off
+        self.backing_off: Ranges[Pause] = Ranges()  # records that wait before their next delivery
+        self.archiving: Ranges[Failure] = Ranges()  # failed records whose dead-letter records are not committed yet
+        self.backlogs = Backlogs()  # they remain if order by key is switched off
         self.order = KeyOrder(self.backlogs) if config.share_ordering == "key" else None
-        self.replays: Ranges[int] = Ranges()  # the number of a record's last replay
+        self.replays: Ranges[int] = Ranges()  # for records that an operator has replayed: the number of the last replay
         self.reached_offset = 0  # the highest start offset before a replay
-        self.version = 1
-        self.steps: list[Step] | None = None  # since the last state that was sent; None if the next must be whole
-        self.accepted = self.expired = self.failed = self.deleted = 0  # since the last reset
-        self.deleted_at_ms = 0
-        self.position_id = 0  # it changes with each reset
-        self.outcomes: Counter[str] = Counter()  # records, for metrics
-        self.next_deadline = NEVER  # `tick` has nothing to do before
-        self._pauses: list[tuple[float, Offset, Offset]] = []  # a heap
+        self.version = 1  # rises with each change that must be stored
+        self.steps: list[Step] | None = None  # since the last write; None if the next write must be a full snapshot
+        self.accepted = self.expired = self.failed = self.deleted = 0  # counts of records since the last reset
+        self.deleted_at_ms = 0  # when a leader last noticed that unfinished records had left the log
+        self.position_id = 0  # changes with each reset of the position
+        self.outcomes: Counter[str] = Counter()  # counts of records by outcome, for metrics
+        self.next_deadline = NEVER  # `tick` has nothing to do before this time
+        self._pauses: list[tuple[float, Offset, Offset]] = []  # a heap of backoffs: until, first, end
         self._acknowledged_at = -NEVER
-        self._congested_until: float | None = None
+        self._congested_until: float | None = None  # while set, no new records are read; see `on_congested`
 
     def __iter__(self) -> Iterator[tuple[Offset, Offset, State]]:
-        """The unfinished ranges, without the backlogs."""
+        """Yield (first, end, state) for all unfinished ranges except the backlogs, in no particular order."""
         for ranges in self.sets:
             yield from ranges
         if self.order is not None:
@@ -77,56 +91,67 @@ class Deliveries:
 
     @property
     def sets(self) -> tuple[Ranges[Any], ...]:
+        """The range maps of the available, backing-off, archiving and locked records. No offset is in two of them."""
         return self.available, self.backing_off, self.archiving, *self.locked.by_member.values()
 
     @property
     def start_offset(self) -> Offset:
+        """The lowest unfinished offset, or `end_offset` if all records that were read are finished."""
         firsts = [ranges.firsts[0] for ranges in self.sets if ranges.size] + [one.first for one in self.backlogs.by_key.values()]
         return min([*firsts, *(self.order.irregular if self.order else ())], default=self.end_offset)
 
     @property
     def queued(self) -> int:
+        """The number of records that wait in the queues of their keys, without the backlogs."""
         return 0 if self.order is None else self.order.size
 
     @property
     def waiting_for_key(self) -> int:
+        """The number of records that wait for an earlier record with the same key, in queues and backlogs."""
         return self.queued + self.backlogs.size
 
     @property
     def unfinished(self) -> int:
-        """Offsets below `end_offset`."""
+        """The number of unfinished records below `end_offset`."""
         return sum([ranges.size for ranges in self.sets]) + self.waiting_for_key
 
     @property
     def lock_room(self) -> int:
+        """The number of records that can still be locked before the partition reaches its limit of locks."""
         return self.config.share_partition_max_record_locks - self.locked.size
 
     @property
     def limit_reached(self) -> str | None:
-        """The setting that keeps new records from being delivered."""
+        """The name of the setting whose limit currently holds new records back, or None."""
         if self.lock_room <= 0:
             return LOCKS_MAX
         waiting = self.queued - len(self.order.irregular if self.order else ()) + self.backing_off.size + self.archiving.size
         return WAITING_MAX if waiting >= self.config.share_partition_max_waiting_records else None
 
     def replays_of(self, offset: Offset) -> int:
+        """Return the number of the last replay of a record, or 0 if none is remembered."""
         return self.replays.value_of(offset, offset + 1) or 0
 
     def store_whole(self) -> None:
-        """Something has changed that no step describes."""
+        """Make the next write a full snapshot, after a change that `steps` cannot express."""
         self.version, self.steps = self.version + 1, None
 
     def _note(self, state: State | None, spans: Iterable[Span]) -> None:
+        """Raise the version, and record for the next write that these offsets have entered a state."""
         self.version += 1
         if self.steps and self.steps[-1][0] == state:
             self.steps[-1][1].extend(spans)
         elif self.steps is not None:
             self.steps.append((state, list(spans)))
 
-    # --- for a walk (acquiring.py), which also takes records out of `available`
+    # --- for `Walk` (acquiring.py), which also takes records out of `available`
 
     def next_offset(self, least: Offset = 0) -> Offset | None:
-        """Where a member may find a record."""
+        """Return the next offset, from `least` on, at which a fetch should search for records to deliver.
+
+        This is an available record, the start of a due backlog, or else `end_offset`. Return None if a limit or a pause prevents
+        delivery.
+        """
         if self.lock_room <= 0:
             return None
         offset = self.available.first_from(least)
@@ -138,9 +163,11 @@ class Deliveries:
 
     @property
     def _queue_max(self) -> int:
+        """The number of records that may wait in the queue of one key before later ones go into its backlog."""
         return max(QUEUE_MIN, self.config.share_partition_max_waiting_records // FULL_QUEUES)
 
     def read_to(self, end: Offset, contents: Contents | None, wall_ms: int) -> None:
+        """Advance `end_offset` to `end`. Each new record becomes available, or waits for an earlier record of its key."""
         first, self.end_offset = self.end_offset, end
         self.version += 1
         if self.order is None or contents is None:
@@ -153,7 +180,10 @@ class Deliveries:
             self._note(None, spans_of(deferred))
 
     def refill(self, first: Offset, end: Offset, contents: Contents | None, wall_ms: int) -> None:
-        """Take the next records out of the due backlogs that begin in this part of a batch."""
+        """Move the next records of the due backlogs that begin between `first` and `end` into the queues of their keys.
+
+        `contents` is the batch with these offsets, or None if they have no readable records.
+        """
         for key in self.backlogs.due_in(first, end):
             found = [] if contents is None else self.backlogs.search(key, contents.base, contents.keys, self._queue_max)
             searched_to = found[-1] + 1 if len(found) == self._queue_max else end
@@ -164,12 +194,15 @@ class Deliveries:
                 self.admit(offset, None if offset in expired and not self.replays_of(offset) else key, 0)
 
     def admit(self, offset: Offset, key: bytes | None, deliveries: int) -> None:
-        """A record below `end_offset` becomes available, or waits for its key."""
+        """Make a record below `end_offset` available, or queue it behind an unfinished record with the same key."""
         if self.order is None or self.order.admit(offset, key, deliveries, is_replayed=self.replays_of(offset) > 0):
             self.available.add(offset, offset + 1, deliveries)
 
     def skip(self, first: Offset, end: Offset, wall_ms: int, *, is_deleted: bool = False) -> None:
-        """There are no records to deliver at these offsets."""
+        """Finish a range of offsets at which the log has no records to deliver.
+
+        `is_deleted` means that they are below the log start offset. They are then counted as deleted.
+        """
         count, replayed = max(0, end - self.end_offset), 0
         if count:
             self._note(None, [(self.end_offset, end)])
@@ -189,15 +222,17 @@ class Deliveries:
             self.outcomes["deleted"] += count
 
     def lock(self, spans: Sequence[Span], lock: Lock) -> None:
+        """Lock records for a member. The caller has already removed them from `available`."""
         self.locked.add(spans, lock)
         if lock.until < self.next_deadline:
             self.next_deadline = lock.until
         self._note(lock, spans)
 
     def on_congested(self, now: float) -> None:
-        """Many new records have busy keys. If members acknowledge quickly, their keys are soon free, and reading waits for that.
+        """Pause the reading of new records briefly, because many of them have to wait for their keys.
 
-        Otherwise the waiting records would spread over many batches, each of which is visited again for a few of them.
+        The pause applies only if a member has acknowledged recently, so that the keys will probably be free soon. Without it, the
+        waiting records would spread over many batches, and each batch would be visited again for only a few records.
         """
         if now < (until := self._acknowledged_at + PATIENCE_S):
             self._congested_until, self.next_deadline = until, min(self.next_deadline, until)
@@ -205,15 +240,21 @@ class Deliveries:
     # --- acknowledging
 
     def acknowledge(self, member_id: str, acknowledgments: Sequence[Acknowledgment], now: float) -> None:
-        """Raises INVALID_REQUEST or INVALID_RECORD_STATE. Only a queue or a subscription then still ends the held records."""
+        """Validate and apply a member's acknowledgments: accept, release, reject or renew its locked records.
+
+        Raises INVALID_REQUEST or INVALID_RECORD_STATE. Nothing changes then, except in a queue or a push subscription: there, all
+        acknowledgments but renewals are still applied to the records that the member holds.
+        """
         held = self.locked.of(member_id)
         if acknowledgments == list(zip(held.firsts, held.ends, repeat(Kind.ACCEPT))):
-            acknowledgments = [(0, INFINITY, Kind.ACCEPT)]  # with order by key, there is a range for every few records
+            acknowledgments = [(0, INFINITY, Kind.ACCEPT)]  # a shortcut: with order by key, there are many small ranges
         else:
             start_offset = self.start_offset
             try:
                 for first, end, kind in acknowledgments:
-                    needs_lock = kind is Kind.RENEW and self.config.is_pushed  # a gateway takes a renewal as proof of it
+                    needs_lock = (
+                        kind is Kind.RENEW and self.config.is_pushed
+                    )  # to a gateway, a renewal proves that it has the lock
                     self._check(held, first if needs_lock else max(first, start_offset), end, kind)
             except ClusterError:
                 if self.config.limits_members or self.config.is_pushed:
@@ -222,6 +263,7 @@ class Deliveries:
         self._apply(member_id, acknowledgments, now)
 
     def _apply(self, member_id: str, acknowledgments: Sequence[Acknowledgment], now: float) -> None:
+        """Apply acknowledgments to the records that the member holds, and ignore all other offsets."""
         self._acknowledged_at, self._congested_until = now, None
         self._accept(member_id, [(first, end) for first, end, kind in acknowledgments if kind is Kind.ACCEPT])
         for first, end, kind in acknowledgments:
@@ -236,7 +278,10 @@ class Deliveries:
             self._finish(finished)
 
     def _check(self, held: Ranges[Lock], first: Offset, end: Offset, kind: Kind) -> None:
-        """Offsets below the start offset are not checked, as in Kafka: a client may repeat an acknowledgment."""
+        """Raise a ClusterError unless the member's locks, `held`, permit this acknowledgment of `first` to `end`.
+
+        The caller leaves out offsets below the start offset, as Kafka does, because a client may repeat an acknowledgment.
+        """
         if end > self.end_offset:
             raise ClusterError(ErrorCode.invalid_request, f"offset {end - 1} has not been delivered")
         if kind is Kind.RENEW and not self.config.share_renew_acknowledge_enable:
@@ -251,6 +296,7 @@ class Deliveries:
             raise _not_held(first)
 
     def _end_lock(self, first: Offset, end: Offset, lock: Lock, kind: Kind, now: float) -> None:
+        """Renew, release, reject or skip records whose lock was just removed, according to `kind`."""
         if kind is Kind.RENEW:
             self.outcomes["renewed"] += end - first
             self._renew(
@@ -274,20 +320,25 @@ class Deliveries:
     # --- locks that end without their members
 
     def release_all(self, member_id: str, now: float) -> None:
-        """The member is gone, or can no longer acknowledge."""
+        """Release all locks of a member that is gone, or can no longer acknowledge."""
         self._unlock(list(self.locked.of(member_id)), "abandoned", now)
 
     def expire_locks(self, now: float, *, due_by: float) -> None:
+        """Release the locks whose deadline is at or before `due_by`."""
         self._unlock([one for one in self.locked if one[2].until <= due_by], "timed_out", now)
 
     def _unlock(self, locks: list[Held], outcome: str, now: float) -> None:
+        """Release locks that their members have not acknowledged, and count the records under `outcome` in the metrics."""
         for first, end, lock in locks:
             self.outcomes[outcome] += end - first
             self.locked.take(lock.member_id, first, end)
             self._return(first, end, lock.deliveries, now, backs_off=self.config.share_backoff_crashes_enable)
 
     def take_back(self, member_id: str) -> bool:
-        """End the inherited locks of a member whose client has dropped their acknowledgments. That is no failure."""
+        """Make the records available that a member had locked under an earlier leader. Return whether there were any.
+
+        The member's client has dropped their acknowledgments. That is not a failure, so there is no backoff.
+        """
         inherited = [one for one in self.locked.of(member_id) if one[2].is_inherited]
         for first, end, lock in inherited:
             self.locked.take(member_id, first, end)
@@ -295,6 +346,7 @@ class Deliveries:
         return bool(inherited)
 
     def _return(self, first: Offset, end: Offset, deliveries: int, now: float, *, backs_off: bool) -> None:
+        """Schedule unlocked records for another delivery, at once or after a backoff, or fail them at the delivery limit."""
         config = self.config
         if deliveries >= config.share_delivery_count_limit:
             self.fail(first, end, Failure(deliveries, Cause.EXHAUSTED))
@@ -306,10 +358,12 @@ class Deliveries:
             self.make_available(first, end, deliveries)
 
     def make_available(self, first: Offset, end: Offset, deliveries: int) -> None:
+        """Make records available for another delivery. They must have been removed from their previous state."""
         self.available.add(first, end, deliveries)
         self._note(deliveries, [(first, end)])
 
     def pause(self, first: Offset, end: Offset, pause: Pause) -> None:
+        """Let records back off until `pause.until`. They must have been removed from their previous state."""
         self.backing_off.add(first, end, pause)
         heappush(self._pauses, (pause.until, first, end))
         self.next_deadline = min(self.next_deadline, pause.until)
@@ -318,7 +372,10 @@ class Deliveries:
     # --- finishing
 
     def fail(self, first: Offset, end: Offset, failure: Failure) -> None:
-        """These records, which are in none of the sets now, are not delivered again."""
+        """Give up on records: queue them for the dead-letter topic if the group has one for this cause, or else finish them.
+
+        They must have been removed from their previous state.
+        """
         config, is_expired = self.config, failure.cause is Cause.EXPIRED
         self.outcomes[failure.cause.name.lower()] += end - first
         if is_expired:
@@ -332,10 +389,11 @@ class Deliveries:
             self._finish([(first, end)])
 
     def on_archived(self, first: Offset, end: Offset) -> None:
-        """The dead letters of these records are committed."""
+        """Finish these failed records, now that their dead-letter records are committed."""
         self._finish([one[:2] for one in self.archiving.take(first, end)])
 
     def _finish(self, spans: Sequence[Span]) -> None:
+        """Record that these offsets are finished, and make the next record of each of their keys available."""
         self._note(None, spans)
         if self.order is None:
             return
@@ -347,7 +405,7 @@ class Deliveries:
     # --- time
 
     def tick(self, now: float) -> None:
-        """End the locks and the backoffs that are over."""
+        """Release expired locks, end the backoffs that are over, and compute `next_deadline`."""
         self.expire_locks(now, due_by=now)
         while self._pauses and self._pauses[0][0] <= now:
             for first, end, pause in self.backing_off.take(*heappop(self._pauses)[1:]):

@@ -1,4 +1,4 @@
-"""What only the leader of a partition knows of its deliveries, for operators."""
+"""Reports to operators the details of deliveries that only the partition's leader knows."""
 
 from itertools import islice
 
@@ -10,6 +10,7 @@ BLOCKING_KEYS_MAX, LOCKS_MAX = 5, 100
 
 
 def describe(deliveries: Deliveries, finding: pb.Findings.Finding, now: float) -> None:
+    """Fill `finding` with the counts of records by state, the oldest locks, and the keys that block the most records."""
     finding.acquired, finding.backing_off = deliveries.locked.size, deliveries.backing_off.size
     finding.waiting_for_key, finding.limit_reached = deliveries.waiting_for_key, deliveries.limit_reached or ""
     finding.is_loaded = True

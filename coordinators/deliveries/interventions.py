@@ -1,4 +1,4 @@
-"""What an operator does to deliveries: end locks, and replay finished records (`wire/interventions.py`)."""
+"""An operator's actions on deliveries: ending locks, and replaying finished records (`wire/interventions.py`)."""
 
 from collections.abc import Mapping, Sequence
 from operator import itemgetter
@@ -11,11 +11,16 @@ from .deliveries import Deliveries
 from .ranges import Ranges
 from .states import Cause, Failure
 
-REPLAYS_KEPT, REPLAYS_MAX = 2_000, 20_000  # ranges: the finished ones are forgotten from the first number on
+# Counts of replayed ranges. Finished ones are forgotten from REPLAYS_KEPT on, and new replays are refused from REPLAYS_MAX on.
+REPLAYS_KEPT, REPLAYS_MAX = 2_000, 20_000
 
 
 def end_locks(deliveries: Deliveries, acknowledgments: Sequence[Acknowledgment]) -> None:
-    """A released record is delivered again at once, also after its last attempt. Raises INVALID_RECORD_STATE."""
+    """Release or reject locked records for an operator, whichever member holds them.
+
+    A released record is available again at once, even after its last attempt. Raises INVALID_RECORD_STATE if an offset is not
+    locked.
+    """
     for first, end, _ in acknowledgments:
         if sum(high - low for low, high, _ in deliveries.locked.within(first, end)) < end - first:
             which = f"offset {first} is" if end - first == 1 else f"some of the offsets {first} to {end - 1} are"
@@ -31,7 +36,10 @@ def end_locks(deliveries: Deliveries, acknowledgments: Sequence[Acknowledgment])
 
 
 def replay(deliveries: Deliveries, keys: Mapping[Offset, bytes | None], number: int) -> None:
-    """Deliver these records again with a new delivery count, unless they have had this replay. Raises ClusterError."""
+    """Make finished records deliverable again, with a delivery count of 0. `keys` has the key of each record by its offset.
+
+    Records that have already had replay `number` are skipped, so a repeated request is harmless. Raises ClusterError.
+    """
     wanted = sorted(offset for offset in keys if deliveries.replays_of(offset) < number)
     if not wanted:
         return
@@ -47,14 +55,17 @@ def replay(deliveries: Deliveries, keys: Mapping[Offset, bytes | None], number: 
         deliveries.replays.take(offset, offset + 1)
         deliveries.replays.add(offset, offset + 1, number)
         is_unread = offset >= deliveries.end_offset or (key is not None and deliveries.backlogs.has(key, offset))
-        if not is_unread and not unfinished.within(offset, offset + 1):  # otherwise a reset delivers it already
+        if not is_unread and not unfinished.within(offset, offset + 1):  # otherwise a reset has made it deliverable
             deliveries.admit(offset, key, 0)
     deliveries.outcomes["replayed"] += len(wanted)
     deliveries.store_whole()
 
 
 def _make_room(deliveries: Deliveries, unfinished: Ranges[bool], requested: range) -> None:
-    """A client notes each request in the dead-letter topic before it sends the next, so only recent ones can be repeated."""
+    """Forget finished replays outside `requested` if many are remembered, and raise a ClusterError if too many remain.
+
+    A client records each request in the dead-letter topic before it sends the next, so it can repeat only recent ones.
+    """
     replays = deliveries.replays
     if len(replays.firsts) >= REPLAYS_KEPT:
         for first, end, _ in replays.within(0, requested.start) + replays.within(requested.stop, deliveries.end_offset):

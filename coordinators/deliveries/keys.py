@@ -1,6 +1,9 @@
 """Order by key: of the unfinished records with one key, only the first, its *head*, may be delivered.
 
-The next ones wait in the queue of the key. If that is full, all later ones form its backlog (`backlogs.py`).
+The next ones wait in the queue of the key. If that is full, all later ones form its backlog (`backlogs.py`). For example:
+
+    offset   0  1  2  3        0 and 2 are heads, and can be delivered at the same time. 1 and 3 wait in the queue of a.
+    key      a  a  b  a        When 0 is finished, 1 becomes the head of a.
 """
 
 from bisect import insort
@@ -18,16 +21,20 @@ KEY_BYTES_MAX, DIGEST_BYTES = 80, 16
 
 
 def shortened(key: bytes) -> bytes:
-    """A long key with a digest in place of its end, so that a waiting record needs little memory."""
+    """Return a long key with its end replaced by a digest, so that a waiting record needs little memory."""
     return key[: KEY_BYTES_MAX - DIGEST_BYTES] + blake2b(key, digest_size=DIGEST_BYTES).digest()
 
 
 class KeyOrder:
-    """Owned by `Deliveries`. It sees the records of a key in the order of their offsets. Records without a key have no order."""
+    """The per-key queues of a share partition, which let only one record of each key be delivered at a time.
+
+    It is owned by `Deliveries`, and gets the new records of a key in offset order. Records without a key have no order.
+    """
 
     def __init__(self, backlogs: Backlogs) -> None:
         self.size = 0  # records in the queues, without the heads
-        self.irregular: dict[Offset, int] = {}  # those that precede their heads or were delivered before, with the count
+        # Delivery counts of queued records that were delivered before, are replayed, or precede their heads.
+        self.irregular: dict[Offset, int] = {}
         self._queues: dict[bytes, list[Offset]] = {}  # each begins with its head
         self._keys_of_heads: dict[Offset, bytes] = {}
         self._backlogs = backlogs
@@ -35,7 +42,10 @@ class KeyOrder:
     def divide(
         self, first: Offset, keys: Iterable[bytes | None], expired: Container[Offset], queue_max: int
     ) -> tuple[list[Offset], list[Offset]]:
-        """Of the new records from `first` on: those that need not wait, and those that have joined a backlog."""
+        """Sort newly read records, from offset `first` on, into the queues and backlogs of their keys.
+
+        Return the offsets that need not wait, and those that went into a backlog.
+        """
         free, deferred = list[Offset](), list[Offset]()
         queues, backlogs = self._queues, self._backlogs.by_key
         for offset, key in enumerate(keys, first):
@@ -56,7 +66,7 @@ class KeyOrder:
         return free, deferred
 
     def hold(self, offset: Offset, key: bytes | None) -> bool:
-        """Make a record the head of its key. False if the key has one."""
+        """Make a record the head of its key. Return False if the key already has a head."""
         if key in self._queues:
             return False
         if key is not None:
@@ -65,7 +75,7 @@ class KeyOrder:
         return True
 
     def admit(self, offset: Offset, key: bytes | None, deliveries: int, *, is_replayed: bool) -> bool:
-        """Add a record that is not new. False if it waits."""
+        """Add a loaded, replayed or backlogged record. Return True if it can be delivered, or False if it was queued."""
         if key is None or self.hold(offset, key):
             return True
         queue = self._queues[key]
@@ -76,7 +86,7 @@ class KeyOrder:
         return False
 
     def finish(self, spans: Iterable[Span]) -> list[Offset]:
-        """The records that need not wait any more, now that these are finished."""
+        """Remove finished records from their queues, and return the offsets of the records that become heads in their place."""
         successors, queues, heads, backlogs = [], self._queues, self._keys_of_heads, self._backlogs.by_key
         for offset in chain.from_iterable(starmap(range, spans)):
             if (key := heads.pop(offset, None)) is None:
@@ -94,11 +104,11 @@ class KeyOrder:
         return sorted(successors)
 
     def waiting(self) -> list[Offset]:
-        """The records in the queues, without the heads and the irregular ones."""
+        """Return the sorted offsets of the queued records, without the heads and those in `irregular`."""
         return sorted(set(chain.from_iterable(self._queues.values())).difference(self._keys_of_heads, self.irregular))
 
     def longest_queues(self, count: int) -> list[tuple[bytes, Offset, int]]:
-        """Key, offset of its head, and the number of records that wait for that."""
+        """Return (key, offset of its head, number of waiting records) for the `count` keys with the most waiting records."""
         deferred = {key: one.count for key, one in self._backlogs.by_key.items()}
         queues = [(key, queue[0], len(queue) - 1 + deferred.get(key, 0)) for key, queue in self._queues.items()]
         return [

@@ -1,4 +1,4 @@
-"""The dead-letter record for a failed record (KIP-1191). Its headers are Kafka's, and some more. All values are text."""
+"""Builds the dead-letter record for a failed record (KIP-1191). It has Kafka's headers and some more, all with text values."""
 
 from uuid import UUID
 
@@ -18,17 +18,23 @@ GONE = " The record could not be read from its topic."
 
 
 class Origin(Value, frozen=True):
+    """The share group and partition from which dead-letter records come."""
+
     group_id: str
     tp: TopicPartition
     topic_id: UUID
-    copies_records: bool
-    position_id: int
+    copies_records: bool  # a dead-letter record includes the key, value and headers of the failed record
+    position_id: int  # changes with each reset of the group's position; 0: none
 
 
 def letter(
     origin: Origin, offset: Offset, failure: Failure, record: Record | None, *, leader_epoch: int, replays: int, wall_ms: int
 ) -> Record:
-    """`record` is None if it is not copied, or cannot be read. A letter that is written twice has the same `id`."""
+    """Build the dead-letter record for the failed record at `offset`.
+
+    `record` is None if the original is not copied, or cannot be read. A dead-letter record that is written twice has the same
+    `id` header both times.
+    """
     is_gone = origin.copies_records and record is None
     context = {
         "topic": origin.tp.topic,
@@ -50,5 +56,5 @@ def letter(
     headers = tuple((PREFIX + name, str(value).encode()) for name, value in context.items())
     if record is None:
         return Record(timestamp=wall_ms, headers=headers)
-    own = tuple(header for header in record.headers if not header[0].startswith(PREFIX))  # it may be a letter itself
+    own = tuple(header for header in record.headers if not header[0].startswith(PREFIX))  # it may be a dead-letter record
     return Record(timestamp=wall_ms, key=record.key, value=record.value, headers=own + headers)

@@ -15,6 +15,10 @@ from .states import Cause, Failure, Lock, Pause
 
 
 def deliveries_of(progress: pb.Progress, config: ShareConfig, *, now: float, wall_ms: int) -> Deliveries:
+    """Rebuild deliveries from a stored snapshot, without the queues of the keys.
+
+    If the group keeps locks, unexpired locks are inherited. Other locked records become available.
+    """
     deliveries = Deliveries(config, progress.end_offset)
     deliveries.accepted, deliveries.expired, deliveries.failed = progress.accepted, progress.expired, progress.failed
     deliveries.deleted, deliveries.deleted_at_ms = progress.deleted, progress.deleted_at_ms
@@ -40,13 +44,17 @@ def deliveries_of(progress: pb.Progress, config: ShareConfig, *, now: float, wal
 
 
 def held_spans(deliveries: Deliveries, first: int = 0, end: int = INFINITY) -> list[Span]:
-    """The records that hold their keys. An expired one may never have held it."""
+    """Return the offsets that must be the heads of their keys: the locked, backing-off and archiving records.
+
+    Expired records are left out, because they may never have been heads.
+    """
     failed = [one[:2] for one in deliveries.archiving.within(first, end) if one[2].cause is not Cause.EXPIRED]
     locked = [one[:2] for one in deliveries.locked.within(first, end)]
     return sorted(failed + locked + [one[:2] for one in deliveries.backing_off.within(first, end)])
 
 
 def hold_keys(deliveries: Deliveries, contents: Contents) -> None:
+    """Make each locked, backing-off or archiving record of a batch the head of its key, while loading."""
     assert deliveries.order is not None
     for span in held_spans(deliveries, contents.base, contents.end):
         for offset in range(*span):
@@ -54,6 +62,7 @@ def hold_keys(deliveries: Deliveries, contents: Contents) -> None:
 
 
 def queue_by_keys(deliveries: Deliveries, contents: Contents) -> None:
+    """Queue each available record of a batch behind the head of its key, or make it the head, while loading."""
     for first, end, count in deliveries.available.take(contents.base, contents.end):
         for offset in range(first, end):
             deliveries.admit(offset, contents.keys[offset - contents.base], count)

@@ -13,19 +13,21 @@ _NONE: Ranges[Lock] = Ranges()
 
 
 class Locks:
-    """Owned by `Deliveries`."""
+    """The locked offsets of one share partition, grouped by the member that holds them. Owned by `Deliveries`."""
 
     def __init__(self) -> None:
-        self.by_member: dict[str, Ranges[Lock]] = {}  # none is empty
-        self.size = 0  # records
+        self.by_member: dict[str, Ranges[Lock]] = {}  # only members that hold a lock
+        self.size = 0  # the number of locked records
 
     def __iter__(self) -> Iterator[Held]:
         return chain.from_iterable(self.by_member.values())
 
     def of(self, member_id: str) -> Ranges[Lock]:
+        """Return the ranges that a member has locked. The caller must not change them."""
         return self.by_member.get(member_id, _NONE)
 
     def within(self, first: Offset, end: Offset) -> list[Held]:
+        """Return the locked ranges of all members between `first` and `end`. They are not sorted by offset."""
         return [one for held in self.by_member.values() for one in held.within(first, end)]
 
     def add(self, spans: Sequence[Span], lock: Lock) -> None:
@@ -36,6 +38,7 @@ class Locks:
         self.size += held.size
 
     def take(self, member_id: str, first: Offset, end: Offset) -> list[Held]:
+        """Remove a member's locks between `first` and `end`, and return them."""
         held = self.of(member_id)
         self.size -= held.size
         taken = held.take(first, end)

@@ -8,7 +8,10 @@ from .states import Failure, Lock
 
 
 def uncounted_losses(progress: pb.Progress, log_start_offset: Offset, wall_ms: int) -> int:
-    """The losses that `progress.deleted` lacks. A running job can still be accepted, and a failed one is counted already."""
+    """Return how many unfinished records retention has deleted that `progress.deleted` does not count yet.
+
+    Records with a valid lock are left out, because they can still be accepted. So are failed ones, which are counted already.
+    """
     if log_start_offset <= progress.start_offset:
         return 0
     listed = sum(

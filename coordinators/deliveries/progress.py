@@ -1,6 +1,10 @@
-"""Deliveries as the coordinator stores them (`proto/shares.proto`): a whole progress, and the changes since.
+"""Converts deliveries to and from the form that the coordinator stores (`proto/shares.proto`).
 
-A lock is always stored as a deliverable record with its count. If the group keeps locks, its member and its times are added.
+A *progress* is a full snapshot of the deliveries. A *change* lists the state transitions, called *steps*, since the previous
+version. Both have *totals*: the start and end offsets, and the counters.
+
+A locked record is always stored as deliverable, with its delivery count. If the group keeps locks, the lock's member and times
+are stored in addition.
 """
 
 from collections import defaultdict
@@ -16,19 +20,25 @@ from .deliveries import Deliveries
 from .ranges import INFINITY, Ranges, Span
 from .states import Cause, Failure, Lock, Pause, State
 
-Row = tuple[Offset, Offset, int, int]  # first, end, count, detail
+# First, end, delivery count, detail (the remaining backoff in ms, or the cause of a failure).
+Row = tuple[Offset, Offset, int, int]
 
 
 class Moment(NamedTuple):
-    """One time by both clocks. Deliveries use the monotonic one, and store the other."""
+    """One instant on both the monotonic clock and the wall clock, for converting times between them.
+
+    Deliveries use monotonic times in memory, and wall-clock times in storage.
+    """
 
     now: float
     wall_ms: int
 
     def stored(self, time: float) -> int:
+        """Convert a monotonic time in seconds to wall-clock milliseconds."""
         return self.wall_ms + round((time - self.now) * 1000)
 
     def loaded(self, time_ms: int) -> float:
+        """Convert wall-clock milliseconds to a monotonic time in seconds."""
         return self.now + (time_ms - self.wall_ms) / 1000
 
 
@@ -36,6 +46,7 @@ class Moment(NamedTuple):
 
 
 def progress_of(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, *, with_locks: bool) -> pb.Progress:
+    """Return a full snapshot of the deliveries, for storing at the coordinator."""
     progress = _totals(deliveries, leader_epoch, moment, deliveries.backlogs.by_key)
     _put_states(progress, deliveries, moment, with_locks=with_locks)
     _put(progress.replays, [(*one, 0) for one in deliveries.replays], 0)
@@ -43,6 +54,7 @@ def progress_of(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Momen
 
 
 def change_of(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, *, with_locks: bool) -> pb.Change:
+    """Return what has changed in the deliveries since they were last sent to the coordinator."""
     assert deliveries.steps is not None
     steps = [
         _step(state.deliveries if isinstance(state, Lock) and not with_locks else state, spans, moment)
@@ -53,6 +65,7 @@ def change_of(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment,
 
 
 def _totals(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, backlogs: Mapping[bytes, Backlog]) -> pb.Progress:
+    """Return a progress with the offsets, the counters and the given backlogs, but without ranges of records."""
     return pb.Progress(
         start_offset=deliveries.start_offset,
         end_offset=deliveries.end_offset,
@@ -76,7 +89,10 @@ def _totals(deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, b
 
 
 def folded(progress: pb.Progress, changes: Sequence[pb.Change]) -> pb.Progress:
-    """The progress after these changes. Offsets that were read meanwhile begin as deliverable."""
+    """Return the snapshot that results from applying these changes to `progress`.
+
+    Offsets that the leader has read in the meantime begin as deliverable.
+    """
     if not changes:
         return progress
     totals = changes[-1].totals
@@ -92,7 +108,7 @@ def folded(progress: pb.Progress, changes: Sequence[pb.Change]) -> pb.Progress:
 
 
 def truncated(progress: pb.Progress, end_offset: Offset) -> pb.Progress:
-    """The progress in a log that has lost its records from `end_offset` on."""
+    """Return the progress without the offsets from `end_offset` on, for a log that has lost these records."""
     if end_offset >= progress.end_offset:
         return progress
     states, replays = states_in(progress, Moment(0.0, progress.stored_at_ms)), pb.Ranges()
@@ -113,7 +129,10 @@ def truncated(progress: pb.Progress, end_offset: Offset) -> pb.Progress:
 
 
 def without_backlogs(progress: pb.Progress) -> pb.Progress:
-    """For a version that does not know them: all finished records in their ranges are delivered again, and none is lost."""
+    """Return the progress with its backlogs replaced by deliverable offsets, for versions that cannot read backlogs.
+
+    No record is lost, but the finished records from the start of the first backlog on are delivered again.
+    """
     if not progress.backlogs:
         return progress
     first = min(one.first for one in progress.backlogs)
@@ -132,6 +151,7 @@ def without_backlogs(progress: pb.Progress) -> pb.Progress:
 def _assembled(
     totals: pb.Progress, end_offset: Offset, states: Ranges[State], backlogs: Iterable[pb.Backlog], replays: pb.Ranges
 ) -> pb.Progress:
+    """Build a progress from states, backlogs and replays, with the counters of `totals`."""
     kept = [one for one in backlogs if one.first < one.end]
     progress = pb.Progress(
         start_offset=min([*states.firsts[:1], *(one.first for one in kept), end_offset]),
@@ -151,6 +171,7 @@ def _assembled(
 
 
 def states_in(progress: pb.Progress, moment: Moment) -> Ranges[State]:
+    """Decode the state of each unfinished offset in a stored progress, except for those in backlogs."""
     start, stored_at_ms = progress.start_offset, progress.stored_at_ms
     found: list[tuple[Offset, Offset, State]] = [one[:3] for one in ranges_in(progress.deliverable, start)]
     for first, end, count, left_ms in ranges_in(progress.backing_off, start):
@@ -168,6 +189,7 @@ def states_in(progress: pb.Progress, moment: Moment) -> Ranges[State]:
 def _put_states(
     progress: pb.Progress, states: Iterable[tuple[Offset, Offset, State]], moment: Moment, *, with_locks: bool
 ) -> None:
+    """Encode the states of unfinished offsets into the range lists of `progress`."""
     deliverable: list[Row] = []
     pauses: list[Row] = []
     failures: list[Row] = []
@@ -190,6 +212,7 @@ def _put_states(
 
 
 def _put(stored: pb.Ranges, rows: Sequence[Row], start: Offset) -> None:
+    """Append rows to a stored list of ranges, with offsets relative to `start`."""
     if rows:
         stored.firsts.extend([row[0] - start for row in rows])
         stored.lengths.extend([row[1] - row[0] for row in rows])
@@ -199,6 +222,7 @@ def _put(stored: pb.Ranges, rows: Sequence[Row], start: Offset) -> None:
 
 
 def ranges_in(stored: pb.Ranges, start: Offset) -> Iterator[Row]:
+    """Yield (first, end, count, detail) for each stored range. The stored offsets are relative to `start`."""
     details = stored.details or [0] * len(stored.firsts)
     for first, length, count, detail in zip(stored.firsts, stored.lengths, stored.delivery_counts, details, strict=True):
         yield start + first, start + first + length, count, detail
@@ -208,6 +232,7 @@ def ranges_in(stored: pb.Ranges, start: Offset) -> Iterator[Row]:
 
 
 def _step(state: State | None, spans: Sequence[Span], moment: Moment) -> pb.Step:
+    """Encode that these offsets enter a state. A state of None means that they are finished."""
     step = pb.Step(firsts=[first for first, _ in spans], lengths=[end - first for first, end in spans])
     match state:
         case int():
@@ -223,6 +248,7 @@ def _step(state: State | None, spans: Sequence[Span], moment: Moment) -> pb.Step
 
 
 def _apply(states: Ranges[State], step: pb.Step, moment: Moment) -> None:
+    """Move the offsets of a stored step to its state, or remove them from `states` if they are finished."""
     state: State | None = None
     match step.state:
         case pb.Step.DELIVERABLE:

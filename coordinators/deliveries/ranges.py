@@ -8,13 +8,16 @@ from typing import Generic, TypeVar
 from quorumlog.wire.ids import Offset
 
 V = TypeVar("V")
-Span = tuple[Offset, Offset]
+Span = tuple[Offset, Offset]  # first, end
 INFINITY = 1 << 63
-FEW = 2  # ranges, which are added one by one
+FEW = 2  # `Ranges.add_all` adds up to this many ranges one by one
 
 
 class Ranges(Generic[V]):
-    """Sorted, and neighbours with equal values are joined. The three lists are for reading only."""
+    """A map from offsets to values, stored as sorted, disjoint ranges.
+
+    Adjacent ranges with equal values are merged. Callers may read the three parallel lists, but must not change them.
+    """
 
     __slots__ = ("ends", "firsts", "size", "values")
 
@@ -22,13 +25,13 @@ class Ranges(Generic[V]):
         self.firsts: list[Offset] = []
         self.ends: list[Offset] = []
         self.values: list[V] = []
-        self.size = 0  # offsets in all ranges
+        self.size = 0  # the number of offsets in all ranges
 
     def __iter__(self) -> Iterator[tuple[Offset, Offset, V]]:
         return zip(self.firsts, self.ends, self.values, strict=True)
 
     def add(self, first: Offset, end: Offset, value: V) -> None:
-        """Add offsets that are not here yet."""
+        """Map a range of offsets to a value. None of the offsets may be present yet."""
         firsts, ends, values = self.firsts, self.ends, self.values
         at = bisect_left(firsts, first)
         end_before, first_after = ends[at - 1] if at else -1, firsts[at] if at < len(firsts) else INFINITY
@@ -48,7 +51,7 @@ class Ranges(Generic[V]):
             values.insert(at, value)
 
     def add_all(self, spans: Sequence[Span], value: V) -> None:
-        """As `add` for each of these rising ranges, of which no two touch."""
+        """Map several ranges to the same value. They must be ascending, must not touch each other, and must be new."""
         if len(spans) <= FEW:
             for first, end in spans:
                 self.add(first, end, value)
@@ -65,7 +68,7 @@ class Ranges(Generic[V]):
                 self.add(first, end, value)
 
     def take_first(self, first: Offset, end: Offset, count: int) -> list[Span]:
-        """As `take`, but at most `count` offsets."""
+        """Remove the lowest `count` offsets that are present between `first` and `end`, and return them as spans."""
         if end - first > count:
             for low, high, _ in self.within(first, end):
                 if high - low >= count:
@@ -75,7 +78,7 @@ class Ranges(Generic[V]):
         return [one[:2] for one in self.take(first, end)]
 
     def take(self, first: Offset, end: Offset) -> list[tuple[Offset, Offset, V]]:
-        """Remove these offsets, and return those that were here."""
+        """Remove the offsets from `first` to `end`, and return the ranges that were present, with their values."""
         firsts, ends, values = self.firsts, self.ends, self.values
         low, high = bisect_right(ends, first), bisect_left(firsts, end)
         if low >= high or first >= end:
@@ -92,7 +95,7 @@ class Ranges(Generic[V]):
         return list(zip(lows, highs, taken, strict=True))
 
     def within(self, first: Offset, end: Offset) -> list[tuple[Offset, Offset, V]]:
-        """What `take` would return."""
+        """Return the ranges between `first` and `end`, clipped to these bounds, with their values."""
         low, high = bisect_right(self.ends, first), bisect_left(self.firsts, end)
         if low >= high or first >= end:
             return []
@@ -101,17 +104,20 @@ class Ranges(Generic[V]):
         return list(zip(firsts, ends, self.values[low:high], strict=True))
 
     def value_of(self, first: Offset, end: Offset) -> V | None:
-        """None unless one range has all these offsets."""
+        """Return the value of the one range that contains all offsets from `first` to `end`, or None if no range does."""
         at = bisect_right(self.firsts, first) - 1
         return self.values[at] if at >= 0 and first < end <= self.ends[at] else None
 
     def range_at(self, offset: Offset) -> tuple[V, Offset]:
-        """The value of an offset that is here, and the end of its range."""
+        """Return the value and the end of the range that contains `offset`, which must be present."""
         at = bisect_right(self.ends, offset)
         return self.values[at], self.ends[at]
 
     def run_from(self, first: Offset, end: Offset) -> tuple[V, Offset] | None:
-        """The first value between these offsets, and where its ranges end before another value. None if there is none."""
+        """Return the first value between `first` and `end`, and the offset at which its run of ranges ends.
+
+        A run is a sequence of ranges with equal values, and may have gaps. Return None if no offset is present within the bounds.
+        """
         low, high = bisect_right(self.ends, first), bisect_left(self.firsts, end)
         if low >= high:
             return None
@@ -119,13 +125,13 @@ class Ranges(Generic[V]):
         return value, min(end, self.ends[low + len(list(equal)) - 1])
 
     def first_from(self, offset: Offset) -> Offset | None:
-        """The lowest offset here that is not below `offset`."""
+        """Return the lowest present offset that is at least `offset`, or None."""
         at = bisect_right(self.ends, offset)
         return max(offset, self.firsts[at]) if at < len(self.firsts) else None
 
 
 def spans_of(offsets: Sequence[Offset]) -> list[Span]:
-    """Rising offsets as ranges."""
+    """Merge ascending offsets into ranges: [1, 2, 3, 7] becomes [(1, 4), (7, 8)]."""
     if not offsets:
         return []
     first = previous = offsets[0]

@@ -1,4 +1,4 @@
-"""What is known of an unfinished record in each of its states. A deliverable record has only the number of its deliveries."""
+"""The states of an unfinished record in a share partition. A deliverable record's state is an int: its delivery count."""
 
 from dataclasses import dataclass
 from enum import IntEnum
@@ -6,29 +6,35 @@ from typing import NamedTuple
 
 
 class Cause(IntEnum):
-    """Why a record becomes a dead letter. The numbers are stored."""
+    """The reason why a record is not delivered again. The numbers are stored."""
 
-    REJECTED = 0
-    EXHAUSTED = 1
-    EXPIRED = 2
+    REJECTED = 0  # a member or an operator has rejected it
+    EXHAUSTED = 1  # it has reached the limit of deliveries
+    EXPIRED = 2  # it has passed its expiry time
 
 
 class Lock(NamedTuple):
-    deliveries: int
+    """The state of a record that one member has acquired and not yet acknowledged."""
+
+    deliveries: int  # including this delivery
     member_id: str
-    since: float
-    until: float
-    is_inherited: bool = False  # from an earlier leader
+    since: float  # when the lock was taken or last renewed, in seconds of the monotonic clock
+    until: float  # when the lock expires
+    is_inherited: bool = False  # an earlier leader granted the lock
 
 
 @dataclass(frozen=True, slots=True)
 class Pause:
+    """The state of a record that is backing off: it becomes available again at the monotonic time `until`."""
+
     deliveries: int
     until: float
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
+    """The state of a record that has failed for good, while its dead-letter record is being written."""
+
     deliveries: int
     cause: Cause
 

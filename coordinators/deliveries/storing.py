@@ -1,7 +1,8 @@
-"""Decides whether a leader sends the whole progress of its deliveries, or only the change.
+"""Decides whether a leader sends the coordinator a full snapshot of its deliveries, or only the latest change.
 
-A small progress is always whole. A large one is whole again when its changes are several times as large. So the stored bytes per
-acknowledgment do not grow with the number of waiting records, and neither does a load take much longer than one progress.
+Small states are always sent in full. A large one is sent in full again when its changes add up to several times its size. So the
+bytes stored per acknowledgment do not grow with the number of waiting records, and loading takes not much longer than for one
+snapshot.
 """
 
 from quorumlog.proto import shares_pb2 as pb
@@ -15,15 +16,18 @@ CHANGES_MAX, CHANGE_BYTES_MAX, CHANGED_BYTES_PER_BYTE = 4_096, 256 << 10, 8
 
 
 class Storing:
-    """Owned by one share partition. `has_level` says whether the coordinator knows changes and locks."""
+    """A leader's record of which version of its deliveries it has sent, and which the coordinator has stored.
+
+    It is owned by one share partition.
+    """
 
     def __init__(self, *, has_level: bool) -> None:
         self.sent_version = self.stored_version = 0
-        self.has_level = has_level
-        self._changes_left = self._bytes_left = 0
+        self.has_level = has_level  # the cluster's level allows storing changes and locks
+        self._changes_left = self._bytes_left = 0  # the budget for changes until the next full snapshot
 
     def fill(self, request: pb.PositionRequests.Request, deliveries: Deliveries, moment: Moment) -> None:
-        """Add the version, and what the coordinator lacks of it."""
+        """Put the current version of the deliveries into a request, with a change or a full snapshot if it is not stored yet."""
         with_locks = self.has_level and deliveries.config.keeps_locks
         if deliveries.version > self.stored_version:
             if (change := self._change(deliveries, request.leader_epoch, moment, with_locks)) is not None:
@@ -35,7 +39,8 @@ class Storing:
         request.version = self.sent_version = deliveries.version
 
     def _change(self, deliveries: Deliveries, leader_epoch: LeaderEpoch, moment: Moment, with_locks: bool) -> pb.Change | None:
-        is_known = self.sent_version == self.stored_version  # otherwise the last request has had no answer
+        """Return the change since the stored version, or None if a full snapshot must be sent."""
+        is_known = self.sent_version == self.stored_version  # otherwise the last request got no response
         if not self.has_level or not is_known or deliveries.steps is None or _is_small(deliveries, with_locks):
             return None
         change = change_of(deliveries, leader_epoch, moment, with_locks=with_locks)
@@ -46,6 +51,7 @@ class Storing:
 
 
 def _is_small(deliveries: Deliveries, with_locks: bool) -> bool:
+    """Return whether the deliveries have so few ranges that they are always stored as a full snapshot."""
     ranges = sum([len(one.firsts) for one in (*deliveries.sets, deliveries.replays)]) + deliveries.queued
     named = len(deliveries.backlogs.by_key) + (len(deliveries.locked.by_member) if with_locks else 0)
     return ranges + named * RANGES_OF_A_LOCK <= SMALL_RANGES_MAX

@@ -1,4 +1,4 @@
-"""The transaction coordinator: each transactional id, its producer, and how its transaction ends.
+"""The transaction coordinator, which tracks the producer and the current transaction of each transactional id.
 
 Change here: steps of a transaction, timeouts, fencing.
 """

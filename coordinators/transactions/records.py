@@ -1,7 +1,7 @@
 """The records of `__transaction_state`, in Apache Kafka's own format.
 
-Everything is big-endian. In version 0 `text` is an int16 length and UTF-8, an array an int32 count and its items; in version 1
-both have varints of their length plus one, and each struct ends with tags.
+All numbers are big-endian. In version 0, `text` is an int16 length and UTF-8, and an array is an int32 count and its items. In
+version 1, both begin with their length plus one as a varint, and each struct ends with tagged fields.
 
     key    int16 0 | text transactional id                                                    (version 0 only)
     value  int16 version | int64 producer id | int16 epoch | int32 timeout ms | int8 state | ?partitions of:
@@ -9,7 +9,7 @@ both have varints of their length plus one, and each struct ends with tags.
            | int64 last update ms | int64 start ms
            | v1 tags: 0 int64 previous producer id, 1 int64 next producer id, 2 int16 client transaction version
 
-A value of None is a tombstone: the id has expired. Version 1 is written, tags only where they are not the default.
+A value of None is a tombstone: the id has expired. This module writes version 1, and omits tags that have their default value.
 """
 
 import struct
@@ -35,7 +35,7 @@ TIMES = struct.Struct(">qq")
 
 
 class TransactionRecord(Value, frozen=True):
-    """`transaction` None is a tombstone."""
+    """A decoded record of `__transaction_state`: the new state of a transactional id, or None as its tombstone."""
 
     transactional_id: str
     transaction: Transaction | None
@@ -47,7 +47,7 @@ def encode_transaction(record: TransactionRecord) -> LogRecord:
 
 
 def decode_transaction(key: bytes, value: bytes | None) -> TransactionRecord | None:
-    """None for a kind that this version does not know. Raises CorruptRecord."""
+    """Decode a record of `__transaction_state`. Return None for an unknown key version. Raises CorruptRecord."""
     try:
         cursor = Cursor(key)
         if cursor.int16("version") != KEY_VERSION:
@@ -113,7 +113,7 @@ def _decode_value(value: bytes) -> Transaction:
 
 
 def _decode_partitions(cursor: Cursor, flexible: bool) -> Iterator[TopicPartition]:
-    topics = max(0, cursor.length(flexible=flexible, name="topics"))  # null of one that has not begun
+    topics = max(0, cursor.length(flexible=flexible, name="topics"))  # the array is null in the state Empty
     for _ in range(cursor.claim_items(topics, 2, "topics")):
         topic = cursor.required_text(flexible=flexible, name="topic")
         for _ in range(cursor.count(flexible=flexible, item_bytes_min=4, name="partitions")):

@@ -4,20 +4,18 @@
     serve:   operation -> Result(records, replies, effects)
     time:    next_deadline -> tick
 
-Pure: the shell (node/coordination/transactions.py) appends the records, holds replies and effects back until they are committed,
-sends markers to the partitions of a transaction whose end is decided, and drops the shard when its partition moves or an append
-fails.
+The shard does no I/O. Its shell (node/coordination/transactions.py) appends the records, holds replies and effects back until
+they are committed, and sends the markers. It drops the shard when the partition moves or an append fails.
 
-What becomes of transactions, each known by its transactional id: the decisions, as Kafka takes them.
+The shard decides as Kafka does (KIP-98, KIP-360, KIP-890). `state.py` has the states and a worked example.
 
-    InitProducerId           a producer begins to work with the id: its last producer is shut out
-    AddPartitionsToTxn       partitions take part in the transaction, which begins with the first
-    EndTxn                   the producer decides: PrepareCommit or PrepareAbort; from then on it cannot end otherwise
-    complete                 each partition has its marker
-    time                     a transaction that takes too long is aborted, an id that nobody uses is forgotten
+    InitProducerId           gives the transactional id to a producer, and fences the previous one
+    AddPartitionsToTxn       adds partitions to the transaction; the first one begins it
+    EndTxn                   logs PrepareCommit or PrepareAbort; after that, the outcome cannot change
+    complete                 logs CompleteCommit or CompleteAbort, once each partition has its marker
+    tick                     aborts transactions that have timed out, and deletes unused transactional ids
 
-An operation refuses with a ClusterError before anything has changed. What is decided here is replied and carried out
-(`EndDecided`) once it is committed. Source: KIP-98, KIP-360, KIP-890.
+An operation that refuses a request raises a ClusterError before it has changed anything.
 """
 
 from collections.abc import Callable, Collection
@@ -35,17 +33,20 @@ from .state import EPOCH_BUMPS_FROM, EPOCH_LAST, NO_EPOCH, NO_PRODUCER, Producer
 from .transactions import EndDecided, Requested, TransactionConfig
 
 EXPIRY: Key = ("expiry",)
-EXPIRED_MAX = 2_000  # ids that are taken out in one step, so that others are served in between
+EXPIRED_MAX = 2_000  # transactional ids that one step deletes, so that requests are served between the steps
 BETWEEN_STEPS_S = 0.02
-NEW = Transaction(NO_PRODUCER, NO_EPOCH, 0)
+NEW = Transaction(NO_PRODUCER, NO_EPOCH, 0)  # the state of a transactional id that does not exist yet
 
 
 class TransactionShard:
-    """`now` is monotonic time in seconds, `wall_ms` is ms since 1970. Lives as long as this node leads the partition."""
+    """The state machine for the transactional ids in one partition of `__transaction_state`.
+
+    It exists while this node leads the partition. `now` is monotonic time in seconds, and `wall_ms` is ms since 1970.
+    """
 
     def __init__(self, config: Callable[[], TransactionConfig]) -> None:
         self._config = config
-        self._known: dict[str, Transaction] = {}
+        self._known: dict[str, Transaction] = {}  # by transactional id
         self.journal: Journal[TransactionRecord] = Journal(encode_transaction, self._replay)
         self._timers = Timers()
         self._record_bytes_max = 1_000_000
@@ -53,15 +54,17 @@ class TransactionShard:
     # --- loading
 
     def replay(self, key: bytes, value: bytes | None) -> None:
-        """One record of the partition, in order. Raises CorruptRecord; the shard cannot be served then."""
+        """Apply the next record of the partition while loading. Raises CorruptRecord; the shard cannot be served then."""
         record = decode_transaction(key, value)
         if record is not None:
             self._replay(record)
 
     def replay_for(self, producer_id: int, key: bytes, value: bytes | None) -> None:
+        """Raise CorruptRecord, because `__transaction_state` must not contain transactional records."""
         raise CorruptRecord(f"the state of transactions is not written in one, and producer {producer_id} did")
 
     def replay_end(self, producer_id: int, *, is_commit: bool) -> None:
+        """Raise CorruptRecord, because `__transaction_state` must not contain transaction markers."""
         raise CorruptRecord(f"the state of transactions is not written in one, and one of producer {producer_id} ended there")
 
     def _replay(self, record: TransactionRecord) -> None:
@@ -72,7 +75,7 @@ class TransactionShard:
 
     @decides
     def on_loaded(self, _image: Image, now: float, wall_ms: int) -> None:
-        """What the last coordinator has decided may not be done; who was in the midst of a transaction has his time left."""
+        """Resume work after loading: restart the timers, and request the markers of all ending transactions again."""
         for transactional_id, transaction in sorted(self._known.items()):
             self._watch(transactional_id, transaction, now, wall_ms)
             if transaction.state.is_ending:
@@ -80,27 +83,33 @@ class TransactionShard:
         self._timers.set(EXPIRY, now + self._config().expiration_check_interval_ms / 1000)
 
     def limit_records(self, bytes_max: int) -> None:
-        """Of key and value of one record together, from here on."""
+        """Set the maximum size of a logged record, key and value together."""
         self._record_bytes_max = bytes_max
 
     @property
     def is_settled(self) -> bool:
-        """Every decision is in a result: true between operations."""
+        """Whether the journal is empty, as it must be between operations."""
         return self.journal.is_empty
 
     @property
     def names(self) -> Collection[str]:
+        """The transactional ids in this shard."""
         return self._known.keys()
 
     # --- InitProducerId
 
     def needs_producer_id_to_begin(self, requested: Requested) -> bool:
-        """Will `init_producer` give out a producer id? One has to be at hand then, which may take a while to get."""
+        """Return whether `init_producer` needs an unused producer id, which the caller must then obtain first."""
         known = self._known.get(requested.transactional_id)
         return known is None or (known.state.is_idle and known.is_exhausted)
 
     @decides
     def init_producer(self, requested: Requested, *, timeout_ms: int, spare_id: int | None, wall_ms: int) -> None:
+        """Handle InitProducerId: give the requester a producer id and epoch that fence earlier producers.
+
+        If a transaction is open, abort it and reply CONCURRENT_TRANSACTIONS, so that the client retries. `spare_id` is an unused
+        producer id, for a transactional id that is new or has exhausted its epochs.
+        """
         most = self._config().timeout_max_ms
         if not 0 < timeout_ms <= most:
             raise ClusterError(
@@ -120,13 +129,14 @@ class TransactionShard:
         self.journal.reply(requested.waiter, {"producer_id": producer.producer_id, "producer_epoch": producer.epoch})
 
     def _fence(self, requested: Requested, known: Transaction, wall_ms: int) -> None:
-        """What the one before has under way is aborted first; meanwhile the new one has to repeat its request."""
+        """Abort the open transaction of the previous producer, and reply that the new producer must retry InitProducerId."""
         if requested.producer is not None and requested.producer.epoch != known.epoch:
             raise _fenced(requested, known)
         self._abort(requested.transactional_id, known, wall_ms, "another producer begins to use the transactional id")
         self.journal.reply(requested.waiter, {"error_code": ErrorCode.concurrent_transactions})
 
     def _abort(self, transactional_id: str, known: Transaction, wall_ms: int, reason: str) -> None:
+        """Abort an open transaction on the coordinator's initiative, and fence its producer."""
         self._end_with(
             transactional_id,
             known.fenced(wall_ms),
@@ -138,9 +148,12 @@ class TransactionShard:
 
     @decides
     def add_partitions(self, requested: Requested, partitions: Collection[TopicPartition], now: float, wall_ms: int) -> None:
-        """AddPartitionsToTxn, and AddOffsetsToTxn for the partition in which a group's offsets are."""
+        """Add partitions to the producer's transaction, and begin one if none is open.
+
+        This serves AddPartitionsToTxn, and AddOffsetsToTxn with the partition that stores the group's offsets.
+        """
         known = self._existing(requested)
-        if known.state.is_ending:  # first: the producer may go by the id that it gets with the end (KIP-890)
+        if known.state.is_ending:  # check this first: the producer may already use its next producer id (KIP-890)
             raise _busy(requested, known)
         self._check_producer(requested, known)
         if known.state is not TransactionState.ONGOING or not known.partitions.issuperset(partitions):
@@ -153,7 +166,10 @@ class TransactionShard:
 
     @decides
     def verify_partitions(self, requested: Requested, partitions: Collection[TopicPartition]) -> None:
-        """Does the producer's transaction have these partitions? Their leaders check this before its first batch (KIP-890)."""
+        """Reply, for each partition, whether it belongs to the producer's open transaction.
+
+        A leader requests this before it appends the first batch of a transaction (KIP-890).
+        """
         known = self._existing(requested)
         self._check_producer(requested, known)
         if known.state.is_ending:
@@ -166,6 +182,7 @@ class TransactionShard:
         self.journal.reply(requested.waiter, {"error_code": ErrorCode.none, "codes": codes})
 
     def _check_size(self, requested: Requested, transaction: Transaction) -> None:
+        """Raise UNKNOWN_SERVER_ERROR if the transaction's record would be too large to log."""
         record = encode_transaction(TransactionRecord(requested.transactional_id, transaction))
         size = len(record.key) + len(record.value or b"")
         if size > self._record_bytes_max:
@@ -178,11 +195,17 @@ class TransactionShard:
     # --- EndTxn
 
     def needs_producer_id_to_end(self, requested: Requested, client_version: int) -> bool:
+        """Return whether `end` needs an unused producer id, because its epoch bump exhausts the current one."""
         known = self._known.get(requested.transactional_id)
         return client_version >= EPOCH_BUMPS_FROM and known is not None and not known.state.is_ending and known.is_exhausted
 
     @decides
     def end(self, requested: Requested, *, is_commit: bool, client_version: int, spare_id: int | None, wall_ms: int) -> None:
+        """Handle EndTxn: log the decision to commit or abort, and request the markers.
+
+        A retry of a completed EndTxn gets the same response again. `spare_id` is an unused producer id, for when the epochs are
+        exhausted.
+        """
         known = self._existing(requested)
         is_repeat = _is_repeated_end(requested, known, client_version)
         if known.state.is_ending:
@@ -208,13 +231,20 @@ class TransactionShard:
         self._reply_end(requested, ended)
 
     def _end_nothing(self, requested: Requested, ended: Transaction, wall_ms: int) -> None:
-        """The abort of a producer that does not know whether anything has begun: nothing had, but its epoch is over."""
+        """Log an abort and its completion at once, for a transaction that has no partitions.
+
+        In version 2, a producer may abort without knowing whether a transaction has begun. That only raises its epoch.
+        """
         assert not ended.partitions, ended
         self._log(requested, ended)
         self._log(requested, ended.completed(wall_ms))
 
     def _too_early(self, requested: Requested, known: Transaction, is_repeat: bool, is_commit: bool) -> ClusterError:
-        """The last end is not carried out yet: requested again, or already for the next one, which may be that of nothing."""
+        """Return the error for an EndTxn that arrives while the markers of the last decision are still being written.
+
+        A retry gets CONCURRENT_TRANSACTIONS, as does the EndTxn of the next, possibly empty, transaction. A request for the
+        opposite outcome gets INVALID_TXN_STATE. Raises if the request comes from another producer.
+        """
         successor = Producer(known.next_producer_id, 0)
         if known.has_epoch_of_its_own and not is_repeat and requested.producer in (known.producer, successor):
             return _busy(requested, known)
@@ -223,12 +253,13 @@ class TransactionShard:
         return _busy(requested, known) if known.is_commit is is_commit else _misplaced(requested, known)
 
     def _end_with(self, transactional_id: str, ended: Transaction, reason: str = "") -> None:
+        """Log the decision to commit or abort, cancel the timeout, and request the markers."""
         self.journal.log(TransactionRecord(transactional_id, ended))
         self._timers.cancel(_timeout_of(transactional_id))
         self.journal.effect(EndDecided(transactional_id, ended, reason))
 
     def _reply_end(self, requested: Requested, transaction: Transaction) -> None:
-        """With what the producer goes on as, in versions that take it (v5)."""
+        """Reply to EndTxn with the producer id and epoch for the next transaction. Only v5 and later carry them."""
         producer = transaction.producer
         if transaction.next_producer_id != NO_PRODUCER:
             producer = Producer(transaction.next_producer_id, 0)
@@ -239,7 +270,10 @@ class TransactionShard:
 
     @decides
     def complete(self, requested: Requested, wall_ms: int) -> None:
-        """All markers of the end that was decided for this producer are written. Of any other there is nothing to be done."""
+        """Log that a transaction is complete, after all its markers are written.
+
+        Nothing is logged unless the transaction is ending with exactly this producer id and epoch.
+        """
         known = self._known.get(requested.transactional_id)
         if known is not None and known.state.is_ending and known.producer == requested.producer:
             self._log(requested, known.completed(wall_ms))
@@ -248,7 +282,7 @@ class TransactionShard:
     # --- descriptions
 
     def describe(self, transactional_id: str) -> Body:
-        """Of DescribeTransactions. Raises TRANSACTIONAL_ID_NOT_FOUND."""
+        """Return the DescribeTransactions entry for a transactional id. Raises TRANSACTIONAL_ID_NOT_FOUND."""
         known = self._known.get(transactional_id)
         if known is None:
             raise ClusterError(ErrorCode.transactional_id_not_found, f"there is no transactional id {transactional_id!r}")
@@ -264,22 +298,22 @@ class TransactionShard:
         }
 
     def known(self) -> list[tuple[str, Transaction]]:
-        """All, by transactional id."""
+        """Return all transactional ids with their states, sorted by id."""
         return sorted(self._known.items(), key=lambda item: item[0])
 
     # --- time and the cluster
 
     def on_image(self, _image: Image, _now: float, *, deleted: Collection[str]) -> Result:
-        """Nothing: a partition that was deleted is left out when the markers are sent."""
+        """Ignore a change of the metadata. Deleted partitions are skipped when the markers are sent."""
         return Result()
 
     def next_deadline(self) -> float:
-        """When `tick` has something to do, unless a request comes first."""
+        """Return the time at which `tick` must be called next. A request can change it."""
         return self._timers.next_deadline()
 
     @decides
     def tick(self, now: float, wall_ms: int) -> None:
-        """What time alone decides: transactions that take too long, ids that nobody uses."""
+        """Run the expired timers: abort transactions that have timed out, and delete unused transactional ids."""
         while (key := self._timers.due(now)) is not None:
             self._on_timer(key, now, wall_ms)
 
@@ -293,8 +327,11 @@ class TransactionShard:
             self._abort(transactional_id, known, wall_ms, f"it was open for longer than its timeout of {known.timeout_ms} ms")
 
     def _watch(self, transactional_id: str, transaction: Transaction, now: float, wall_ms: int) -> None:
-        """What is left counts on the monotonic clock. If the wall clock says that the time is up, or has not begun, the
-        clocks of two coordinators differ, or nobody served the producer: it has its whole timeout once more.
+        """Set the timer that aborts an open transaction when the rest of its timeout has passed.
+
+        The timer uses the monotonic clock. If by the wall clock the timeout is already over, or the transaction starts in the
+        future, the producer gets its whole timeout again: either the clocks of two coordinators differ, or no coordinator was
+        available.
         """
         if transaction.state is TransactionState.ONGOING:
             passed_ms = wall_ms - transaction.start_ms
@@ -302,6 +339,7 @@ class TransactionShard:
             self._timers.set(_timeout_of(transactional_id), now + left_ms / 1000)
 
     def _expire(self, now: float, wall_ms: int) -> None:
+        """Delete up to EXPIRED_MAX transactional ids that have been idle for too long, and schedule the next check."""
         config = self._config()
         oldest_ms = wall_ms - config.id_expiration_ms
         doomed = [name for name, one in self._known.items() if one.state.is_idle and one.update_ms <= oldest_ms]
@@ -310,12 +348,13 @@ class TransactionShard:
         is_done = len(doomed) <= EXPIRED_MAX
         self._timers.set(EXPIRY, now + (config.expiration_check_interval_ms / 1000 if is_done else BETWEEN_STEPS_S))
 
-    # --- inside
+    # --- helpers
 
     def _log(self, requested: Requested, transaction: Transaction) -> None:
         self.journal.log(TransactionRecord(requested.transactional_id, transaction))
 
     def _existing(self, requested: Requested) -> Transaction:
+        """Return the state of the request's transactional id. Raises INVALID_PRODUCER_ID_MAPPING if the id is unknown."""
         known = self._known.get(requested.transactional_id)
         if known is None:
             raise ClusterError(
@@ -324,7 +363,7 @@ class TransactionShard:
         return known
 
     def _check_producer(self, requested: Requested, known: Transaction) -> None:
-        """Raises INVALID_PRODUCER_ID_MAPPING or PRODUCER_FENCED."""
+        """Raise INVALID_PRODUCER_ID_MAPPING or PRODUCER_FENCED unless the request has the current producer id and epoch."""
         assert requested.producer is not None
         if requested.producer.producer_id != known.producer_id:
             raise ClusterError(
@@ -336,20 +375,26 @@ class TransactionShard:
 
 
 def _may_go_on(expected: Producer, known: Transaction) -> bool:
-    """Is it the producer that the id has, or had before its epochs came to an end?"""
+    """Return whether the producer id in an InitProducerId request is acceptable for this transactional id (KIP-360).
+
+    It must be the current one, or the previous one with exhausted epochs. A new transactional id accepts any.
+    """
     if known is NEW or expected.producer_id == known.producer_id:
         return True
     return expected.producer_id == known.previous_producer_id and expected.epoch >= EPOCH_LAST
 
 
 def _next_producer(requested: Requested, known: Transaction, spare_id: int | None) -> tuple[Producer, int]:
-    """The producer that goes on with an idle id, and the epoch with which it may repeat a request whose response was lost."""
+    """Return the producer id and epoch that InitProducerId assigns, and the epoch with which it may be retried.
+
+    The transactional id must be idle. Raises PRODUCER_FENCED if the request has an outdated epoch.
+    """
     expected = requested.producer
     if known is NEW:
         return Producer(_checked_spare(requested, spare_id), 0), NO_EPOCH
     if expected is not None and expected.epoch != known.epoch:
         if expected.epoch == known.last_epoch:
-            return known.producer, known.last_epoch  # it repeats its request
+            return known.producer, known.last_epoch  # a retry after a lost response
         raise _fenced(requested, known)
     last_epoch = NO_EPOCH if expected is None else known.epoch
     if known.is_exhausted:
@@ -358,10 +403,10 @@ def _next_producer(requested: Requested, known: Transaction, spare_id: int | Non
 
 
 def _is_repeated_end(requested: Requested, known: Transaction, client_version: int) -> bool:
-    """Does the request repeat an end that was decided already, as far as is known?
+    """Return whether an EndTxn request appears to be a retry of the one that ended the last transaction.
 
-    With an epoch for each transaction the epoch shows it: the one before the present is that of the last end. Without it, a
-    request when all is complete is taken for a repeated one: this is what KIP-890 was made for.
+    In version 2, a retry has the epoch before the current one. Version 1 can only guess: a request of the current producer counts
+    as a retry if the transaction is complete. KIP-890 was made to remove this ambiguity.
     """
     assert requested.producer is not None
     if not known.has_epoch_of_its_own:
@@ -375,6 +420,7 @@ def _is_repeated_end(requested: Requested, known: Transaction, client_version: i
 
 
 def _checked_spare(requested: Requested, spare_id: int | None) -> int:
+    """Return the unused producer id, or raise CONCURRENT_TRANSACTIONS if the caller has not supplied one."""
     if spare_id is None:  # the transaction has changed since the caller read it
         raise ClusterError(
             ErrorCode.concurrent_transactions, f"transactional id {requested.transactional_id!r} needs a new producer id by now"
@@ -383,6 +429,7 @@ def _checked_spare(requested: Requested, spare_id: int | None) -> int:
 
 
 def _timeout_of(transactional_id: str) -> Key:
+    """Return the key of the timer for the timeout of a transaction."""
     return ("timeout", transactional_id)
 
 
@@ -403,6 +450,7 @@ def _busy(requested: Requested, known: Transaction) -> ClusterError:
 
 
 def _misplaced(requested: Requested, known: Transaction) -> ClusterError:
+    """Return the INVALID_TXN_STATE error for an EndTxn that the transaction's state does not allow."""
     return ClusterError(
         ErrorCode.invalid_txn_state, f"the transaction of {requested.transactional_id!r} cannot end so: it is {known.state.title}"
     )

@@ -1,14 +1,26 @@
-"""What the coordinator knows of a transactional id, and the steps that it can take.
+"""The state of a transactional id at its coordinator, and the transitions of that state (KIP-98).
 
     Empty -> Ongoing -> PrepareCommit -> CompleteCommit -> Ongoing ...
                      -> PrepareAbort  -> CompleteAbort  -> Ongoing ...
 
-With PrepareCommit or PrepareAbort in the log the end is decided; the markers follow, and when each partition has its own, the
-transaction is complete. Each step is one record (`records.py`), and another object: nothing is changed in place.
+The outcome is decided when PrepareCommit or PrepareAbort is committed in the log. The coordinator then sends a marker to each
+partition, and the transaction is complete when all have theirs. Each transition returns a new `Transaction`, which is logged as
+one record (`records.py`).
 
-A producer has an epoch, which fences those of its id that came before. Of transactions of version 2 (KIP-890) each has its own:
-to end one raises the epoch, so nothing that is late can touch the next. The greatest epoch is for fencing only; from the one
-below it the producer goes on with another producer id.
+A producer's epoch fences earlier producers with the same transactional id. In transaction version 2 (KIP-890), ending a
+transaction also raises the epoch, so a late request cannot affect the next transaction. An example in version 2:
+
+    event                                  state            epoch   remark
+    InitProducerId                         Empty            0
+    AddPartitionsToTxn, epoch 0            Ongoing          0       the timeout starts
+    EndTxn(commit), epoch 0                PrepareCommit    1       the response has epoch 1; markers are sent
+    all markers are written                CompleteCommit   1
+    EndTxn(commit), epoch 0, retried       CompleteCommit   1       the same response; nothing is logged
+    AddPartitionsToTxn, epoch 1            Ongoing          1       the second transaction
+    EndTxn(commit), epoch 0, delayed       Ongoing          1       PRODUCER_FENCED; version 1 would commit here
+    the timeout expires                    PrepareAbort     2       the producer is fenced; markers are sent
+
+The highest epoch is reserved for markers and fencing. A producer that has used the epoch below it gets a new producer id.
 """
 
 from dataclasses import dataclass, replace
@@ -19,11 +31,13 @@ from quorumlog.wire.ids import TopicPartition
 
 NO_PRODUCER, NO_EPOCH, NO_TIME = -1, -1, -1
 EPOCH_MAX = 2**15 - 1
-EPOCH_LAST = EPOCH_MAX - 1  # that a producer may use
-EPOCH_BUMPS_FROM = 2  # the version of transactions that raises the epoch with each
+EPOCH_LAST = EPOCH_MAX - 1  # the highest epoch that a producer may use
+EPOCH_BUMPS_FROM = 2  # from this transaction version on, each transaction has its own epoch (KIP-890)
 
 
 class TransactionState(IntEnum):
+    """The phase of a transactional id's latest transaction. The numbers are Kafka's, and are stored."""
+
     EMPTY = 0
     ONGOING = 1
     PREPARE_COMMIT = 2
@@ -35,11 +49,12 @@ class TransactionState(IntEnum):
 
     @property
     def title(self) -> str:
-        """As DescribeTransactions and ListTransactions have it."""
+        """The name of the state as DescribeTransactions and ListTransactions report it, such as "PrepareCommit"."""
         return "".join(word.capitalize() for word in self.name.split("_"))
 
     @property
     def is_ending(self) -> bool:
+        """Whether the outcome is decided, but the markers are not all written yet."""
         return self in (TransactionState.PREPARE_COMMIT, TransactionState.PREPARE_ABORT)
 
     @property
@@ -48,6 +63,7 @@ class TransactionState(IntEnum):
 
     @property
     def is_idle(self) -> bool:
+        """Whether no transaction is open or ending, so that a new one can begin."""
         return self is TransactionState.EMPTY or self.is_complete
 
 
@@ -58,19 +74,19 @@ class Producer(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """Times are ms since 1970. `last_epoch` is known to the coordinator that set it, and not in the log (as in Kafka)."""
+    """The immutable state of one transactional id: its producer, and that producer's latest transaction."""
 
     producer_id: int
     epoch: int
-    timeout_ms: int
+    timeout_ms: int  # the coordinator aborts a transaction that is open for longer
     state: TransactionState = TransactionState.EMPTY
-    partitions: frozenset[TopicPartition] = frozenset()
-    start_ms: int = NO_TIME
-    update_ms: int = NO_TIME
-    previous_producer_id: int = NO_PRODUCER
-    next_producer_id: int = NO_PRODUCER
-    client_version: int = 0
-    last_epoch: int = NO_EPOCH
+    partitions: frozenset[TopicPartition] = frozenset()  # those that need a marker; empty while the state is idle
+    start_ms: int = NO_TIME  # when the latest transaction began, in ms since 1970
+    update_ms: int = NO_TIME  # the time of the last transition; an idle id expires counting from it
+    previous_producer_id: int = NO_PRODUCER  # the producer id before the last InitProducerId or change of id
+    next_producer_id: int = NO_PRODUCER  # set only while ending with exhausted epochs; replaces `producer_id` on completion
+    client_version: int = 0  # the transaction version of the last EndTxn; 0 after InitProducerId or fencing
+    last_epoch: int = NO_EPOCH  # the epoch with which InitProducerId may be retried (KIP-360); not logged, as in Kafka
 
     @property
     def producer(self) -> Producer:
@@ -78,29 +94,30 @@ class Transaction:
 
     @property
     def is_exhausted(self) -> bool:
-        """Its next epoch would be the one that nobody may use."""
+        """Whether the producer id has no usable epoch left, so that the next epoch bump needs a new producer id."""
         return self.epoch >= EPOCH_LAST
 
     @property
     def has_epoch_of_its_own(self) -> bool:
+        """Whether the last EndTxn used transaction version 2, which raises the epoch for each transaction (KIP-890)."""
         return self.client_version >= EPOCH_BUMPS_FROM
 
     @property
     def is_commit(self) -> bool:
-        """Of one that is ending or has ended."""
+        """Whether the transaction is committing or committed."""
         return self.state in (TransactionState.PREPARE_COMMIT, TransactionState.COMPLETE_COMMIT)
 
     def by_topic(self) -> dict[str, list[int]]:
-        """Its partitions, in order."""
+        """Return the transaction's partition numbers, sorted and grouped by topic."""
         topics: dict[str, list[int]] = {}
         for topic, partition in sorted(self.partitions):
             topics.setdefault(topic, []).append(partition)
         return topics
 
-    # --- steps
+    # --- transitions
 
     def initialized(self, producer: Producer, *, last_epoch: int, timeout_ms: int, wall_ms: int) -> "Transaction":
-        """A producer begins to work with the id."""
+        """Return the Empty state in which `producer` owns the transactional id, after InitProducerId."""
         return Transaction(
             producer.producer_id,
             producer.epoch,
@@ -111,7 +128,7 @@ class Transaction:
         )
 
     def extended(self, partitions: frozenset[TopicPartition], wall_ms: int) -> "Transaction":
-        """More partitions take part in it; the first ones begin it."""
+        """Return the Ongoing state with these partitions added. If the id was idle, this begins a new transaction."""
         begins = self.state.is_idle
         return replace(
             self,
@@ -122,7 +139,7 @@ class Transaction:
         )
 
     def ended(self, *, is_commit: bool, client_version: int, next_producer_id: int, wall_ms: int) -> "Transaction":
-        """Its producer has decided."""
+        """Return the PrepareCommit or PrepareAbort state after the producer's EndTxn. Version 2 also raises the epoch."""
         bumps = client_version >= EPOCH_BUMPS_FROM
         return replace(
             self,
@@ -136,7 +153,10 @@ class Transaction:
         )
 
     def fenced(self, wall_ms: int) -> "Transaction":
-        """The coordinator aborts it, and shuts its producer out: nobody is ever given this epoch."""
+        """Return the PrepareAbort state for an abort by the coordinator.
+
+        The epoch is raised to fence the producer. No producer is ever given the new epoch.
+        """
         assert self.epoch < EPOCH_MAX, self
         return replace(
             self,
@@ -148,7 +168,10 @@ class Transaction:
         )
 
     def completed(self, wall_ms: int) -> "Transaction":
-        """All partitions have their marker."""
+        """Return the CompleteCommit or CompleteAbort state, for when all markers are written.
+
+        If the epochs were exhausted, the new producer id takes effect here, with epoch 0.
+        """
         state = TransactionState.COMPLETE_COMMIT if self.is_commit else TransactionState.COMPLETE_ABORT
         done = replace(self, state=state, partitions=frozenset(), next_producer_id=NO_PRODUCER, update_ms=wall_ms)
         if self.next_producer_id == NO_PRODUCER:

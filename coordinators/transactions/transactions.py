@@ -1,4 +1,4 @@
-"""What a shard of transactions and its shell exchange: settings, requests and effects."""
+"""The settings, requests and effects that a transaction shard exchanges with its shell."""
 
 from quorumlog.wire.values import Value
 
@@ -7,22 +7,25 @@ from .state import Producer, Transaction
 
 
 class TransactionConfig(Value, frozen=True):
-    timeout_max_ms: int = 900_000
-    id_expiration_ms: int = 604_800_000
+    timeout_max_ms: int = 900_000  # the longest transaction timeout that a producer may request
+    id_expiration_ms: int = 604_800_000  # a transactional id that is idle for this long is deleted
     expiration_check_interval_ms: int = 3_600_000
 
 
 class EndDecided(Value, frozen=True):
-    """An effect: the end of this transaction is committed, and its partitions need their markers."""
+    """An effect that requests the markers for a transaction whose commit or abort is durably logged."""
 
     transactional_id: str
     transaction: Transaction
     reason: str = ""
-    """Why the coordinator aborts it, if its producer did not request the end. Not in the log: the next coordinator has none."""
+    """Why the coordinator aborts the transaction; empty if the producer ended it. Not logged, so a new coordinator lacks it."""
 
 
 class Requested(Value, frozen=True):
-    """The waiter of a request, and its transaction. `producer` is what the client believes to be; None if it does not know."""
+    """The common part of each request to a transaction shard: its waiter, transactional id and producer.
+
+    `producer` is the producer id and epoch that the client has sent, or None if it has none yet.
+    """
 
     waiter: Waiter
     transactional_id: str
