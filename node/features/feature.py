@@ -1,4 +1,4 @@
-"""What a feature gets from its node, and what it gives to it."""
+"""The base class of a node's features, and the parts of the node that they may use."""
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -41,36 +41,42 @@ class Parts:
 
 
 class Feature:
-    """The node creates one of each kind from its `Parts`. The constructor adds the steps and partition tasks to `parts.leading`.
+    """The base class of a node's features, with hooks for metrics, reports, startup and shutdown.
 
-    A subclass overrides what it needs. The node calls `start`, and at its end `prepare_stop`, `stop` and `close`.
+    The node creates one instance of each subclass from its `Parts`. The constructor adds the feature's steps and partition tasks
+    to `parts.leading`. A subclass overrides what it needs. The node calls `start`, and at shutdown `prepare_stop`, `stop` and
+    `close`.
     """
 
     TITLE: ClassVar[str]  # of its section in docs/metrics.md
     METRICS: ClassVar[Sequence[Metric]]
 
     async def measure(self) -> None:
-        """The observers run next. A feature gets here, within a few seconds, what they cannot read from its state."""
+        """Gather, within a few seconds, the metric values that need a read or another node. The observers run next."""
 
     def observers(self) -> Mapping[str, Observe]:
-        """One for each of its metrics, by name."""
+        """Return a callback for each of the feature's metrics that reads its current values, by metric name."""
         return {}
 
     def reporters(self) -> Iterable[Reporter]:
+        """Return the reporters through which the feature serves its reports in DescribeConfigs."""
         return ()
 
     def state_in(self, partition: Partition) -> Iterable[Declaration]:
-        """Its declaration, if a partition that this node leads has or can still get the data that the declaration names."""
+        """Return the feature's declaration if this led partition has, or can still get, the feature's data; else nothing.
+
+        An example of such data is delayed records that still wait. The declaration names the data.
+        """
         return ()
 
     def start(self) -> None:
-        """The node begins to take part in the cluster."""
+        """Start the feature's background work. Called when the node begins to take part in the cluster."""
 
     async def prepare_stop(self) -> None:
-        """The node hands over its leadership next, and then closes the connections of its clients."""
+        """Do the first stage of shutdown, before the node hands over its leadership and closes its clients' connections."""
 
     async def stop(self) -> None:
-        """No client is connected any more. The partitions are still replicated."""
+        """Do the second stage of shutdown, when no client is connected any more but the partitions are still replicated."""
 
     async def close(self) -> None:
-        """The partitions are closed, and the node's tasks have ended."""
+        """Release the feature's last resources, after the partitions are closed and the node's tasks have ended."""

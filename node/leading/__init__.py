@@ -1,4 +1,4 @@
-"""How features and coordinators reach a partition: writes, scans, tasks and reports (docs/architecture/features.md).
+"""How features and coordinators use a partition: writes, scans, partition tasks and reports (docs/architecture/features.md).
 
-Change here: what each append, each read in the background, or each work of a leader must do.
+Change here: what every append, every background read, or every task of a partition's leader must do.
 """

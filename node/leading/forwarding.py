@@ -1,9 +1,9 @@
-"""Appends a batch that a node has built to a partition that any node leads, and waits for its commit.
+"""Appends a batch that this node has built to any partition of the cluster, and waits for its commit.
 
-    Forwarder.append -> (the leader is another node: gRPC) -> Appender.inspect -> Writes.write -> the high watermark
+    Forwarder.append -> (gRPC, if another node is the leader) -> Appender.inspect -> Writes.write -> wait for the high watermark
 
-No client takes part, so no ACL, quota or schema is checked. The other rules of the topic apply, and the limit of its tenant's
-stored bytes. After an error the batch may be in the log all the same: a caller that tries again can append it twice.
+No client is involved, so no ACL, quota or schema is checked. The topic's other rules apply, and so does its tenant's limit of
+stored bytes. After an error the batch may still be in the log, so a caller that retries can append it twice.
 """
 
 import asyncio
@@ -24,7 +24,10 @@ COMMIT_TIMEOUT_S, CALL_TIMEOUT_S = 5.0, 8.0
 
 
 class Forwarder:
-    """Owned by the node. It also appends what other nodes send."""
+    """An internal producer that appends the node's own batches, such as audit events, at the leader of their partition.
+
+    The node owns it. It also appends the batches that other nodes forward to this one.
+    """
 
     def __init__(self, node_id: NodeId, leading: Leading, peers: Peers) -> None:
         self._node_id, self._leading, self._peers = node_id, leading, peers
@@ -32,9 +35,10 @@ class Forwarder:
         peers.serve_call(METHOD, self._on_call)
 
     async def append(self, tp: TopicPartition, batch: bytes, *, topic_id: UUID | None = None) -> Offset:
-        """Return the offset of the batch when it is committed; -1 from another node below level 3. Makes one attempt.
+        """Append a batch at the partition's leader, wait for its commit, and return its base offset.
 
-        With `topic_id`, another topic of the same name does not take the batch. Raises ClusterError and PeerGone.
+        The offset is -1 if the leader is another node below level 3. With `topic_id`, a different topic of the same name refuses
+        the batch. Makes one attempt. Raises ClusterError and PeerGone.
         """
         if self._cluster.image.partition(*tp) is not None:
             await self._cluster.wait_until(lambda image: image.leader_of(*tp) != NO_LEADER, LEADER_TIMEOUT_S)
@@ -56,6 +60,7 @@ class Forwarder:
     # --- on the leader
 
     async def _on_call(self, _source: NodeId, request: bytes) -> bytes:
+        """Append a batch that another node has forwarded, and respond with its offset or the error."""
         try:
             outcome = pb.AppendOutcome(base_offset=await self._append(parsed(pb.ForwardedBatch, request)))
         except ClusterError as error:
@@ -63,17 +68,18 @@ class Forwarder:
         return outcome.SerializeToString()
 
     async def _append(self, message: pb.ForwardedBatch) -> Offset:
+        """Append the batch to a partition that this node leads, and return its base offset once it is committed."""
         tp, batch = TopicPartition(message.topic, message.partition), message.batch
         partition = self._replicas.get(tp, self._cluster.image)
         if message.topic_id and message.topic_id != partition.topic_id.bytes:
             raise ClusterError(ErrorCode.unknown_topic_id, f"{tp} belongs to another topic of that name")
         try:
-            if partition.config.errors_deadletterqueue_group_enable:  # a letter is larger than its record, and must not be lost
+            if partition.config.errors_deadletterqueue_group_enable:  # dead-letter records may exceed the size limit
                 inspected = partition.appender.admit_own(batch, may_be_large=True)
             else:
                 inspected = partition.appender.inspect(batch, wall_ms=self._leading.clock.wall_ms())
             appended = self._leading.writes.write(partition, inspected)
-        except StorageError as error:  # as for a producer's batch that cannot be appended: this node must stop
+        except StorageError as error:  # a failed write stops the node, as it does for a producer's batch
             self._leading.tasks.on_fatal(error)
             raise
         if partition.high_watermark <= appended.last_offset:
@@ -86,6 +92,7 @@ class Forwarder:
 
 
 def _code(number: int) -> ErrorCode:
+    """Convert a number from another node to an ErrorCode. Raises PeerGone if the number is unknown."""
     try:
         return ErrorCode(number)
     except ValueError as error:

@@ -1,4 +1,4 @@
-"""Bundles the seams between a node's partitions and the code that works on them."""
+"""Bundles the interfaces through which features and coordinators use the partitions of a node."""
 
 from collections.abc import Callable
 
@@ -16,7 +16,10 @@ from .write import Writes
 
 
 class Leading:
-    """Owned by the node."""
+    """The interfaces through which features and coordinators append to partitions, scan them and run tasks for them.
+
+    The node owns it.
+    """
 
     def __init__(
         self,
@@ -28,7 +31,7 @@ class Leading:
         *,
         hand_over: Callable[[Partition], None],
     ) -> None:
-        """`hand_over` requests another leader for a partition whose records have no room here."""
+        """Create the interfaces. `hand_over` requests another leader for a partition if this node's disk is full."""
         self.replicas, self.cluster, self.clock, self.tasks = replicas, cluster, clock, tasks
         self.spare_space = SpareSpace(space)
         self.writes = Writes(replicas, clock, space, hand_over)

@@ -1,8 +1,8 @@
-"""Keeps one object for each partition on which a feature or a coordinator has work, and for each leader epoch.
+"""Keeps a task object for each partition on which a feature or a coordinator has work, and replaces it in each leader epoch.
 
     the role, the epoch or the settings change -> wanted? -> begin    ...    wake at each commit    ...    close
 
-A partition without tasks costs one lookup for each commit.
+A partition without tasks costs one lookup per commit.
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -16,37 +16,37 @@ from ..replication.effects import Effects, Listener
 
 
 class PartitionTask:
-    """The work of one feature on one partition. A subclass overrides what it needs."""
+    """The base class for the state and work of one feature on one partition. A subclass overrides what it needs."""
 
     partition: Partition
 
     def outlasts_epoch(self) -> bool:
-        """Whether it continues if this node leads on in a new epoch."""
+        """Return whether the task is kept, rather than replaced, if this node remains the leader in a new leader epoch."""
         return False
 
     def wake(self) -> None:
-        """The high watermark or the log start has advanced. On a follower: it has synced records."""
+        """React to progress of the partition: its high watermark or log start has advanced, or a follower has synced records."""
 
     def close(self) -> None:
-        """The task has ended. It must not use the partition any more."""
+        """Stop the task's work. Afterwards the task must not use the partition."""
 
     @property
     def promised_bytes(self) -> int:
-        """The size of the records that it will append later, and that no limit can refuse then."""
+        """The size of the records that the task will append later, and that no storage limit can refuse then."""
         return 0
 
     def is_relieved_by(self, batch: Inspected) -> bool:
-        """Whether the batch may withdraw some of these records."""
+        """Return whether the batch may cancel some of the pending records that `promised_bytes` counts."""
         return False
 
 
 D = TypeVar("D", bound=PartitionTask)
 Wanted = Callable[[Partition], Hashable]
-"""Returns a false value if a partition needs no task. If the value changes, the task is replaced."""
+"""A function that returns a true value if a partition needs a task. If the value changes, the task is replaced."""
 
 
 class PartitionTasks(Generic[D]):
-    """The tasks of one kind. The registry creates it."""
+    """The partition tasks of one kind, at most one per partition. `PartitionTaskRegistry.register` creates it."""
 
     def __init__(
         self, registry: "PartitionTaskRegistry", begin: Callable[[Partition], D], wanted: Wanted | None, on_followers: bool
@@ -56,7 +56,7 @@ class PartitionTasks(Generic[D]):
         self._is_closed = False
 
     def __iter__(self) -> Iterator[D]:
-        """A copy, also for another thread."""
+        """Iterate over a snapshot of the tasks. Safe to call from another thread."""
         return iter([held[0] for held in list(self._held.values())])
 
     def __len__(self) -> int:
@@ -67,7 +67,10 @@ class PartitionTasks(Generic[D]):
         return None if held is None else held[0]
 
     def review(self, partition: Partition) -> None:
-        """Begin, replace or end the task of a partition. The owner calls it if something else than role or settings decides."""
+        """Create, replace or close the task of a partition, so that it matches the partition's role, epoch and settings.
+
+        The registry calls this when one of these changes. The owner calls it if anything else changes the result of `wanted`.
+        """
         is_served = partition.role is Role.LEADER or (self._on_followers and not partition.status.is_retired)
         wanted = self._wanted or self._held.__contains__
         purpose = is_served and not self._is_closed and wanted(partition)
@@ -80,7 +83,10 @@ class PartitionTasks(Generic[D]):
             self.take(partition, purpose)
 
     def take(self, partition: Partition, purpose: Hashable = True) -> D:
-        """The task of a partition that this node leads. It begins now if there is none."""
+        """Return the task of a partition that this node leads, and create the task if there is none.
+
+        `purpose` is the result of `wanted` for which the task is created.
+        """
         if partition not in self._held:
             task = self._begin(partition)
             self._held[partition] = task, purpose, partition.role, partition.leader_epoch
@@ -88,19 +94,20 @@ class PartitionTasks(Generic[D]):
         return self._held[partition][0]
 
     def end(self, partition: Partition) -> None:
+        """Remove and close the task of a partition. The task must exist."""
         task = self._held.pop(partition)[0]
         self._registry.remove(task)
         task.close()
 
     def close(self) -> None:
-        """End all tasks, and begin no more."""
+        """Close all tasks, and stop `review` from creating new ones."""
         self._is_closed = True
         for partition in list(self._held):
             self.end(partition)
 
 
 class PartitionTaskRegistry(Listener):
-    """All tasks on a node, which owns it."""
+    """The partition tasks of all kinds on a node, to which it passes role changes and commits. The node owns it."""
 
     def __init__(self, effects: Effects) -> None:
         self._kinds: list[PartitionTasks[Any]] = []
@@ -110,11 +117,16 @@ class PartitionTaskRegistry(Listener):
     def register(
         self, begin: Callable[[Partition], D], wanted: Wanted | None = None, *, on_followers: bool = False
     ) -> PartitionTasks[D]:
-        """A new kind of task. Without `wanted`, its owner begins and ends each one with `take` and `end`."""
+        """Register a new kind of partition task, and return the collection of its tasks.
+
+        `begin` creates the task for each led partition for which `wanted` returns a true value; with `on_followers`, also for the
+        other replicas. Without `wanted`, the owner creates and closes each task with `take` and `end`.
+        """
         self._kinds.append(tasks := PartitionTasks(self, begin, wanted, on_followers))
         return tasks
 
     def of(self, partition: Partition) -> Sequence[PartitionTask]:
+        """Return the tasks of all kinds that a partition has."""
         return self._by_partition.get(partition, ())
 
     def add(self, task: PartitionTask) -> None:

@@ -1,4 +1,4 @@
-"""Answers the requests for reports (`wire/reports.py`), which come as names of settings in DescribeConfigs.
+"""Serves reports (`wire/reports.py`): JSON values that a client requests as names of settings in DescribeConfigs.
 
 A value has at most 32,767 bytes, so a larger report takes several entries of the response:
 
@@ -25,7 +25,10 @@ Object = dict[str, Any]
 
 
 class Question(NamedTuple):
-    """One request for a report. The client may describe the settings of the resource; a report may require more."""
+    """A client's request for one report about one resource.
+
+    The client is permitted to describe the settings of the resource. A report may require further permissions.
+    """
 
     client: Client
     authorizer: Authorizer
@@ -34,7 +37,7 @@ class Question(NamedTuple):
 
 
 class Reporter:
-    """Answers the requests for one report."""
+    """The definition of how a node serves one report: the report, its kind of resource, and the function that reads it."""
 
     def __init__(
         self,
@@ -43,8 +46,10 @@ class Reporter:
         read: Callable[[Question], T | Awaitable[T] | None],
         shortened: Callable[[Object], Object] = lambda _: {},
     ) -> None:
-        """`read` returns None if there is nothing to report, and may raise ClusterError. `shortened` is applied until an object
-        fits into one value.
+        """Bind a report to the function `read`, which produces its value.
+
+        `read` returns None if there is nothing to report, and may raise ClusterError. `shortened` is applied repeatedly until an
+        object fits into one value.
         """
         self.report: Report[Any] = report
         self.read: Callable[[Question], Any] = read
@@ -54,7 +59,10 @@ class Reporter:
 async def answers(
     reporters: Iterable[Reporter], kind: ResourceKind, names: Sequence[str], question: Question
 ) -> list[ConfigDescription]:
-    """The entries for those of the names that are reports, each report at most once. Raises ClusterError."""
+    """Read the reports that `names` requests, and return them as the entries of a DescribeConfigs response.
+
+    Names that are not reports are ignored, and each report is read at most once. Raises ClusterError.
+    """
     entries = []
     for reporter in reporters if names else ():
         if reporter.kind is kind and (found := _requested(reporter.report, names)) is not None:
@@ -64,7 +72,10 @@ async def answers(
 
 
 def portions(items: Iterable[Object], bytes_max: int) -> Iterator[list[Object]]:
-    """At least one list. The JSON of each has at most so many bytes, if that of each single item has."""
+    """Split the items into lists whose JSON has at most `bytes_max` bytes each.
+
+    Yields at least one list, which may be empty. An item that exceeds the limit by itself gets a list of its own.
+    """
     portion, size = list[Object](), 0
     for item in items:
         item_size = len(json.dumps(item)) + len(", ")  # JSON is written in ASCII
@@ -77,11 +88,13 @@ def portions(items: Iterable[Object], bytes_max: int) -> Iterator[list[Object]]:
 
 
 def _requested(report: Report[Any], names: Sequence[str]) -> re.Match[str] | None:
+    """Return the regex match of the first name that requests this report, with its argument as a group, or None."""
     pattern = re.compile(re.escape(report.name) + report.argument, re.DOTALL)
     return next(filter(None, map(pattern.fullmatch, names)), None)
 
 
 def _entries(name: str, state: Any, shortened: Callable[[Object], Object]) -> list[ConfigDescription]:
+    """Encode the value of a report as JSON in one entry of DescribeConfigs, or in several if it is too large."""
     if state is None:
         return []
     if isinstance(state, list):
@@ -95,9 +108,11 @@ def _entries(name: str, state: Any, shortened: Callable[[Object], Object]) -> li
 
 
 def _fields(state: Any) -> Object:
+    """Convert a dataclass instance or a mapping to a dictionary."""
     return asdict(state) if is_dataclass(state) and not isinstance(state, type) else dict(state)
 
 
 def _entry(name: str, value: str) -> ConfigDescription:
+    """Describe a report's text as a read-only setting."""
     documentation = "A state of this node. It is returned only if it is requested by name."
     return describe_own(Setting(name, SettingType.STRING, value, documentation, read_only=True), {}, SettingSource.DEFAULT)

@@ -6,16 +6,24 @@ from ..replication.disk_space import DiskSpace
 
 
 class SpareSpace:
+    """The free disk space that a cache may use until the partitions need it."""
+
     def __init__(self, space: DiskSpace) -> None:
         self._space = space
 
     def lend(self, give_way: Callable[[int, int], int]) -> None:
-        """At each check, `give_way` gets the free bytes and their minimum. It shrinks the cache, and returns its former size."""
+        """Register the callback that shrinks a cache when the disk runs low, and check the disk space now.
+
+        At each check, `give_way` gets the free bytes and their minimum. It shrinks the cache, and returns the cache's former
+        size.
+        """
         self._space.give_way = lambda: give_way(self._space.free, self._space.least_free)
         self._space.check()
 
     def on_used(self) -> None:
+        """Check the free disk space again, after the cache has grown."""
         self._space.check()
 
     def take_back(self) -> None:
+        """Unregister the cache's callback, so that checks of the disk space no longer count on the cache."""
         self._space.give_way = lambda: 0

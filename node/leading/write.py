@@ -26,48 +26,63 @@ Result_co = TypeVar("Result_co", bound=Appended | None, covariant=True)
 
 
 class DiskFull(ClusterError):
-    """The disk of this node has no room for a decision."""
+    """The error of `Writes.write_decided` if this node's disk has no room for the append."""
 
 
 class Append(Protocol[Result_co]):
-    """Appends what a core has decided: a marker, copies of a mirror, an entry of delayed records. None: nothing was needed."""
+    """A callback that appends what a core has decided: a marker, the batches of a mirror, or an entry of delayed records.
+
+    It returns None if nothing had to be appended.
+    """
 
     def __call__(self, *, now: float, wall_ms: int) -> Result_co: ...
 
 
 class Step:
-    """What a feature does with the batches of records for one partition. A subclass overrides the methods that it needs.
+    """A feature's hooks in the write path, which check or observe each batch of records for a partition.
 
-    To refuse a batch, a step returns it with a `refusal`: the appender still acknowledges a batch that it has stored before.
+    A subclass overrides the methods that it needs. To refuse a batch, a step returns it with a `refusal` instead of raising, so
+    that the appender can still acknowledge a retry of a batch that it has stored before.
     """
 
     def examine(self, partition: Partition, batch: Inspected) -> Inspected | None:
-        """Check a producer's batch without waiting. None if it needs `examine_slowly`."""
+        """Check a producer's batch without waiting, and return it, possibly with a refusal.
+
+        Return None if the check needs `examine_slowly`.
+        """
         return batch
 
     async def examine_slowly(self, partition: Partition, batch: Inspected) -> Inspected:
-        """The same check, which may wait. The partition can change meanwhile."""
+        """Check a producer's batch as `examine` does, but wait if necessary. The partition can change meanwhile."""
         return batch
 
     async def prepare(self, partition: Partition, batch: Inspected) -> Inspected:
-        """Do what must precede the append, and cannot be undone. It follows `examine_slowly` of all steps."""
+        """Perform the irreversible work that must precede the append of the batch. Runs after `examine_slowly` of all steps."""
         return batch
 
     def admit(self, partition: Partition, batch: Inspected) -> Inspected:
-        """Check any batch of records. Nothing else happens between the last such call and the append."""
+        """Make the final check of a producer's or a node's batch, and return the batch, possibly with a refusal.
+
+        Nothing else runs between the last such call and the append.
+        """
         return batch
 
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
-        """The append has succeeded, and is not committed yet. This is the batch as it was sent: the log may have dropped
-        duplicates in it, or hold records of it back until they are due.
+        """React to a batch that has been appended, but is not committed yet.
+
+        This is the batch as it was sent: the log may have dropped duplicates from it, or may hold records back until they are
+        due.
         """
 
     def on_refused(self, partition: Partition, batch: Inspected) -> None:
-        """The batch was the next one of its producer, and only its `refusal` has kept it out of the log."""
+        """React to a batch that was not appended only because of its `refusal`: it was its producer's next batch."""
 
 
 class Writes(Listener):
-    """Owned by the node. It works out the steps of a partition when its role or its settings change."""
+    """The write path of a node, which checks batches, runs the features' steps, and appends to the partitions it leads.
+
+    The node owns it. It chooses the steps of a partition when the partition's role or settings change.
+    """
 
     def __init__(self, replicas: Replicas, clock: Clock, space: DiskSpace, hand_over: Callable[[Partition], None]) -> None:
         self._replicas, self._effects = replicas, replicas.effects
@@ -80,7 +95,10 @@ class Writes(Listener):
     # --- batches of records
 
     def inspect_at_once(self, partition: Partition, records: Buffer) -> Inspected | None:
-        """Check a producer's batch on the event loop. None if that needs `inspect`. Raises ClusterError."""
+        """Validate a producer's batch on the event loop, with each step's quick check.
+
+        Return None if the batch needs the slower `inspect`. Raises ClusterError.
+        """
         batch = partition.appender.inspect_at_once(records, wall_ms=self._clock.wall_ms(), bytes_max=DECOMPRESSED_AT_ONCE_MAX)
         for step in self._steps.get(partition, ()):
             batch = batch and step.examine(partition, batch)
@@ -89,6 +107,7 @@ class Writes(Listener):
     async def inspect(
         self, partition: Partition, records: Buffer, run_in_thread: Callable[[Callable[[], Inspected]], Awaitable[Inspected]]
     ) -> Inspected:
+        """Validate a producer's batch in a worker thread, and then run each step's slow check and preparation."""
         batch = await run_in_thread(partial(partition.appender.inspect, records, wall_ms=self._clock.wall_ms()))
         for step in self._steps.get(partition, ()):
             batch = await step.examine_slowly(partition, batch)
@@ -97,10 +116,11 @@ class Writes(Listener):
         return batch
 
     def has_stored(self, partition: Partition, batch: Inspected) -> bool:
+        """Return whether the partition already has this batch, judged by its producer id and sequence."""
         return partition.appender.has_stored(batch.header, self._clock.wall_ms())
 
     def refusal_of(self, partition: Partition, batch: Inspected) -> ClusterError | None:
-        """Why a step would not admit the batch now."""
+        """Return the error with which a step would refuse the batch now, or None. Nothing is appended."""
         for step in self._steps.get(partition, ()):
             batch = step.admit(partition, batch)
         return batch.refusal
@@ -108,7 +128,10 @@ class Writes(Listener):
     def write(
         self, partition: Partition, batch: Inspected, *, acks: int = -1, guard: Guard | None = None, is_pipelined: bool = False
     ) -> Appended:
-        """Append a batch of a producer or of this node, or find that it was appended before. Raises ClusterError."""
+        """Append a batch of a producer or of this node, after the steps have admitted it.
+
+        If the batch was appended before, return that result as a duplicate. Raises ClusterError.
+        """
         clock, steps = self._clock, self._steps.get(partition, ())
         if not (has_room := self._space.take(len(batch.records))):
             self._hand_over(partition)
@@ -137,10 +160,11 @@ class Writes(Listener):
     def write_decided(
         self, partition: Partition, append: Append[Result_co], *, new_bytes: int = 0, moved_bytes: int = 0
     ) -> Result_co:
-        """Append what was admitted before, or what no limit may stop. Raises DiskFull, and what `append` raises.
+        """Call `append` to write data that bypasses the steps, because it was admitted before or no limit may stop it.
 
-        `new_bytes` of users' records need free space. `moved_bytes` are copied so that retention can free more, and may use the
-        reserve of the disk. Without either, the append always has room: the reserve is kept for offsets and transactions.
+        `new_bytes` of users' records need free disk space. `moved_bytes` are copied so that retention can free more, and may use
+        the disk's reserve. Without either, the append always has room: the reserve is kept for offsets and transactions. Raises
+        DiskFull, and whatever `append` raises.
         """
         if (new_bytes and not self._space.take(new_bytes)) or (moved_bytes and not self._space.can_rewrite(moved_bytes)):
             self._hand_over(partition)
@@ -155,15 +179,16 @@ class Writes(Listener):
     # --- steps
 
     def add_step(self, choose: Callable[[Partition], Step | None]) -> None:
-        """`choose` returns the step for a partition that this node leads, or None if it needs none."""
+        """Register a feature's function that returns its step for a partition that this node leads, or None for no step."""
         self._choices.append(choose)
 
     def choose_again(self) -> None:
-        """Something else than the role or the settings has changed the steps that partitions need."""
+        """Choose the steps of all partitions again, after a change of something other than their roles or settings."""
         for partition in self._replicas.by_id.values():
             self.on_configured(partition)
 
     def on_configured(self, partition: Partition) -> None:
+        """Choose the steps of a partition for its current role and settings. Only a leader has steps."""
         chosen = (choose(partition) for choose in self._choices) if partition.role is Role.LEADER else ()
         if steps := [step for step in chosen if step is not None]:
             self._steps[partition] = steps

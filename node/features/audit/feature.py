@@ -7,6 +7,8 @@ from .topic import AuditTopic
 
 
 class Auditing(Feature):
+    """The feature that writes the node's audit events to a file and to a topic, as configured."""
+
     TITLE = "Audit log"
     METRICS = (counter("audit.lost", "Bytes that are missing in the audit log, because it could not be written", BYTES),)
 

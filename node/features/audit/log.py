@@ -1,7 +1,7 @@
 """The audit log of a node: denied requests, administrative changes, and authentications.
 
 An event costs the event loop one line in memory. Twice a second the lines go to a thread, which writes them to a file, and to a
-topic. If the file cannot be written, the lines are lost, the node's own log says so, and the node goes on.
+topic. If the file cannot be written, the lines are lost, the node logs an error, and it continues.
 """
 
 import asyncio
@@ -34,7 +34,10 @@ KNOWN_SETTINGS = frozenset({*TOPIC_SETTINGS, *BROKER_SETTINGS, *GROUP_SETTINGS, 
 
 
 def open_audit(config: NodeConfig, clock: Clock, make_worker: Callable[[str], Worker], topic: AuditTopic) -> "Audit":
-    """With the places that the configuration names. Raises ConfigError if the file cannot be written."""
+    """Create the audit log with the file and the topic that the configuration enables.
+
+    Raises ConfigError if the file cannot be written.
+    """
     copy = topic if config.audit_topic else None
     if not config.audit_log_file:
         return Audit(config.node_id, clock, copy=copy)
@@ -49,7 +52,10 @@ def open_audit(config: NodeConfig, clock: Clock, make_worker: Callable[[str], Wo
 
 
 class Audit:
-    """Owned by the node. Without a file and a copy it does nothing."""
+    """A node's audit log, which collects security events and writes them to a file, a topic, or both.
+
+    The feature `Auditing` owns it. Without a file and a topic it does nothing.
+    """
 
     def __init__(
         self,
@@ -59,7 +65,7 @@ class Audit:
         worker: Worker | None = None,
         copy: AuditTopic | None = None,
     ) -> None:
-        """`worker` writes the file."""
+        """Create an audit log that writes to `file` on the thread of `worker`, and sends the same lines to the topic `copy`."""
         self._lost_bytes = 0
         self._clock = clock
         self._file = file
@@ -73,25 +79,26 @@ class Audit:
 
     @property
     def lost_bytes(self) -> int:
-        """What the file and the copy lack."""
+        """The bytes of audit events that could not be written, summed over the file and the topic."""
         return self._lost_bytes + (0 if self._copy is None else self._copy.lost_bytes)
 
     def denied(self, client: Client, operation: Operation, resource_type: ResourceType, name: str) -> None:
-        """The client has no permission for what it wanted to do."""
+        """Record that the client was denied an operation on a resource."""
         about = {"operation": operation.name, "resource": f"{resource_type.name}:{name[:TEXT_MAX]}"}
         self._add("denied", client, about, is_repeatable=True)
 
     def authenticated(self, client: Client, mechanism: str, user: str, error: str | None) -> None:
-        """The client has proved to be this user, or failed to."""
+        """Record the client's attempt to authenticate as `user`. `error` is None if it succeeded."""
         about = {"mechanism": mechanism, "user": user[:TEXT_MAX], "result": "ok" if error is None else error[:TEXT_MAX]}
         self._add("authentication", client, about, is_repeatable=True)
 
     def changed(
         self, client: Client, client_id: str | None, action: str, request: Any, response: Any, *, is_frequent: bool = False
     ) -> None:
-        """An administrative request. `response` is None if its client did not wait for it: then the result is unknown.
+        """Record an administrative request and its result.
 
-        `is_frequent`: ordinary clients send such requests, too. They have their own limit, so that they displace no others.
+        `response` is None if the client did not wait for it; the result is then unknown. `is_frequent` means that ordinary
+        clients send such requests, too. They have their own limit, so that they do not displace other events.
         """
         if self.is_on:
             result = "unknown" if response is None else errors_in(response) or "ok"
@@ -99,16 +106,17 @@ class Audit:
             self._add("change", client, about, kind=action if is_frequent else "")
 
     def first_use(self, client: Client, client_id: str | None, topic: str) -> None:
-        """The client has named a topic that does not exist, and the node requests its creation from the controller."""
+        """Record that the node requests the automatic creation of a missing topic that the client has named."""
         about = {"client_id": client_id, "action": FIRST_USE, "request": topic, "result": "requested"}
         self._add("change", client, about, kind=FIRST_USE)
 
     def changed_schemas(self, client: Client, request: str, error: str | None) -> None:
-        """A request to the schema registry that changes something, such as `DELETE /subjects/orders-value`."""
+        """Record a request that changes the schema registry, such as `DELETE /subjects/orders-value`."""
         result = "ok" if error is None else error[:TEXT_MAX]
         self._add("change", client, {"action": "schemas", "request": request[: 4 * TEXT_MAX], "result": result})
 
     def _add(self, event: str, client: Client, about: dict[str, Any], *, is_repeatable: bool = False, kind: str = "") -> None:
+        """Buffer an event with the client's identity and the given details, if auditing is on."""
         if self.is_on:
             fields = {"principal": str(client.principal), "host": client.host, "listener": client.listener} | about
             now, wall_ms = self._clock.now(), self._clock.wall_ms()
@@ -117,19 +125,22 @@ class Audit:
     # --- writing
 
     async def run(self) -> None:
-        """Write what comes, until cancelled."""
+        """Write the buffered events twice a second, until cancelled."""
         while self.is_on:
             await sleep(WRITE_S)
             await self.write()
 
     async def close(self) -> None:
-        """Write the rest, unless the disk does not respond."""
+        """Write the remaining events, unless the disk does not respond, and close the worker thread."""
         await self.flush()
         if self._worker is not None:
             self._worker.close()
 
     async def flush(self) -> None:
-        """While the node stops: write all, also what is only counted until the end of a round. Gives up a file after a while."""
+        """Write all events at shutdown, including repeated ones that are only counted until the end of their interval.
+
+        If the disk does not respond within `CLOSE_TIMEOUT_S`, the file is abandoned.
+        """
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT_S):
                 await self.write(ends_round=True)
@@ -138,7 +149,10 @@ class Audit:
             self._file = self._worker = None
 
     async def write(self, *, ends_round: bool = False) -> None:
-        """Write what has come since the last time."""
+        """Write the events buffered since the last call to the file, and queue them for the topic.
+
+        With `ends_round`, also write the counts of repeated events now, instead of at the end of their interval.
+        """
         file, lines = self._file, self._trail.take(inf if ends_round else self._clock.now(), self._clock.wall_ms())
         if not lines:
             return

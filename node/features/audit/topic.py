@@ -2,8 +2,8 @@
 
     Audit -> AuditTopic.add -> (at most HELD_BYTES_MAX in memory) -> Forwarder.append
 
-No client takes part in this, so that writing the audit log makes no events for it. Each node uses one partition, in which its
-events keep their order. A batch is sent again if the response is missing, so that its events can be in the topic twice.
+No client is involved, so writing the audit log causes no further audit events. Each node uses one partition, in which its
+events keep their order. A batch is sent again if the response is missing, so its events can be in the topic twice.
 """
 
 import asyncio
@@ -36,7 +36,7 @@ HOPELESS = frozenset({ErrorCode.message_too_large, ErrorCode.invalid_record})
 
 
 class AuditTopic:
-    """Owned by the node."""
+    """A bounded queue of audit lines, and the loop that appends them to the audit topic. The feature `Auditing` owns it."""
 
     def __init__(
         self, config: NodeConfig, clock: Clock, cluster: ClusterView, first_uses: FirstUses, forwarder: Forwarder
@@ -54,7 +54,7 @@ class AuditTopic:
         self._logged_at = float("-inf")
 
     def add(self, lines: bytes) -> None:
-        """Send these lines later. If the topic has not taken the earlier ones for too long, they are lost."""
+        """Queue newline-terminated audit lines for the topic. If the queue is full, drop them and count them as lost."""
         if self._held_bytes + len(lines) > HELD_BYTES_MAX:
             self._lose(len(lines), f"{self._held_bytes} bytes wait already")
             return
@@ -64,7 +64,7 @@ class AuditTopic:
         self._emptied.clear()
 
     async def run(self) -> None:
-        """Send what comes, until cancelled."""
+        """Append the queued lines to the topic in batches, until cancelled. Retry a batch unless its error is permanent."""
         while True:
             await self._filled.wait()
             lines = self._next()
@@ -79,11 +79,11 @@ class AuditTopic:
             self._remove(len(lines))
 
     async def finish(self) -> None:
-        """Return when all is sent, or does not go on."""
+        """Wait until all queued lines are sent, for at most `LAST_TIMEOUT_S`."""
         await wait_at_most(self._emptied, LAST_TIMEOUT_S)
 
     def _next(self) -> list[bytes]:
-        """As many lines as one batch takes; at least one."""
+        """Return the oldest queued lines that fit into one batch, and at least one. They stay in the queue."""
         chosen, size = list[bytes](), 0
         for line in self._lines:
             size += len(line)
@@ -93,6 +93,7 @@ class AuditTopic:
         return chosen
 
     def _remove(self, count: int) -> None:
+        """Remove the oldest `count` lines from the queue."""
         for _ in range(count):
             self._held_bytes -= len(self._lines.popleft()) + 1
         if not self._lines:
@@ -100,19 +101,24 @@ class AuditTopic:
             self._emptied.set()
 
     def _lose(self, size: int, reason: str) -> None:
+        """Count `size` bytes of audit events as lost, and log the reason."""
         self.lost_bytes += size
         self._log(f"the topic {self._topic} lacks {self.lost_bytes} bytes of the audit log: {reason}")
 
     def _log(self, message: str) -> None:
+        """Log an error, at most once per `LOG_INTERVAL_S`."""
         now = self._clock.now()
         if now - self._logged_at >= LOG_INTERVAL_S:
             self._logged_at = now
             logger.error("%s", message)
 
     async def _send(self, lines: list[bytes]) -> None:
-        """Return when the lines are committed. Raises ClusterError and PeerGone."""
+        """Append the lines to the topic as one batch, and wait for its commit. Create the topic if it is missing.
+
+        Raises ClusterError and PeerGone.
+        """
         if self._topic not in self._cluster.image.topics:
-            self._first_uses.create([NewTopic(self._topic, configs=(ConfigEntry(CLEANUP_POLICY, "delete"),))])  # no keys
+            self._first_uses.create([NewTopic(self._topic, configs=(ConfigEntry(CLEANUP_POLICY, "delete"),))])  # keyless
         if not await self._cluster.wait_until(lambda image: self._topic in image.topics, CREATION_TIMEOUT_S):
             raise ClusterError(ErrorCode.unknown_topic_or_partition, "it does not exist")
         count, wall_ms = len(self._cluster.image.topics[self._topic].partitions), self._clock.wall_ms()

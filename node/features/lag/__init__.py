@@ -1,4 +1,4 @@
-"""The lag of all types of groups, which their coordinator measures with the leaders' help when the metrics are read.
+"""The lag of all types of groups. When the metrics are read, each coordinator measures it with the partitions' leaders.
 
 Change here: what counts as lag, and its metrics.
 """

@@ -1,6 +1,22 @@
 """Measures the lag of the groups that this node coordinates. Nothing is stored, and nothing runs between two measurements.
 
-Lag.measure -> GroupShard.readers -> Remainders.after -> (gRPC) Tally.add -> TopicLag.take -> observers
+    Lag.measure -> GroupShard.readers -> Remainders.after -> (gRPC) Tally.add -> TopicLag.take -> observers
+
+Lag is the number of records that a group has yet to process, which is not a difference of offsets. For example:
+
+    offsets    10-14      15-17        18        19-20      21-22
+    content    records    aborted      abort     records    open           last stable offset: 21
+                          records      marker               transaction    high watermark:     23
+
+A consumer group has committed offset 10. Its coordinator sends the leader a `Cursor` at 10. The leader counts 10-20 as a
+`read_committed` consumer sees them (7 records), and adds 21-22 (2 records), because the group might read uncommitted records.
+The lag is 9 records, not 23 - 10 = 13. The lag in seconds is the age of the record at offset 10.
+
+The leader's time for reading is limited, and each offset that it has not read counts as a record. If it has read only 10-14, it
+reports 5 + 6 + 2 = 13. It keeps its `Tally`, and continues at 15 in the next measurement if the group is still at 10.
+
+A share group with `read_committed` has been delivered all records below 10, and has not finished 7 and 9. Its coordinator sends
+two cursors. The one at 10 yields 7 records, without the open transaction, so the lag is 2 + 7. The one at 7 yields the age.
 """
 
 import asyncio
@@ -28,6 +44,8 @@ LABELS = ("group", "topic")
 
 
 class Lag(Feature):
+    """The feature that measures how far the groups coordinated by this node are behind, for metrics and reports."""
+
     TITLE = "Lag of groups"
     METRICS = (
         gauge("group.lag.records", "Records that a group of any type has not committed or finished", labels=LABELS),
@@ -61,12 +79,16 @@ class Lag(Feature):
         self._reported: list[TopicLag] = []
 
     async def measure(self) -> None:
+        """Measure the lag of the groups that this node coordinates, up to the limits, and keep it for the observers."""
         readers = self._readers()
         chosen = _within_limits(readers)
         self._lags, self._omitted = await self._lags_of(chosen, counts=True), len(readers) - len(chosen)
 
     def _readers(self) -> list[Reader]:
-        """A node that may have been deposed has none, because its successor reports them."""
+        """Return a `Reader` for each pair of a group that this node coordinates and a topic that it reads.
+
+        A node that may have been deposed returns none, because its successor reports them.
+        """
         readers = list[Reader]()
         for led in self._groups.served() if self._is_fresh() else ():
             with suppress(ClusterError):  # the shard is loading
@@ -74,6 +96,10 @@ class Lag(Feature):
         return readers
 
     async def _lags_of(self, readers: Iterable[Reader], *, counts: bool) -> list[TopicLag]:
+        """Compute the lag of these readers from their leaders' responses, and update the known losses of share groups.
+
+        Without `counts`, the leaders return only their log start offsets, which suffices for the losses.
+        """
         lags = []
         for reader in readers:
             lags.append(TopicLag(reader))
@@ -86,7 +112,10 @@ class Lag(Feature):
         return lags
 
     def _loss_of(self, lag: TopicLag) -> Loss | None:
-        """A loss keeps the time at which it was first noticed, also while a leader does not respond."""
+        """Return how many offsets were deleted before the share group finished them, as a `Loss`; None if there are none.
+
+        A loss keeps the time at which it was first noticed, also while a leader does not respond.
+        """
         known = self._losses.get((lag.group_id, lag.topic))
         if known is not None and (lag.deleted == known.offsets or (lag.unknown and lag.deleted < known.offsets)):
             noticed_ms, offsets = known.noticed_ms, known.offsets
@@ -105,7 +134,11 @@ class Lag(Feature):
         ]
 
     async def _report_all_lags(self, question: Question) -> list[GroupLag]:
-        """Requests share the next measurement. An earlier one could report 0 for a group whose records have arrived since."""
+        """Report the lag of all groups of this coordinator, in the groups and topics that the client may describe.
+
+        Concurrent requests share the next measurement. An earlier one could report 0 for a group whose records have arrived
+        since.
+        """
         asked_at = self._clock.now()
         async with self._reporting:
             if self._reported_at <= asked_at:
@@ -116,12 +149,15 @@ class Lag(Feature):
         return _items(lag for lag in self._reported if _may_see_both(question, lag.group_id, lag.topic))
 
     async def _report_lags(self, question: Question) -> list[GroupLag]:
+        """Report the lag of the requested group in each partition."""
         return _items(await self._lags_of_group(question))
 
     async def _report_unfinished(self, question: Question) -> dict[str, int | None]:
+        """Report the number of records that a share group has not finished, by topic; None if a leader does not respond."""
         return {lag.topic: None if lag.unknown else lag.records for lag in await self._lags_of_group(question) if lag.is_share}
 
     async def _lags_of_group(self, question: Question) -> list[TopicLag]:
+        """Measure the lag of the requested group in each topic that the client may describe. Raises ClusterError."""
         group_id = question.resource
         outcome = await self._groups.read_offsets(group_id, replying(lambda shard: {"readers": shard.readers_of(group_id)}))
         if isinstance(outcome, ClusterError):
@@ -135,6 +171,7 @@ class Lag(Feature):
         return lags
 
     async def _report_losses(self, question: Question) -> list[Loss]:
+        """Report the offsets that were deleted before their share groups finished them, by group and topic."""
         await self._lags_of(_within_limits(one for one in self._readers() if one.is_share), counts=False)
         return [one for one in self._losses.values() if _may_see_both(question, one.group, one.topic)]
 
@@ -167,6 +204,7 @@ class Lag(Feature):
 
 
 def _items(lags: Iterable[TopicLag]) -> list[GroupLag]:
+    """Convert lags to the items of a report, each with at most `ITEM_PARTITIONS_MAX` partitions. Omit very long group ids."""
     items = list[GroupLag]()
     for lag in lags:
         records = list(lag.by_partition.items()) if len(lag.group_id) <= ITEM_NAME_MAX else []
@@ -176,15 +214,20 @@ def _items(lags: Iterable[TopicLag]) -> list[GroupLag]:
 
 
 def _may_see_both(question: Question, group_id: str, topic: str) -> bool:
+    """Return whether the requesting client may describe both the group and the topic."""
     return _may_see(question, ResourceType.GROUP, group_id) and _may_see(question, ResourceType.TOPIC, topic)
 
 
 def _may_see(question: Question, kind: ResourceType, name: str) -> bool:
+    """Return whether the requesting client may describe the resource."""
     return not question.authorizer.is_enforced or question.authorizer.allows(question.client, Operation.DESCRIBE, kind, name)
 
 
 def _within_limits(readers: Iterable[Reader]) -> list[Reader]:
-    """Share groups come first, and then groups with members: a flood of groups usually consists of abandoned ones."""
+    """Select the readers to measure, up to `READERS_MAX` readers and `PARTITIONS_MAX` partitions.
+
+    Share groups come first, and then groups with members: a flood of groups usually consists of abandoned ones.
+    """
     chosen, room = list[Reader](), PARTITIONS_MAX
     for reader in sorted(readers, key=lambda one: (not one.is_share, not one.has_members, one.group_id, one.topic.name)):
         if len(chosen) < READERS_MAX and len(reader.topic.partitions) <= room:

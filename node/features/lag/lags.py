@@ -10,7 +10,10 @@ from .remainders import Cursor, Remainder
 
 
 class TopicLag:
-    """Lives for one measurement. While partitions are not known, a value is a lower bound, and None in the place of 0."""
+    """The lag of one group in one topic, for one measurement.
+
+    While the lag of some partitions is unknown, each total is a lower bound, and is None instead of 0.
+    """
 
     def __init__(self, reader: Reader) -> None:
         self.group_id, self.topic, self.is_share = reader.group_id, reader.topic.name, reader.is_share
@@ -23,21 +26,26 @@ class TopicLag:
 
     @property
     def cursors(self) -> list[Cursor]:
+        """The log positions after which the leaders must count records: the oldest and the first unread one per partition."""
         return [cursor for one in self._questions for cursor in (one.oldest, one.unread)]
 
     @property
     def unknown(self) -> int:
+        """The number of partitions whose lag is unknown, because their leader has not responded."""
         return len(self._questions) - len(self.by_partition)
 
     @property
     def records(self) -> int | None:
+        """The lag in records, summed over the partitions. None if the sum is 0 but some partitions are unknown."""
         return sum(self.by_partition.values()) or (None if self.unknown else 0)
 
     @property
     def seconds(self) -> float | None:
+        """The age of the oldest record that the group has not processed. None if it is 0 but some ages are unknown."""
         return max(self._ages_ms, default=0) / 1000 or (None if len(self._ages_ms) < len(self._questions) else 0)
 
     def take(self, remainders: Mapping[Cursor, Remainder], wall_ms: int) -> None:
+        """Compute the lag, the age and the losses of each partition from the leaders' responses to `cursors`."""
         for bookmark, oldest_cursor, unread_cursor in self._questions:
             oldest, unread = remainders.get(oldest_cursor), remainders.get(unread_cursor)
             begun = self._count_losses(bookmark, 0 if unread is None else unread.log_start_offset, wall_ms)
@@ -51,7 +59,10 @@ class TopicLag:
                 self.retention_used = max(self.retention_used, first.age_ms / first.retention_ms)
 
     def _count_losses(self, bookmark: Bookmark, log_start_offset: int, wall_ms: int) -> int:
-        """Returns the number of unfinished records that remain before the bookmark."""
+        """Add a share group's deleted, unfinished offsets to `deleted`, and return its unfinished records before the bookmark.
+
+        Returns 0 for a consumer group.
+        """
         if (position := bookmark.position) is None:
             return 0
         totals, lost = position.totals, 0
@@ -63,7 +74,10 @@ class TopicLag:
 
 
 class Question(NamedTuple):
-    """The two cursors differ if a share group has begun records, and not finished them."""
+    """A group's bookmark in one partition, with the two cursors that are sent to the partition's leader.
+
+    The cursors differ only if a share group has unfinished records before its bookmark.
+    """
 
     bookmark: Bookmark
     oldest: Cursor
@@ -71,6 +85,7 @@ class Question(NamedTuple):
 
 
 def _question(reader: Reader, topic_id: bytes, bookmark: Bookmark) -> Question:
+    """Build the cursors for a bookmark: one at the group's oldest unfinished offset, and one at its first unread offset."""
     index, offset, position, _ = bookmark
     counts_open = not reader.is_share  # a consumer group may read uncommitted records
     unread = Cursor(reader.topic.partitions[index].leader, topic_id, index, offset, reader.is_committed, counts_open)

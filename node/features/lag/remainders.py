@@ -1,4 +1,7 @@
-"""Finds what remains to be read after some offsets: the coordinator's one call to each leader, and the leader's response."""
+"""Counts the records that follow given offsets: a coordinator's single call to each leader, and the leader's response.
+
+`feature.py` has a worked example.
+"""
 
 import asyncio
 from collections import defaultdict
@@ -31,6 +34,8 @@ Remainder = pb.Remainders.Remainder
 
 
 class Cursor(NamedTuple):
+    """A group's offset in a partition, from which the partition's leader is to count the remaining records."""
+
     leader: NodeId
     topic_id: bytes
     partition: int
@@ -40,7 +45,7 @@ class Cursor(NamedTuple):
 
 
 class Count(NamedTuple):
-    """The work for one stretch of offsets after a cursor."""
+    """A leader's work item: count the records in one range of offsets after a cursor, and add them to the cursor's result."""
 
     partition: Partition
     view: View
@@ -51,7 +56,7 @@ class Count(NamedTuple):
 
 
 class Remainders:
-    """Owned by `Lag`."""
+    """The client and the server of the call that counts the records after groups' offsets. `Lag` owns it."""
 
     def __init__(self, parts: Parts) -> None:
         self._replicas, self._clock = parts.leading.replicas, parts.leading.clock
@@ -61,7 +66,12 @@ class Remainders:
         parts.peers.serve_call(METHOD, self._on_call)
 
     async def after(self, cursors: Iterable[Cursor], *, counts: bool, is_partial: bool = False) -> dict[Cursor, Remainder]:
-        """Without the cursors whose leader does not respond, or has a version that lacks the method."""
+        """Request from the leaders the number of records after each cursor, and the age of the first one.
+
+        The result lacks the cursors whose leader does not respond, or runs a version without this call. Without `counts`, the
+        leaders read nothing, and return only their log start offsets. `is_partial` means that the cursors belong to a single
+        group, so the leaders keep their tallies of the other groups.
+        """
         by_leader = defaultdict[NodeId, list[Cursor]](list)
         for cursor in dict.fromkeys(cursors):
             by_leader[cursor.leader].append(cursor)
@@ -75,6 +85,7 @@ class Remainders:
         }
 
     async def _call(self, leader: NodeId, cursors: Iterable[Cursor], counts: bool, is_partial: bool) -> pb.Remainders:
+        """Send cursors to their leader, which may be this node, and return its response. It is empty if the call fails."""
         request = pb.Cursors(counts=counts, is_partial=is_partial)
         for one in cursors:
             request.cursors.add(
@@ -98,6 +109,7 @@ class Remainders:
         return (await self._answer(source, parsed(pb.Cursors, request))).SerializeToString()
 
     async def _answer(self, source: NodeId, request: pb.Cursors) -> pb.Remainders:
+        """Count the records after each cursor of a coordinator's request, and reuse the tallies of its previous request."""
         answer, counts = pb.Remainders(), list[Count]()
         known, tallies = self._partial_tallies if request.is_partial else self._tallies.get(source, {}), dict[Hashable, Tally]()
         for number, cursor in enumerate(request.cursors if self._is_fresh() else ()):
@@ -123,7 +135,11 @@ class Remainders:
         return answer
 
     async def _count(self, counts: list[Count]) -> None:
-        """The time may not suffice for all. So groups that stand still come first, and the object store comes last."""
+        """Read the logs for a limited time, and write the number of records and the first record's age into each result.
+
+        The first pass finds the first record of each range, and the second counts further ones. The time may not suffice for all.
+        So groups that have not advanced come first, and ranges in the object store come last.
+        """
         by_urgency = sorted(counts, key=lambda one: (one.tally.offset < one.partition.local_start_offset, one.is_new))
         await self._read_all(by_urgency, reads=1, timeout_s=SEARCH_S)
         await self._read_all(by_urgency, reads=COUNTED_READS, timeout_s=COUNT_S)
@@ -138,6 +154,7 @@ class Remainders:
                 remainder.ClearField("age_ms")
 
     async def _read_all(self, counts: Collection[Count], *, reads: int, timeout_s: float) -> None:
+        """Advance the tallies in order, each to at most `reads` reads, until the timeout."""
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 for one in counts:
@@ -146,6 +163,7 @@ class Remainders:
                         await sleep(0)
 
     async def _read(self, count: Count, reads: int) -> None:
+        """Scan a range into its tally, until the range ends or the tally has `reads` reads. A failed read ends the scan."""
         with suppress(ClusterError):  # the next call continues
             async for read in self._scans.scan(count.partition, count.tally.offset, count.end, count.view, read_bytes=READ_BYTES):
                 count.tally.add(read)
@@ -154,7 +172,11 @@ class Remainders:
 
 
 def _stretches(partition: Partition, cursor: pb.Cursors.Cursor) -> list[tuple[View, Offset, Offset]]:
-    """The offsets after a cursor, in their order, and how each part is read."""
+    """Return the ranges of offsets to count after a cursor, in order, as (view, start, end).
+
+    Committed records are counted up to the last stable offset, and all records from there up to the high watermark. The cursor
+    decides which of the two ranges apply.
+    """
     start = max(cursor.offset, partition.log_start_offset)
     stable = max(start, partition.last_stable_offset) if cursor.is_committed else start
     end = partition.high_watermark if cursor.counts_open or not cursor.is_committed else stable

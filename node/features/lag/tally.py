@@ -14,7 +14,10 @@ PRECISION_MS = 1000  # a batch that spans less time is not decoded for a timesta
 
 @dataclass(slots=True)
 class Tally:
-    """Lives while a group stays at the offset at which it began, so that no batch is read twice for it."""
+    """A running count of the records that a consumer would get from a starting offset on.
+
+    The leader keeps it while a group stays at that offset, so that no batch is read twice for the group.
+    """
 
     offset: Offset  # the next one to examine
     records: int = 0
@@ -22,6 +25,7 @@ class Tally:
     reads: int = 0  # from that record on
 
     def add(self, read: ReadResult) -> None:
+        """Count the records of a read that are at or after `offset`, without control batches and aborted ones, and advance."""
         for buffer in read.buffers:
             for at, header in iterate_headers(buffer):
                 if header.next_offset > self.offset and not header.is_control and not read.is_aborted(header):
@@ -34,11 +38,12 @@ class Tally:
         self.reads += self.records > 0
 
     def records_to(self, end: Offset) -> int:
-        """An offset that is not examined counts as a record."""
+        """Return the number of records up to `end`, in which each offset that was not read yet counts as one record."""
         return self.records + max(0, end - self.offset)
 
 
 def _records_from(offset: Offset, batch: Buffer, header: BatchHeader) -> int:
+    """Return the number of the batch's records at or after `offset`. Decode the batch only if compaction has left holes."""
     has_holes = 0 < header.record_count <= header.last_offset_delta
     if has_holes and offset > header.base_offset:
         with suppress(BatchError):
@@ -48,6 +53,7 @@ def _records_from(offset: Offset, batch: Buffer, header: BatchHeader) -> int:
 
 
 def _timestamp_at(offset: Offset, batch: Buffer, header: BatchHeader) -> int:
+    """Return the timestamp of the batch's first record at or after `offset`, to within `PRECISION_MS`."""
     if abs(header.max_timestamp - header.base_timestamp) > PRECISION_MS:
         with suppress(BatchError):
             records = iterate_records(batch, header, decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)

@@ -3,7 +3,7 @@
     each second: measure the replicas here -> exchange the figures with all live nodes -> the room that is left
     each batch:  take its bytes, times its replicas, from that room
 
-A round is left out if nothing has changed.
+A round is skipped if nothing has changed.
 Nodes do not wait for each other, so a tenant can exceed its limit by what it sends to the others within about two rounds.
 """
 
@@ -33,12 +33,12 @@ from ..feature import Feature, Parts
 METHOD = "ExchangeStoredBytes"
 ROUND_S, CALL_TIMEOUT_S = 1.0, 0.5
 IDLE_S = 3600.0
-CANCELLING_FACTOR = (
-    2  # up to this multiple of the limit, a cancellation is taken even if it finds no record, or with a replacement
-)
+CANCELLING_FACTOR = 2
 
 
 class TenantStorage(Feature, Step):
+    """The feature that measures the bytes that each tenant stores in the cluster, and refuses batches at its limit."""
+
     TITLE = "Tenants"
     METRICS = (
         gauge("tenant.partitions", "Partitions of a tenant in the cluster", labels=("tenant",)),
@@ -75,7 +75,7 @@ class TenantStorage(Feature, Step):
     # --- the step of a batch
 
     def admit(self, partition: Partition, batch: Inspected) -> Inspected:
-        """The batch, with a refusal if its tenant has no room."""
+        """Return the batch, with a refusal if its tenant has reached its limit of stored bytes or is not measured yet."""
         if (tenant := self._limited_owner(partition)) is None or batch.refusal is not None:
             return batch
         most = tenant.numbers[STORED_MAX]
@@ -90,17 +90,23 @@ class TenantStorage(Feature, Step):
         return batch
 
     def _may_cancel(self, partition: Partition, batch: Inspected, *, has_reserve: bool) -> bool:
-        """Only a cancellation frees the room of a delayed record, so a full tenant may send it."""
+        """Return whether a tenant at its limit may still send this batch, because it cancels delayed records.
+
+        Only a cancellation frees the space of a delayed record. The batch must have no ordinary records. `has_reserve` means that
+        the tenant stores less than `CANCELLING_FACTOR` times its limit.
+        """
         if batch.split is None or len(batch.split.requests) < batch.header.record_count:
             return False
         relieves = any(task.is_relieved_by(batch) for task in self._leading.partition_tasks.of(partition))
         return (has_reserve and relieves) if batch.split.delayed_count else (has_reserve or relieves)
 
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
+        """Charge the batch's bytes, times the number of replicas, to its tenant until the next measurement."""
         if (tenant := self._limited_owner(partition)) is not None:
             self._taken[tenant.name] += len(batch.records) * len(partition.replicas)
 
     def _limited_owner(self, partition: Partition) -> Tenant | None:
+        """Return the tenant that owns the partition if it has a limit of stored bytes, else None."""
         tenant = self._tenants.owner(partition.tp.topic)
         return tenant if tenant is not None and STORED_MAX in tenant.numbers else None
 
@@ -113,6 +119,10 @@ class TenantStorage(Feature, Step):
         ]
 
     def _visible_names(self, question: Question) -> list[dict[str, str]] | None:
+        """Report the names of the tenants that the client may see: its own, or all if it belongs to none.
+
+        Returns None if the request names a tenant.
+        """
         own = question.authorizer.tenant_of(question.client)
         names = sorted(self._cluster.image.access.tenants) if own is None else [own.name]
         return None if question.resource else [{"name": name} for name in names]
@@ -133,6 +143,7 @@ class TenantStorage(Feature, Step):
     # --- measuring
 
     async def _run(self) -> None:
+        """Measure the tenants' usage once a second if it may have changed, until cancelled."""
         while True:
             self._changed.clear()
             if (self._tenants.by_name or self.usage) and self._take_changes():
@@ -140,7 +151,7 @@ class TenantStorage(Feature, Step):
             await wait_at_most(self._changed, ROUND_S if self._tenants.by_name else IDLE_S)
 
     def _take_changes(self) -> bool:
-        """Whether a round can have another result than the last one."""
+        """Return whether the tenants' usage may have changed since the last call, and consume the pending changes."""
         is_outdated, self._is_outdated = self._is_outdated or bool(self._taken), False
         for partition in self._schedule.due():
             is_outdated = is_outdated or self._tenants.owner(partition.tp.topic) is not None
@@ -148,6 +159,7 @@ class TenantStorage(Feature, Step):
         return is_outdated
 
     async def _round(self) -> None:
+        """Measure the local replicas, exchange the figures with all live nodes, and recompute each tenant's usage."""
         tenants, measured = self._tenants, self._taken.copy()
         self._on_disks[self._node_id] = await self._measure(tenants)
         image = self._cluster.image
@@ -159,10 +171,13 @@ class TenantStorage(Feature, Step):
         self.refused = Counter({name: self.refused[name] for name in self.usage})
 
     async def _measure(self, tenants: Tenants) -> dict[str, int]:
-        """A delayed record counts twice: it is appended again when it is due, and that cannot be refused.
+        """Return the bytes that each tenant stores in the replicas on this node.
 
-        Followers also have a table of waiting records, but it lags. The leader counts the delivery for all replicas.
-        Deleted records stay on the disk until their whole segment is deleted. Up to the tenant's limit, they do not count.
+        A delayed record counts twice: it is appended again when it is due, and that cannot be refused. Followers also have a
+        table of waiting records, but it lags, so the leader counts the delivery for all replicas.
+
+        Deleted records stay on the disk until their whole segment is deleted. They do not count, up to this node's share of the
+        tenant's limit.
         """
         sizes, deleted = Counter[str](), Counter[str]()
         async for part in self._leading.replicas.in_parts():
@@ -178,6 +193,7 @@ class TenantStorage(Feature, Step):
         return sizes
 
     async def _exchange(self, node_id: NodeId) -> None:
+        """Send this node's stored bytes per tenant to another node, and record the figures in its response."""
         try:
             self._note(node_id, await self._peers.call(node_id, METHOD, self._own(), CALL_TIMEOUT_S))
         except PeerGone:  # its last figure stays
@@ -188,17 +204,22 @@ class TenantStorage(Feature, Step):
         return self._own()
 
     def _own(self) -> bytes:
+        """Serialize this node's stored bytes per tenant as a message for other nodes."""
         sizes = sorted(self._on_disks.get(self._node_id, {}).items())
         return pb.StoredBytes(tenants=[pb.StoredBytes.Tenant(name=name, size=size) for name, size in sizes]).SerializeToString()
 
     def _note(self, node_id: NodeId, message: bytes) -> None:
+        """Record the stored bytes per tenant from another node's message."""
         sizes = {one.name: one.size for one in parsed(pb.StoredBytes, message).tenants}
         self._is_outdated |= sizes != self._on_disks.get(node_id)  # the next round also corrects a figure that arrived late
         self._on_disks[node_id] = sizes
 
 
 def usage_of(image: Image, tenants: Tenants, on_disks: list[dict[str, int]]) -> dict[str, Usage]:
-    """`on_disks` has the bytes of each tenant for each node."""
+    """Return each tenant's topics, partitions and stored bytes in the whole cluster, including the object store.
+
+    `on_disks` has one dictionary per node, with the bytes of each tenant.
+    """
     topics, partitions, stored = Counter[str](), Counter[str](), Counter[str]()
     for sizes in on_disks:
         stored.update(sizes)
