@@ -1,4 +1,4 @@
-"""Where a partition's log is: the directory `logs/<topic>-<partition>-<topic id>`, and its keys in the store."""
+"""The location of a partition's log: the directory `logs/<topic>-<partition>-<topic id>`, and its keys in the store."""
 
 from uuid import UUID
 
@@ -15,7 +15,7 @@ _TOPIC_NAME_MAX = 180  # a file name has at most 255 bytes, and the topic id alr
 
 
 class Location(Value, frozen=True):
-    """The files and keys of one log, and the operations on them that the log shares with its recovery."""
+    """The directory and store keys of one log, with the file operations that `Log` and recovery both use."""
 
     tp: TopicPartition
     disk: Disk
@@ -24,11 +24,11 @@ class Location(Value, frozen=True):
     keys: Keys
 
     def directories(self, *, is_new: bool) -> list[str]:
-        """The directories that may contain unsynced file names of the log."""
+        """Return the directories to sync so that the log's file names are durable. A new log also needs `logs/`."""
         return [self.directory, LOGS_DIRECTORY] if is_new else [self.directory]
 
     def create_segment(self, base_offset: Offset, wall_ms: int, *, has_gaps: bool) -> Segment:
-        """An empty file, with its entry in the catalogue. Neither is durable yet."""
+        """Create an empty segment file and its entry in the catalogue. Neither is durable yet."""
         segment = Segment(self.disk, self.directory, base_offset, created_ms=wall_ms, has_gaps=has_gaps)
         size = segment.file.size()
         assert size == 0, f"{segment.path} should be new and has {size} bytes"
@@ -38,7 +38,10 @@ class Location(Value, frozen=True):
         return segment
 
     def delete_above(self, base_offset: Offset) -> None:
-        """Durably delete the later segment files, the last one first. A log does not know those behind its damage."""
+        """Durably delete the segment files whose base offset is above `base_offset`, the last one first.
+
+        It lists the directory, because a damaged log does not keep track of the segments after the damage.
+        """
         for name in reversed(self.disk.list(self.directory)):
             base = base_offset_of(name)
             if base is not None and base > base_offset:
@@ -46,7 +49,10 @@ class Location(Value, frozen=True):
         self.disk.sync_directory(self.directory)
 
     def delete_at_once(self) -> None:
-        """After a crash, all files are there or none. Some of them could pass for a log whose other records were deleted."""
+        """Delete the log's directory atomically: after a crash, either all of its files remain or none.
+
+        A subset of the files could be mistaken for a log whose other records were deleted.
+        """
         if self.disk.exists(self.directory):
             self.disk.delete(DELETING_DIRECTORY)
             self.disk.rename(self.directory, DELETING_DIRECTORY)
@@ -67,7 +73,10 @@ def directory_name(tp: TopicPartition, topic_id: UUID) -> str:
 
 
 def parse_directory_name(name: str) -> tuple[TopicPartition, UUID] | None:
-    """What a directory under `logs/` belongs to (the topic's name may be cut); None if it is no partition's."""
+    """Return the partition and topic id in the name of a directory under `logs/`, or None for any other name.
+
+    A long topic name is returned shortened, as the directory has it.
+    """
     topic, _, rest = name.rpartition("-")
     topic, _, partition = topic.rpartition("-")
     if not topic or not partition.isdecimal() or len(rest) != 32:

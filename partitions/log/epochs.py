@@ -1,6 +1,19 @@
 """The first offset of each leader epoch. Two replicas use this history to find where their logs diverge (KIP-101, KIP-595).
 
 An epoch is recorded with its first batch, so the history can be rebuilt from the segments. An epoch without batches is omitted.
+
+Example, with the leader epoch of each record:
+
+    offset     0  1  2  3  4  5
+    leader     1  1  1  3  3  3      epochs [1, 3], starts [0, 3]
+    follower   1  1  2  2            epochs [1, 2], starts [0, 2]
+
+1. The follower sends its last epoch and its end offset: (2, 4).
+2. The leader has no epoch 2. Its greatest epoch below that is 1, which ends at offset 3. It responds (1, 3) (`Log.divergence`).
+3. In the follower's log, epoch 1 ends at offset 2. It truncates to the smaller of the two ends, 2 (`Follower.on_diverging`).
+4. The follower sends (1, 2). That is a prefix of the leader's log, so the leader sends its records from offset 2 on.
+
+If the follower also lacks the epoch of the response, it truncates to the end of its next older epoch, and the steps repeat.
 """
 
 import sys
@@ -18,19 +31,19 @@ UNDEFINED_EPOCH = -1
 
 
 class EpochEnd(NamedTuple):
-    """An epoch, and the offset behind its last record."""
+    """A leader epoch, and the offset after its last record."""
 
     epoch: LeaderEpoch
     end_offset: Offset
 
 
 class LeaderEpochs:
-    """A part of the derived data. Both lists rise: `epochs[i]` begins at `starts[i]`."""
+    """The leader epochs of one log, each with its first offset. Implements `Part`."""
 
     def __init__(self, keys: Keys, starts: Sequence[tuple[LeaderEpoch, Offset]] = ()) -> None:
         self._keys = keys
-        self.epochs = [epoch for epoch, _ in starts]
-        self.starts = [offset for _, offset in starts]
+        self.epochs = [epoch for epoch, _ in starts]  # strictly rising
+        self.starts = [offset for _, offset in starts]  # rising; `epochs[i]` begins at `starts[i]`
         self.latest = self.epochs[-1] if self.epochs else UNDEFINED_EPOCH
 
     @classmethod
@@ -39,15 +52,16 @@ class LeaderEpochs:
         return cls(keys, [(keys.number_of(key), EPOCH.unpack(value)[0]) for key, value in stored])
 
     def copy(self) -> "LeaderEpochs":
-        """For another thread."""
+        """Return an independent copy, which another thread may read."""
         return LeaderEpochs(self._keys, list(zip(self.epochs, self.starts, strict=True)))
 
     def learn(self, stored: StoredBatch, batch: WriteBatch) -> None:
+        """Record the start of a new epoch if the stored batch is its first one."""
         if stored.header.leader_epoch > self.latest:
             self.assign(stored.header.leader_epoch, stored.header.base_offset, batch)
 
     def assign(self, leader_epoch: LeaderEpoch, start_offset: Offset, batch: WriteBatch) -> None:
-        """A batch of a new epoch starts at `start_offset`."""
+        """Record that a new leader epoch begins at `start_offset`, and add its key to `batch`."""
         assert leader_epoch > self.latest, (leader_epoch, self.latest)
         self.epochs.append(leader_epoch)
         self.starts.append(start_offset)
@@ -55,23 +69,23 @@ class LeaderEpochs:
         batch.put(self._keys.epoch(leader_epoch), EPOCH.pack(start_offset))
 
     def end_of(self, leader_epoch: LeaderEpoch, log_end_offset: Offset) -> EpochEnd:
-        """The end of the greatest epoch held that is not above `leader_epoch`.
+        """Return the greatest epoch of this log that is not above `leader_epoch`, with its end offset.
 
-        An epoch older than all we hold ends where our first one begins.
+        If all epochs of the log are newer, return `leader_epoch` itself, with the offset at which the first one begins.
         """
         at = bisect_right(self.epochs, leader_epoch)
         end_offset = self.starts[at] if at < len(self.starts) else log_end_offset
         return EpochEnd(self.epochs[at - 1] if at > 0 else leader_epoch, end_offset)
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch:
-        """The epoch of the record at `offset`; -1 if nothing is known that far back."""
+        """Return the leader epoch of the record at `offset`, or -1 if the history does not reach that far back."""
         at = bisect_right(self.starts, offset) - 1
         return self.epochs[at] if at >= 0 else UNDEFINED_EPOCH
 
     def contradiction(self, offset: Offset, leader_epoch: LeaderEpoch) -> str | None:
-        """Why the batch at `offset` is not the one that was written; None if nothing speaks against it.
+        """Return an error message if a batch's leader epoch differs from the one recorded for its offset, or else None.
 
-        No CRC covers a batch's leader epoch.
+        No CRC covers a batch's leader epoch, so this comparison is needed to detect damage of that field.
         """
         known = self.epoch_at(offset)
         if leader_epoch != known != UNDEFINED_EPOCH:
@@ -79,7 +93,10 @@ class LeaderEpochs:
         return None
 
     def at(self, offset: Offset) -> EpochEnd:
-        """The epoch of the record at `offset` (-1 if nothing is known that far back), and its end."""
+        """Return the leader epoch of the record at `offset`, with the end offset of that epoch.
+
+        The epoch is -1 if the history does not reach that far back. The newest epoch ends at `sys.maxsize`.
+        """
         at = bisect_right(self.starts, offset)
         end = self.starts[at] if at < len(self.starts) else sys.maxsize
         return EpochEnd(self.epochs[at - 1] if at > 0 else UNDEFINED_EPOCH, end)
@@ -95,10 +112,13 @@ class LeaderEpochs:
         kept = bisect_left(self.starts, offset)
         del self.epochs[kept:], self.starts[kept:]
         self.latest = self.epochs[-1] if self.epochs else UNDEFINED_EPOCH
-        batch.delete_range(self._keys.epoch(self.latest + 1), self._keys.end_of(b"e"))  # the store may know more than we do
+        batch.delete_range(self._keys.epoch(self.latest + 1), self._keys.end_of(b"e"))  # the store may have later epochs
 
     def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
-        """Forget the epochs that end at or below the log start. The newest stays: the next batch may not fall below it."""
+        """Forget the epochs that end at or below `start_offset`.
+
+        The newest always stays, as the lower limit for the next batch.
+        """
         dropped = max(0, bisect_right(self.starts, start_offset) - 1)
         for leader_epoch in self.epochs[:dropped]:
             batch.delete(self._keys.epoch(leader_epoch))

@@ -1,4 +1,4 @@
-"""Compares a partition's segment files with what the store knows about them, and changes neither. The node must be stopped."""
+"""Checks a partition's segment files against its data in the store, and changes neither. The node must be stopped."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -18,13 +18,13 @@ from .segment import Segment, base_offset_of
 
 
 class Kind(Enum):
-    """What a problem means for the records."""
+    """The kind of a problem in a log, by its effect on the records."""
 
     DAMAGED = "damaged"  # synced records are not valid, or gone
     IN_DOUBT = "in doubt"  # the end of the log is not valid: perhaps it was never synced
-    UNFINISHED = "unfinished"  # the last write never ended: nobody was promised it
-    JOURNALED = "journaled"  # after a power failure: the next start completes the files
-    STORE = "store"  # the records are valid, but the store says something else about them
+    UNFINISHED = "unfinished"  # a write or a compaction was interrupted; no acknowledged record is affected
+    JOURNALED = "journaled"  # records are only in the journal; the next start writes them to the segments
+    STORE = "store"  # the records are valid, but the store's data does not match them
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class Problem:
 
 @dataclass(slots=True)
 class Examined:
-    """One partition."""
+    """The result of checking one partition: its bytes, its numbers of segments and batches, and the problems found."""
 
     size: int = 0
     segments: int = 0
@@ -46,11 +46,17 @@ class Examined:
 def examine(
     disk: Disk, store: KVStore, directory: str, keys: Keys, *, read_batches: bool = True, journaled: Sequence[Write] = ()
 ) -> Examined:
-    """Without `read_batches` only the names and sizes of the files are compared. Raises StorageError."""
+    """Check the segment files of one partition against the store, and return the problems found.
+
+    Without `read_batches`, only the names and sizes of the files are compared. `journaled` are the journal's writes to this log.
+    Raises StorageError.
+    """
     return _Examination(disk, store, directory, keys).run(read_batches=read_batches, awaits_replay=lacks_any(disk, journaled))
 
 
 class _Examination:
+    """One run of `examine`."""
+
     def __init__(self, disk: Disk, store: KVStore, directory: str, keys: Keys) -> None:
         self._store = store
         self._keys = keys
@@ -58,6 +64,7 @@ class _Examination:
         self._checkpoint = read_checkpoint(store, keys)
         self._start_offset = read_log_start(store, keys)
         recovery_point = self._checkpoint.recovery_point if self._checkpoint else 0
+        # Records below it were synced and not deleted since; -1 if there are none.
         self._promised_end = recovery_point if recovery_point > self._start_offset else -1
         self._epochs = LeaderEpochs.load(store, keys)
         has_gaps = self._checkpoint is None or read_compaction(store, keys).has_gaps
@@ -69,7 +76,7 @@ class _Examination:
         found = self._found
         if read_swap(self._store, self._keys) is not None:
             found.problems.append(Problem(Kind.UNFINISHED, "a compaction was interrupted"))
-            return found  # until it is finished, files and store differ
+            return found  # files and store differ until the swap is finished
         if awaits_replay:
             self._note(Kind.JOURNALED, "its newest records are only in the journal, so its files were not examined")
             return found
@@ -86,6 +93,7 @@ class _Examination:
         self._found.problems.append(Problem(kind, text))
 
     def _check_first(self) -> None:
+        """Report damage if synced records are missing at the start of the log."""
         if self._promised_end < 0:
             return
         if not self._segments:
@@ -94,6 +102,7 @@ class _Examination:
             self._note(Kind.DAMAGED, f"the first segment begins at offset {base}, the log at {self._start_offset}")
 
     def _check_batches(self) -> None:
+        """Read all batches, and check their CRCs, leader epochs and index entries, and the end of the log."""
         end_offset, positions, current = -1, dict[int, int](), None
         for segment, found in read_files(self._segments):
             if segment is not current:
@@ -114,13 +123,17 @@ class _Examination:
             self._note(Kind.DAMAGED, f"the log ends at offset {max(0, end_offset)}, and was synced up to {self._promised_end}")
 
     def _positions_of(self, segment: Segment) -> dict[int, int]:
-        """Entries above the last checkpoint may be of a write that did not survive."""
+        """Return the segment's stored index entries below the recovery point, as offset -> position.
+
+        Later entries may describe a write that was lost in a crash.
+        """
         at = self._segments.index(segment)
         end = self._segments[at + 1].base_offset if at + 1 < len(self._segments) else max(self._promised_end, segment.base_offset)
         positions = stored_positions(self._store, self._keys, start=segment.base_offset, end=end)
         return {offset: position for offset, position in positions.items() if offset < self._promised_end}
 
     def _check_index(self, left: dict[int, int], segment: Segment | None) -> None:
+        """Report the index entries of a segment for which no batch was found."""
         if left and segment is not None:
             self._note(Kind.STORE, f"{segment.path}: {len(left)} index entries lead to no batch, the first to offset {min(left)}")
 
@@ -135,7 +148,10 @@ class _Examination:
         return Kind.UNFINISHED if is_half_written(bad) else Kind.IN_DOUBT
 
     def _wrong_sizes(self, segments: Sequence[Segment]) -> Iterator[Problem]:
-        """The last segment may have grown since the last write to the store."""
+        """Yield a problem for each synced segment that is missing, or whose size differs from the catalogue.
+
+        The size of the last segment is not compared: it may have grown since the last write to the store.
+        """
         known = read_segments(self._store, self._keys)
         for segment in segments[:-1]:
             record = known.get(segment.base_offset)

@@ -19,13 +19,14 @@ from .scan import CHUNK_BYTES, DamagedBatch, walk
 from .segment import Segment, base_offset_of
 from .swap import recover_swap
 
-_COPY = "~"  # behind the segment's name
+_COPY = "~"  # appended to the segment's name while it is copied
 
 
 def copy_unsynced(disk: Disk, store: KVStore) -> list[str]:
-    """If a sync failed, copy every segment with bytes that no checkpoint vouches for; the paths of those.
+    """After a failed sync, replace each segment that has bytes above its checkpoint with a durable copy.
 
-    Before any partition is opened. Raises StorageError, and is to be done again then.
+    Return the paths of the replaced segments. Call it before any partition is opened. Raises StorageError, and must then be
+    repeated.
     """
     if not disk.has_failed_sync():
         return []
@@ -39,6 +40,7 @@ def copy_unsynced(disk: Disk, store: KVStore) -> list[str]:
 
 
 def _renew_log(disk: Disk, store: KVStore, directory: str, keys: Keys) -> list[str]:
+    """Copy the segments of one log that have bytes above its recovery point, and return their paths."""
     recover_swap(disk, store, keys, directory)
     has_gaps = read_compaction(store, keys).has_gaps
     checkpoint = read_checkpoint(store, keys)
@@ -60,7 +62,7 @@ def _renew_log(disk: Disk, store: KVStore, directory: str, keys: Keys) -> list[s
 
 
 def _promised_bytes(segment: Segment, index: OffsetIndex, recovery_point: Offset) -> int:
-    """How far the segment's batches are below the recovery point; less if they are not sound."""
+    """Return the position at which the segment's batches below the recovery point end, or that of an earlier invalid batch."""
     entry = _entry(segment, index, recovery_point)
     position = entry.position
     try:
@@ -69,12 +71,12 @@ def _promised_bytes(segment: Segment, index: OffsetIndex, recovery_point: Offset
                 break
             position = found.end
     except DamagedBatch:
-        pass  # recovery will say so
+        pass  # recovery reports it
     return position
 
 
 def _entry(segment: Segment, index: OffsetIndex, recovery_point: Offset) -> IndexEntry:
-    """Where to begin to read: an index entry, if a batch really begins there."""
+    """Return the last index entry up to the recovery point if a batch really begins there, or else the segment's start."""
     entry = index.floor(segment.base_offset, max(segment.base_offset, recovery_point))
     try:
         if read_header(segment.read(entry.position, 128)).base_offset == entry.offset:
@@ -85,7 +87,7 @@ def _entry(segment: Segment, index: OffsetIndex, recovery_point: Offset) -> Inde
 
 
 def renew_file(disk: Disk, path: str) -> None:
-    """Replace a file with a durable copy of its bytes as they are."""
+    """Replace a file with a durable copy of its current contents."""
     disk.delete(path + _COPY)
     with closing(disk.open(path)) as file, closing(disk.open(path + _COPY)) as copy:
         while copy.size() < file.size():

@@ -1,4 +1,4 @@
-"""Reads the segment files of a log without its node: every batch, and every place where a batch is not valid."""
+"""Reads the segment files of a log without a running node, and reports every valid and every invalid batch."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -13,9 +13,10 @@ UNKNOWN = -1
 
 
 def segment_file(files: Opener, path: str, *, has_gaps: bool = True) -> Segment:
-    """A segment as its file has it. Raises StorageError if there is no such file, or it cannot be read.
+    """Return a `Segment` for an existing file, with the base offset from its name and the size of the file.
 
-    A file with another name begins at the offset of its first batch.
+    If the name is not that of a segment, the base offset is that of the first batch. Raises StorageError if the file does not
+    exist or cannot be read.
     """
     directory, _, name = path.rpartition("/")
     base_offset = base_offset_of(name)
@@ -30,9 +31,9 @@ def segment_file(files: Opener, path: str, *, has_gaps: bool = True) -> Segment:
 
 
 def read_files(segments: Sequence[Segment]) -> Iterator[tuple[Segment, Found | DamagedBatch]]:
-    """All batches of consecutive segments. Behind a batch that is not valid, the next one that can be found follows.
+    """Yield each batch of consecutive segments with its segment, and a `DamagedBatch` for each invalid one.
 
-    A segment is closed when it has been read.
+    After an invalid batch, reading continues with the next batch that can be found. Each segment is closed when it has been read.
     """
     expected, previous = UNKNOWN, None
     for segment in segments:
@@ -57,11 +58,11 @@ def _read_file(segment: Segment) -> Iterator[Found | DamagedBatch]:
         except DamagedBatch as bad:
             yield bad
             position, offset = _behind(bad)
-            leader_epoch = UNKNOWN  # that of the last batch may be what is wrong
+            leader_epoch = UNKNOWN  # the previous batch's epoch may be the damaged field
 
 
 def _behind(bad: DamagedBatch) -> tuple[int, int]:
-    """Position and offset of the batch behind a damaged one; the end of the file if the lengths lead to none."""
+    """Return the position and offset of the batch after a damaged one, or the end of the file if none can be found."""
     segment = bad.segment
     try:
         position = bad.position + read_header(segment.read(bad.position, HEADER_SIZE)).size

@@ -16,29 +16,29 @@ _OFFSET = struct.Struct(">q")
 
 
 def is_half_written(bad: DamagedBatch, segment_bytes: int | None = None) -> bool:
-    """Whether the segment ends with the beginning of a batch, or before a batch that should be there.
+    """Return whether an invalid batch is a torn write: its segment ends inside the batch, or just before it.
 
     That is what remains when a process dies during a write, and in most cases after a power failure. The missing bytes were never
-    synced, so nothing was promised about this batch and what follows it. False for everything else: it may have been synced.
+    synced, so neither this batch nor a later one was acknowledged. Any other invalid batch may have been synced.
 
-    `segment_bytes` is the most that a segment can have, if it has more than one batch.
+    `segment_bytes` is the size limit of a segment with more than one batch.
     """
     size = bad.segment.size - bad.position
-    if size < HEADER_SIZE:  # bytes rot, but files do not become shorter
+    if size < HEADER_SIZE:  # corruption changes bytes, but does not shorten a file
         return True
     try:
         header = read_header(bad.segment.read(bad.position, HEADER_SIZE))
         if header.base_offset != bad.offset or header.size <= size or size > REMAINDER_BYTES_MAX:
             return False
         if segment_bytes is not None and 0 < bad.position <= segment_bytes < bad.position + header.size:
-            return False  # such a batch would have begun a new segment: its length has rotted
+            return False  # such a batch would have begun a new segment, so its length field is corrupt
         return not _is_whole(bad.segment.read(bad.position, size), header)
     except (BatchError, StorageError):
         return False
 
 
 def _is_whole(remainder: bytes, header: BatchHeader) -> bool:
-    """Whether the CRC matches with another length: no CRC covers the length itself, and it may be what has rotted."""
+    """Return whether the batch's CRC matches with a shorter length. No CRC covers the length field, so it may be corrupt."""
     crc, start = 0, CRC_START
     for end in _possible_ends(remainder, header.next_offset):
         crc, start = crc32c(memoryview(remainder)[start:end], crc), end
@@ -48,7 +48,7 @@ def _is_whole(remainder: bytes, header: BatchHeader) -> bool:
 
 
 def _possible_ends(remainder: bytes, next_offset: Offset) -> Iterator[int]:
-    """Where the next batch may begin, by its base offset, and the end of the file."""
+    """Yield the positions at which the batch could end: each occurrence of the next base offset, and the end of the file."""
     found = remainder.find(_OFFSET.pack(next_offset), HEADER_SIZE)
     while found >= 0:
         yield found

@@ -27,19 +27,23 @@ from ..keys import Keys
 from .part import Cut, StoredBatch
 
 BLOCK_ENTRIES = 128
-TAIL_ENTRIES_MAX = 2048  # kept in memory at most, of those the store has
+TAIL_ENTRIES_MAX = 2048  # the most entries that stay in memory after they were written to the store
 _NO_BATCH = (-1, -1, -1, NO_TIMESTAMP)
 _BASE = struct.Struct(">q")
 _ENTRY_BYTES = 16
 
 
 class IndexEntry(NamedTuple):
+    """An entry of the sparse index: a batch's base offset, and its byte position in the segment file."""
+
     offset: Offset
     position: int
     max_timestamp: int  # of all batches of the segment before this one, ms
 
 
 class _Block(Value, frozen=True):
+    """Consecutive index entries of one segment, stored under one key."""
+
     segment_base: int
     deltas: tuple[int, ...]
     positions: tuple[int, ...]
@@ -58,16 +62,18 @@ class _Block(Value, frozen=True):
         return cls(_BASE.unpack_from(value)[0], numbers[:count], numbers[count : 2 * count], numbers[2 * count :])
 
     def floor(self, offset: Offset) -> IndexEntry:
+        """Return the block's last entry at or below `offset`."""
         at = bisect_right(self.deltas, offset - self.segment_base) - 1
         return IndexEntry(self.segment_base + self.deltas[at], self.positions[at], self.timestamps[at])
 
     def below(self, offset: Offset) -> "_Block":
+        """Return a block with only the entries below `offset`."""
         count = bisect_left(self.deltas, offset - self.segment_base)
         return _Block(self.segment_base, self.deltas[:count], self.positions[:count], self.timestamps[:count])
 
 
 def encode_blocks(segment_base: int, entries: Sequence[IndexEntry]) -> Iterator[tuple[int, bytes]]:
-    """The entries of one segment as the store has them: (first offset, block)."""
+    """Encode the index entries of one segment for the store, and yield each block as (first offset, bytes)."""
     for start in range(0, len(entries), BLOCK_ENTRIES):
         offsets, positions, timestamps = zip(*entries[start : start + BLOCK_ENTRIES], strict=True)
         deltas = tuple(offset - segment_base for offset in offsets)
@@ -75,36 +81,41 @@ def encode_blocks(segment_base: int, entries: Sequence[IndexEntry]) -> Iterator[
 
 
 def stored_positions(store: KVStore, keys: Keys, *, start: int, end: int) -> dict[int, int]:
-    """Offset -> position of the entries that the store has for the segment that begins at `start`, and ends at `end`."""
+    """Return offset -> byte position of the stored index entries of the segment with the offsets from `start` to `end`."""
     blocks = (_Block.decode(value) for _, value in store.scan(keys.index(start), keys.index(end)))
     return {block.segment_base + delta: at for block in blocks for delta, at in zip(block.deltas, block.positions, strict=True)}
 
 
 class OffsetIndex:
-    """A part of the derived data. Entries are added in the order of the log; `drain` hands the store those that are durable."""
+    """The sparse index of one log, which maps offsets and timestamps to positions in segment files.
+
+    Implements `Part`. Entries are added in the order of the log, and `drain` writes those of synced batches to the store.
+    """
 
     def __init__(self, store: KVStore, keys: Keys) -> None:
         self._store = store
         self._keys = keys
+        # The newest entries, as four columns of equal length, sorted by offset.
         self._bases = array("q")
         self._offsets = array("q")
         self._positions = array("q")
         self._timestamps = array("q")
         self._stored_count = 0  # entries at the front of the arrays that the store has too
-        self._cached: tuple[bytes, _Block] | None = None
+        self._cached: tuple[bytes, _Block] | None = None  # the block that was last read from the store, with its key
         self.interval_bytes = 0
         self._bytes_since_entry = 0
-        self._last = _NO_BATCH  # segment base, offset, position, earlier max timestamp
+        self._last = _NO_BATCH  # of the last batch: segment base, offset, position, max timestamp before it
 
     def set_interval(self, interval_bytes: int) -> None:
         self.interval_bytes = interval_bytes
 
     @property
     def pending_count(self) -> int:
-        """Entries that only memory has."""
+        """The number of entries that are not yet written to the store."""
         return len(self._offsets) - self._stored_count
 
     def learn(self, stored: StoredBatch, batch: WriteBatch) -> None:
+        """Add an entry for the stored batch if `interval_bytes` were written since the segment's last entry."""
         self._last = stored.segment.base_offset, stored.header.base_offset, stored.position, stored.timestamp_before
         if not stored.position:
             self._bytes_since_entry = 0
@@ -125,18 +136,21 @@ class OffsetIndex:
         self._timestamps.append(max_timestamp)
 
     def floor(self, segment_base: int, offset: Offset) -> IndexEntry:
-        """The last entry of the segment at or below `offset`; the segment's start if there is none."""
+        """Return the segment's last entry at or below `offset`, or the segment's start if there is none."""
         if (entry := self.floor_in_memory(segment_base, offset)) is not None:
             return entry
         block = self._stored_block(segment_base, offset)
         return block.floor(offset) if block is not None else IndexEntry(segment_base, 0, NO_TIMESTAMP)
 
     def last_batch(self, segment_base: int, offset: Offset) -> IndexEntry | None:
-        """The last batch of the log, if it begins there. A consumer that keeps up then reads no earlier one."""
+        """Return an entry for the log's last batch if that batch begins at `offset`, or else None.
+
+        With it, a consumer that keeps up reads no earlier batch.
+        """
         return IndexEntry(*self._last[1:]) if self._last[:2] == (segment_base, offset) else None
 
     def floor_in_memory(self, segment_base: int, offset: Offset) -> IndexEntry | None:
-        """As `floor`, but None if that needs the store."""
+        """Return the segment's last entry at or below `offset`, or None if finding it needs a read of the store."""
         at = bisect_right(self._offsets, offset) - 1
         if at >= 0:
             if self._bases[at] == segment_base:
@@ -146,7 +160,7 @@ class OffsetIndex:
         return IndexEntry(segment_base, 0, NO_TIMESTAMP) if offset == segment_base else None
 
     def floor_time(self, segment_base: int, next_offset: Offset, timestamp_ms: int) -> IndexEntry:
-        """The last entry before which every timestamp of the segment is below `timestamp_ms`: a search may start there."""
+        """Return the entry at which a search for `timestamp_ms` can start: the last one with only older timestamps before it."""
         best = IndexEntry(segment_base, 0, NO_TIMESTAMP)
         low, high = segment_base, next_offset - 1
         while low <= high:
@@ -160,7 +174,10 @@ class OffsetIndex:
         return best
 
     def drain(self, batch: WriteBatch, *, below: int, all_entries: bool = False) -> None:
-        """Move entries below a (durable) offset to the store: full blocks, and smaller ones at a segment's end or on demand."""
+        """Add the pending entries below the synced offset `below` to `batch`, in blocks for the store.
+
+        A block that is not full is added only at the end of a segment, or with `all_entries`.
+        """
         end = bisect_left(self._offsets, below)
         start = self._stored_count
         while start < end:
@@ -174,7 +191,10 @@ class OffsetIndex:
             self._delete_front(self._stored_count - TAIL_ENTRIES_MAX // 2)
 
     def forget_from(self, cut: Cut, batch: WriteBatch) -> None:
-        """The next batch gets an entry, because the distance to the last one is not known."""
+        """Remove the entries at or above `cut.offset`, from memory and through `batch` from the store.
+
+        The next batch gets an entry, because its distance to the last remaining one is not known.
+        """
         offset, self._bytes_since_entry = cut.offset, self.interval_bytes
         end = bisect_left(self._offsets, offset)
         for column in (self._bases, self._offsets, self._positions, self._timestamps):
@@ -201,7 +221,10 @@ class OffsetIndex:
         batch.delete_range(self._keys.index(0), self._keys.index(first_base))
 
     def replace(self, base_offset: Offset, end_offset: Offset, blocks: Sequence[tuple[int, bytes]], batch: WriteBatch) -> None:
-        """Replace the entries of a range of offsets. All earlier entries are durable, and are dropped from memory."""
+        """Replace the entries from `base_offset` up to `end_offset` with the encoded blocks of a compacted segment.
+
+        The batches before that range must be durable. Their entries are written to the store and dropped from memory.
+        """
         self.drain(batch, below=base_offset, all_entries=True)
         self._delete_front(bisect_left(self._offsets, end_offset))
         self._cached, self._last = None, _NO_BATCH
@@ -221,7 +244,7 @@ class OffsetIndex:
         self._stored_count = max(0, self._stored_count - count)
 
     def _stored_block(self, segment_base: int, offset: Offset) -> _Block | None:
-        """The stored block of this segment whose first entry is at or below `offset`."""
+        """Return the segment's last stored block that begins at or below `offset`, if there is one."""
         found = self._store.floor(self._keys.index(offset), self._keys.index(segment_base))
         if found is None:
             return None

@@ -1,7 +1,7 @@
 """The log of one partition: writes, reads, truncates and replaces its segments.
 
-Only this file changes the fields of `Log`. `derived.py` keeps the data that is derived from the batches, `durability.py` how much
-is synced, and `open_files.py` the open files.
+Only this file changes the fields of `Log`. `derived.py` keeps the data that is derived from the batches, `durability.py` tracks
+how much is synced, and `open_files.py` manages the open files.
 
 The disk and the store can fail separately, so changes have a fixed order:
   - Data is synced before a checkpoint describes it (`flushing.py`).
@@ -63,7 +63,10 @@ def open_log(
     unsaved: Unsaved | None = None,
     journal: Journal | None = None,
 ) -> tuple["Log", RecoveryReport, Damage | None]:
-    """Recover the log, or begin a new one. `Partition.open` explains the last three arguments."""
+    """Recover a log from disk or create an empty one. Return it with the recovery report and any damage found.
+
+    `Partition.open` explains the last three arguments.
+    """
     derived = Derived(at, config, settings, is_blank=is_blank)
     if is_blank:
         found = blank(at, derived, wall_ms)
@@ -79,7 +82,7 @@ def open_log(
 
 
 class Log:
-    """Owned by its partition."""
+    """The record batches of one partition on this node, stored as a sequence of segment files. Its partition owns it."""
 
     def __init__(self, at: Location, config: TopicConfig, found: Recovered, journal: Journal, wall_ms: int) -> None:
         self.location = at
@@ -88,13 +91,15 @@ class Log:
         self.index, self.epochs, self.aborted, self.producers = derived.index, derived.epochs, derived.aborted, derived.producers
         self.config = config
         self.segment_bytes = segment_bytes_max(config)
+        # The first offset that may be read; it can lie inside a segment or a batch.
         self.start_offset = found.report.log_start_offset
-        self.end_offset = found.report.log_end_offset
+        self.end_offset = found.report.log_end_offset  # the offset of the next record; those below it may not be synced yet
         self.durable = Durability(start_offset=self.start_offset, end_offset=self.end_offset, is_new=found.is_new)
-        self.has_files = found.has_files  # many partitions of a large topic stay empty for long, and need no directory
-        self.truncations = found.truncations
+        # False until the first write: many partitions stay empty for long, and need no directory.
+        self.has_files = found.has_files
+        self.truncations = found.truncations  # counts all truncations, so that an outdated checkpoint can be recognized
         self.compaction = found.compaction
-        self.swaps = 0  # since it was opened
+        self.swaps = 0  # the number of compacted segments that were swapped in since the log was opened
         self.wall_ms = wall_ms  # the newest wall time that a caller has given
         self.journal = journal
         self._files = OpenFiles(self.durable, journal, at.directory)
@@ -118,13 +123,19 @@ class Log:
         return max(self.start_offset, self._bases[0])
 
     def last_stable_offset(self, high_watermark: Offset) -> Offset:
-        """Below it no transaction is open, and none has ended in a way that could still change."""
+        """Return the offset up to which `read_committed` consumers may read (KIP-98).
+
+        It is at most the high watermark. Each transaction that begins below it has ended with a committed marker.
+        """
         transactions = self.producers.transactions
         first = transactions.first_unstable(high_watermark) if transactions else None
         return high_watermark if first is None else min(high_watermark, max(first, self.start_offset))
 
     def divergence(self, last_epoch: LeaderEpoch, end_offset: Offset) -> Diverging | None:
-        """Where a log that ends at `end_offset` with a record of `last_epoch` diverges from this one."""
+        """Return where another replica's log diverges from this one, or None if no divergence is visible (KIP-595).
+
+        The other log ends at `end_offset`, with a record of `last_epoch`. `epochs.py` has an example.
+        """
         if last_epoch < 0:
             return None
         epoch, own_end = self.epochs.end_of(last_epoch, self.end_offset)
@@ -135,7 +146,7 @@ class Log:
     def append(
         self, buffers: Sequence[Buffer], header: BatchHeader, wall_ms: int, event_ids: Sequence[Pair] | None = None
     ) -> None:
-        """Append one batch. Its header already has the offset and the epoch."""
+        """Append one batch, whose header already has its offset and leader epoch. The batch is not synced."""
         assert header.base_offset == self.end_offset, (header.base_offset, self.end_offset)
         self.roll_if_old(wall_ms)
         size = header.size
@@ -145,7 +156,7 @@ class Log:
         self._write(buffers, size, header.next_offset, header.newest_timestamp)
 
     def append_run(self, data: memoryview, found: Sequence[Found], wall_ms: int, event_ids: FetchedIds) -> None:
-        """Append the checked batches that make up `data`, with one write for each segment."""
+        """Append several validated batches that lie consecutively in `data`, with one write for each segment."""
         self.roll_if_old(wall_ms)
         if found[0].header.base_offset < self.end_offset:
             self._begin_at(found[0].header.base_offset)
@@ -177,10 +188,11 @@ class Log:
     # --- reading
 
     def read(self, offset: Offset, *, limit: int, max_bytes: int, prefetched: Prefetched | None = None) -> Batches:
-        """Whole batches, from the one that contains `offset` up to `limit`.
+        """Read whole batches, from the one that contains `offset` up to the offset `limit`.
 
-        Returns at least one batch if there is any, and more if they fit. Raises DamagedBatch at an invalid batch.
-        With `prefetched`, it reads only what seems to be in memory.
+        The first batch is returned even if it exceeds `max_bytes`. Raises DamagedBatch if the first batch is invalid; a later
+        invalid batch only ends the result. With `prefetched`, reading stops with a cache miss at data that does not seem to be in
+        memory.
         """
         buffers: list[Buffer] = []
         size, next_offset = 0, offset
@@ -205,10 +217,11 @@ class Log:
         return Batches(buffers, size, next_offset)
 
     def segment_at(self, offset: Offset) -> Segment:
+        """Return the segment that contains `offset`: the first or the last segment if the offset is outside the log."""
         return self.segments[max(0, bisect_right(self._bases, offset) - 1)]
 
     def walk_from(self, offset: Offset) -> Iterator[tuple[Segment, Found]]:
-        """The batches from the one that holds `offset` to the end of the log. Raises DamagedBatch."""
+        """Yield each batch with its segment, from the one that contains `offset` to the end of the log. Raises DamagedBatch."""
         first = max(0, bisect_right(self._bases, offset) - 1)
         for segment in self.segments[first:]:
             entry = self.index.floor(segment.base_offset, max(offset, segment.base_offset))
@@ -216,18 +229,19 @@ class Log:
                 if found.header.next_offset > offset:
                     yield segment, found
 
-    # --- cutting
+    # --- truncating and deleting
 
     def truncate(self, offset: Offset, *, at_damage: bool = False) -> None:
-        """Cut the log so that it ends at `offset`, or before the batch that holds it; durable on return.
+        """Durably remove the records from `offset` on. If the offset is inside a batch, that whole batch is removed.
 
-        With `at_damage` the cut goes before the first damaged batch on the way. Raises DamagedBatch, before the cut or after.
+        With `at_damage`, the log ends earlier if an invalid batch is found on the way to `offset`. Raises DamagedBatch, either
+        before or after the files were changed.
         """
         self._create_files()
         self.settle_swap()
         segment = self.segment_at(offset)
         position, offset, max_timestamp = end_before(segment, self.index, offset, at_damage=at_damage)
-        if offset < self.start_offset:  # the log starts inside the batch that goes
+        if offset < self.start_offset:  # the log starts inside the removed batch
             self.reset(self.start_offset)
             return
         self._files.before_rewrite()
@@ -246,7 +260,7 @@ class Log:
         self._restore_producers()
 
     def reset(self, offset: Offset, *, clears_torn_tail: bool = True) -> None:
-        """Drop everything and begin again at `offset`."""
+        """Durably delete all records and derived data, and continue as an empty log that starts at `offset`."""
         self._create_files()
         self.settle_swap()
         self._files.before_rewrite()
@@ -264,7 +278,10 @@ class Log:
         self._set_segments([self._new_segment(offset, self.wall_ms)])
 
     def adopt_producers(self, snapshot: bytes) -> None:
-        """Take over the producers of the records before this empty log; durable on return. Raises struct.error."""
+        """Load a snapshot of the producers whose records precede this empty log, and save it durably.
+
+        Raises struct.error if the snapshot is malformed.
+        """
         try:
             self.producers.restore(snapshot)
         except struct.error:
@@ -276,7 +293,10 @@ class Log:
         self.store.sync()
 
     def raise_start(self, offset: Offset) -> int:
-        """Make `offset` the first one that can be read, if it is later. Returns the number of segments that this deletes."""
+        """Raise the log start offset to `offset`, delete the segments below it, and return their number.
+
+        An offset below the current start changes nothing. The active segment is never deleted.
+        """
         assert offset <= self.end_offset, (offset, self.end_offset)
         doomed = list(takewhile(lambda segment: segment.next_offset <= offset, self.segments[:-1]))
         # A segment below the log start could not be deleted while it was active. It may have been rolled since.
@@ -305,13 +325,14 @@ class Log:
         return self.compaction.has_gaps
 
     def set_compaction(self, value: CompactionRecord, batch: WriteBatch) -> None:
+        """Set the log's compaction state, and add it to `batch`."""
         self.compaction = value
         put_compaction(batch, self.keys, value)
         for segment in self.segments:
             segment.has_gaps = value.has_gaps
 
     def allow_gaps(self) -> None:
-        """Note durably that offsets may be missing. Recovery would otherwise report a gap as damage."""
+        """Record durably that offsets may be missing between batches. Recovery would otherwise report a gap as damage."""
         if not self.has_gaps:
             batch = WriteBatch()
             self.set_compaction(replace(self.compaction, has_gaps=True), batch)
@@ -338,7 +359,7 @@ class Log:
         batch.delete_range(self.keys.segment(cleaned.base_offset), self.keys.segment(cleaned.next_offset))
         put_segment(batch, self.keys, cleaned.base_offset, segment.record())
         self.index.replace(cleaned.base_offset, cleaned.next_offset, cleaned.index_blocks, batch)
-        for marker_offset in cleaned.markers_gone:  # a reader that knows of the abort would wait for its marker for ever
+        for marker_offset in cleaned.markers_gone:  # a consumer would wait forever for a removed abort marker
             batch.delete(self.keys.aborted(marker_offset))
         self.set_compaction(replace(self.compaction, has_gaps=True), batch)
         self.store.write(batch)
@@ -357,7 +378,10 @@ class Log:
     # --- making durable
 
     def begin_flush(self) -> tuple[list[DiskFile], list[str], Tail | None]:
-        """The files and directories that the caller must sync before `end_flush`, and what it may journal instead."""
+        """Start a flush, and return the files and directories that the caller must sync before `end_flush`.
+
+        The third value has the unsynced bytes if the caller may write them to the journal instead.
+        """
         durable = self.durable
         has_names = self.has_files and (durable.has_new_names or durable.is_new)
         directories = self.location.directories(is_new=durable.is_new) if has_names else []
@@ -366,7 +390,10 @@ class Log:
         return files, directories, None if has_names else tail
 
     def end_flush(self, start_offset: Offset) -> None:
-        """The flush is complete, and the disk has this log start. Saves the derived data that is due."""
+        """Record that the running flush is complete, and save the derived data that is due.
+
+        `start_offset` is the log start offset that the flush has made durable.
+        """
         self.durable.end_flush(start_offset if start_offset < self.start_offset else self.start_offset)
         if self.derived.is_snapshot_due:
             self.save_derived()
@@ -381,7 +408,7 @@ class Log:
         self.store.write(batch)
 
     def sync(self) -> None:
-        """A whole flush in this thread. It leaves the sync of the store to the caller."""
+        """Sync the log's files and directories in the calling thread. The caller must sync the store."""
         files, directories, _ = self.begin_flush()
         for file in files:
             file.sync()
@@ -390,7 +417,10 @@ class Log:
         self.durable.end_flush(self.durable.start_offset)
 
     def put_final(self, batch: WriteBatch) -> None:
-        """Add all that lets the next start skip the scan. The whole log must be synced."""
+        """Add the active segment's catalogue entry and all derived data to `batch`, so that the next start can skip the scan.
+
+        The whole log must be synced.
+        """
         put_segment(batch, self.keys, self.active.base_offset, self.active.record())
         self.derived.put_all(self.end_offset, self.end_offset, self._bases, batch)
 
@@ -412,6 +442,7 @@ class Log:
         return self.location.create_segment(base_offset, wall_ms, has_gaps=self.has_gaps)
 
     def _create_files(self) -> None:
+        """Create the log's directory and first segment, unless they exist."""
         if not self.has_files:
             self.disk.make_directory(self.directory, durable=False)
             self.has_files = True
@@ -419,14 +450,14 @@ class Log:
             self._set_segments([self._new_segment(0, self.active.created_ms)])
 
     def _make_room(self, size: int, header: BatchHeader) -> None:
-        """Let the active segment be one that takes this batch."""
+        """Prepare the active segment for this batch: create its file if necessary, or roll if the batch does not fit."""
         if not self.active.size:
             self._create_files()
         elif not self._fits(size, header):
             self.roll(self.wall_ms)
 
     def _begin_at(self, base_offset: Offset) -> None:
-        """Let an empty log accept a first batch that begins before the log start offset, which is inside that batch."""
+        """Move an empty log's first segment back to `base_offset`, for a first batch that spans the log start offset."""
         assert self.active.size == 0, self.active.path
         assert base_offset < self.start_offset == self.end_offset, (base_offset, self.start_offset, self.end_offset)
         self._files.before_rewrite()
@@ -436,12 +467,12 @@ class Log:
         self.save_derived()  # only a snapshot at the base of a segment is kept for long
 
     def _fits(self, size: int, last: BatchHeader) -> bool:
-        """Whether the active segment takes so many bytes of batches, up to the `last` one."""
+        """Return whether the active segment has room for `size` more bytes, and for the offsets up to the end of `last`."""
         active = self.active
         return active.size + size <= self.segment_bytes and last.last_offset - active.base_offset <= RELATIVE_OFFSET_MAX
 
     def _fitting_count(self, found: Sequence[Found]) -> int:
-        """How many of the first batches the active segment takes; at least one."""
+        """Return how many of the leading batches fit into the active segment; at least one."""
         count = 1
         while count < len(found) and self._fits(found[count].end - found[0].position, found[count].header):
             count += 1
@@ -472,7 +503,7 @@ class Log:
         self.end_offset = next_offset
 
     def _forget_from(self, offset: Offset, *, clears_torn_tail: bool = True) -> WriteBatch:
-        """The changes of the store for a truncation."""
+        """Remove the derived data from `offset` on, and return the store's changes for this truncation, not yet written."""
         batch = WriteBatch()
         if clears_torn_tail:
             batch.delete(self.keys.torn_tail())
@@ -496,6 +527,7 @@ class Log:
     def _read_segment(
         self, segment: Segment, offset: Offset, limit: int, room: int, prefetched: Prefetched | None
     ) -> tuple[Buffer, Offset] | CacheMiss:
+        """Read whole batches of one segment, and return them with the next offset, or return a cache miss."""
         if segment is not self.active and not segment.is_pinned:
             self._files.on_read(segment)
         base = segment.base_offset

@@ -1,4 +1,4 @@
-"""The files of a log's segments: which have bytes that were never synced, which are open for readers, which are to be closed."""
+"""Tracks the open segment files of a log: those with unsynced bytes, those kept open for readers, and those to be closed."""
 
 from collections.abc import Sequence
 
@@ -10,27 +10,34 @@ from .durability import Durability
 from .segment import Segment
 
 OPEN_SEGMENTS_MAX = 8  # files of rolled segments kept open for readers
-TAIL_BYTES_MAX = 64 << 10  # more are worth a write of their own to the device, and bypass the journal
+TAIL_BYTES_MAX = 64 << 10  # a log with more unsynced bytes bypasses the journal, and syncs its own file
 
 
 class OpenFiles:
-    """Owned by its log. A flush may be syncing a file in another thread, so none is closed while a flush is running."""
+    """The open segment files of one log, and which of them need a sync.
+
+    The log owns it. A flush may be syncing a file in another thread, so no file is closed while a flush is running.
+    """
 
     def __init__(self, durable: Durability, journal: Journal, directory: str) -> None:
         self._durable, self._journal, self._directory = durable, journal, directory
-        self._unsynced: dict[Segment, None] = {}
+        self._unsynced: dict[Segment, None] = {}  # the segments that were written since the last flush began
         self._tail: bytes | None = b""  # the unsynced bytes; None if they are not for the journal
-        self._opened: dict[Segment, None] = {}
-        self._retired: list[DiskFile] = []
+        self._opened: dict[Segment, None] = {}  # rolled segments with an open file, the least recently read first
+        self._retired: list[DiskFile] = []  # files to close when no flush is running
 
     def on_written(self, segment: Segment, buffers: Sequence[Buffer], size: int) -> None:
+        """Record that a segment needs a sync, and keep a copy of the new bytes for the journal while they are few."""
         self._unsynced[segment] = None
         if (tail := self._tail) is not None:
             is_kept = self._journal.is_wanted and len(tail) + size <= TAIL_BYTES_MAX
             self._tail = b"".join((tail, *buffers)) if is_kept else None
 
     def take_unsynced(self) -> tuple[list[DiskFile], Tail | None]:
-        """The files with bytes that were never synced, and those bytes if they are few. The caller makes them durable."""
+        """Return the files that were written since the last call, and their new bytes if the journal may take them.
+
+        The caller must make them durable.
+        """
         data, self._tail = self._tail, b""
         if data and len(self._unsynced) == 1:
             segment = self._unsynced.popitem()[0]
@@ -41,12 +48,12 @@ class OpenFiles:
         return files, None
 
     def before_rewrite(self) -> None:
-        """A file is about to be truncated or replaced. Blocks if the journal has writes of this log."""
+        """Revoke the log's writes in the journal, before a file is truncated or replaced. Blocks if there are any."""
         self._journal.revoke([self._directory])
         self._tail = None if self._unsynced else b""
 
     def on_read(self, segment: Segment) -> None:
-        """Keep the files of the last few rolled segments open, and close the others."""
+        """Record that a rolled segment was used, and close the least recently used one if too many are open."""
         self._opened.pop(segment, None)
         self._opened[segment] = None
         if len(self._opened) > OPEN_SEGMENTS_MAX:
@@ -56,17 +63,20 @@ class OpenFiles:
                 self.retire(oldest)
 
     def on_truncated(self, segment: Segment) -> None:
-        """It is the last segment now, whose file stays open."""
+        """Keep the file of a truncated segment open, because it is the active segment now."""
         self._opened.pop(segment, None)
 
     def drop(self, segment: Segment) -> None:
-        """The segment is about to be deleted."""
+        """Stop tracking a segment that is about to be deleted, and close its file as soon as that is safe."""
         self._unsynced.pop(segment, None)
         self._opened.pop(segment, None)
         self.retire(segment)
 
     def take(self, segment: Segment) -> DiskFile | None:
-        """The open file of a segment that is replaced, unless a thread may be syncing it: then it is closed after that."""
+        """Stop tracking a segment that is being replaced, and return its open file for the caller to close.
+
+        If a flush or a write-back may still sync the file, return None, and close the file afterwards.
+        """
         self._unsynced.pop(segment, None)
         self._opened.pop(segment, None)
         if self._durable.flushing_to is not None or (segment.is_open and self._journal.needs(self._directory, segment.file)):
@@ -75,6 +85,7 @@ class OpenFiles:
         return segment.release()
 
     def retire(self, segment: Segment) -> None:
+        """Close the segment's file, now or when the running flush has ended."""
         file = segment.release()
         if file is not None:
             self._retired.append(file)
@@ -82,6 +93,7 @@ class OpenFiles:
             self.close_retired()
 
     def close_retired(self) -> None:
+        """Close the files that `retire` has set aside. The journal delays those that a write-back still needs."""
         for file in self._retired:
             self._journal.close_file(self._directory, file)
         self._retired.clear()

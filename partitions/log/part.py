@@ -13,25 +13,29 @@ from .segment import Segment
 
 
 class StoredBatch(Struct):
-    """A batch that is about to be appended, or that is read again."""
+    """A batch with its position in a segment, as it is passed to the derived data during an append or a replay."""
 
     header: BatchHeader
     segment: Segment
     position: int
     size: int
-    timestamp_before: int  # the greatest of the earlier batches of the segment, ms
+    timestamp_before: int  # the greatest timestamp of the earlier batches of the segment, ms
     wall_ms: int
-    buffers: Sequence[Buffer] = ()  # none if the batch is in the segment already
+    buffers: Sequence[Buffer] = ()  # the batch's bytes; empty if the batch is already in the segment
     event_ids: Sequence[tuple[bytes, Offset]] | None = None  # if they were read before the append
 
     def read(self) -> Buffer:
+        """Return the batch's bytes, from its buffers or else from the segment file."""
         if not self.buffers:
             return self.segment.read(self.position, self.size)
         return self.buffers[0] if len(self.buffers) == 1 else b"".join(self.buffers)
 
 
 class Cut(NamedTuple):
-    """The batches from `offset` on are truncated, or will be read again. In a recovery, parts keep what is known to be right."""
+    """The offsets from which derived data is discarded, because the log is truncated or recovery reads it again.
+
+    In a truncation, all three are equal. In a recovery, the last two can be higher, so that data known to be correct stays.
+    """
 
     offset: Offset
     replayed_from: Offset  # the snapshot that was restored covers the batches below it
@@ -39,15 +43,19 @@ class Cut(NamedTuple):
 
 
 class Part(Protocol):
-    """Each method adds its changes of the store to `batch`."""
+    """One kind of data that is derived from the batches of a log, such as the index or the leader epochs.
+
+    Each method adds its changes of the store to `batch`.
+    """
 
     def learn(self, stored: StoredBatch, batch: WriteBatch) -> None:
-        """This is the next batch of the log."""
+        """Update the data with the next batch of the log."""
 
-    def forget_from(self, cut: Cut, batch: WriteBatch) -> None: ...
+    def forget_from(self, cut: Cut, batch: WriteBatch) -> None:
+        """Remove the data that was derived from batches at or above the offsets in `cut`."""
 
     def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
-        """The log now starts at `start_offset`, in the segment that begins at `first_base`."""
+        """Remove the data about records below the new log start offset. The first remaining segment begins at `first_base`."""
 
     def is_known_from(self, offset: Offset) -> bool:
-        """Whether the store has anything that is derived from batches at or above `offset`."""
+        """Return whether the store has any data that was derived from batches at or above `offset`."""

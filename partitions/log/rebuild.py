@@ -1,4 +1,4 @@
-"""Creates the store's data about partitions again from the segment files. The node must be stopped."""
+"""Rebuilds the store's data about partitions from their segment files. The node must be stopped."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -18,7 +18,7 @@ from .recovery import RecoveryReport
 
 @dataclass(frozen=True, slots=True)
 class Rebuilt:
-    """One partition, read from end to end."""
+    """The result of rebuilding one partition from its segment files."""
 
     directory: str
     topic_id: UUID
@@ -34,10 +34,11 @@ def rebuild(
     config: TopicConfig | None = None,
     progress: Callable[[Rebuilt], None] | None = None,
 ) -> list[Rebuilt]:
-    """Rebuild every partition under `logs/`; `progress` is called after each. A damaged one is reported and left as it is.
+    """Rebuild the store's data of every partition under `logs/` from its segments, and call `progress` after each.
 
-    Which events were seen is learned anew only where `config`, for all of them, has a window: a topic's own settings are in the
-    metadata, which is not read here.
+    A damaged partition is reported, and its files stay unchanged. `config` applies to all partitions, because the topics' own
+    settings are in the metadata, which is not read here. Event ids are therefore rebuilt only if `config` has a deduplication
+    window.
     """
     config = config or TopicConfig()
     replay_journal(disk, store)
@@ -56,7 +57,7 @@ def rebuild(
 
 
 def _rebuild_one(at: Location, config: TopicConfig, wall_ms: int) -> RecoveryReport:
-    start_offset = read_log_start(at.store, at.keys)  # it is not in the segments
+    start_offset = read_log_start(at.store, at.keys)  # the segments do not record it
     batch = WriteBatch()
     batch.delete_range(*at.keys.everything())
     if (torn_tail := read_torn_tail(at.store, at.keys)) is not None:

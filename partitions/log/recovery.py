@@ -1,4 +1,4 @@
-"""Reads the files and keys of a log after a clean stop or a crash, and returns the value from which a `Log` is made.
+"""Recovers a log from its files and store keys after a clean stop or a crash, and returns the state from which a `Log` is built.
 
 Segments that match the catalogue are trusted. From the last checkpoint on, every batch is read and its CRC is checked. If the
 valid batches end before the files do, there are three cases:
@@ -11,6 +11,17 @@ valid batches end before the files do, there are three cases:
   A valid end is in doubt, too, if the journal was damaged.
 
 If the store has no checkpoint, because it was lost, the whole log is read. An invalid batch before valid ones is then damage.
+
+Example: a crash has left two segments, a snapshot of the producers at offset 140, and a checkpoint at 150.
+
+    offset   0               100       130       140        150                 170
+             |---- 0.log ----|---------+---------+- 100.log +-------------------+--
+                                       index     snapshot   recovery point      half of a batch
+                                       entry
+
+The first segment matches the catalogue, and is not read. Recovery loads the snapshot, and scans from the index entry before it,
+at 130. The batches from 140 on also update the producers. The batch at 170 is a torn write: the file is truncated there and
+synced, and the new checkpoint is 170. A wrong CRC at offset 145 would be damage, and one at 160 a torn tail.
 """
 
 from dataclasses import dataclass, field
@@ -51,9 +62,9 @@ from .unsaved import Unsaved
 
 
 class RecoveryReport(Value, frozen=True):
-    """The work and the findings of a recovery. `clean` means that nothing had to be read."""
+    """The summary of a log's recovery: how much was read and truncated, the resulting offsets, and any damage."""
 
-    clean: bool
+    clean: bool  # no batch had to be read or truncated, and there is no damage
     scanned_bytes: int
     batches: int
     truncated_bytes: int
@@ -65,7 +76,7 @@ class RecoveryReport(Value, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Recovered:
-    """A log as it was found."""
+    """The state of a log after recovery, from which a `Log` is built."""
 
     derived: Derived
     segments: list[Segment]  # at least one; the log ends with the last
@@ -75,23 +86,31 @@ class Recovered:
     compaction: CompactionRecord = field(default_factory=CompactionRecord)
     has_files: bool = False
     is_new: bool = False  # its directory, its keys or the name of a segment may not be durable
-    must_reset: bool = False  # the segments have nothing that counts: the log begins again at its start offset
+    must_reset: bool = False  # no record in the segments is to be kept: the log must be reset to its start offset
 
 
 _NOTHING_READ = RecoveryReport(True, 0, 0, 0, log_start_offset=0, log_end_offset=0, high_watermark=0, damage=None)
 
 
 def recover(at: Location, derived: Derived, unsaved: Unsaved, *, segment_bytes: int, wall_ms: int) -> Recovered:
-    """When the caller has saved `unsaved`, the log is durable, and the store has nothing beyond its end."""
+    """Recover a log from its segment files and the store, and collect the pending syncs and writes in `unsaved`.
+
+    When the caller has saved `unsaved`, the log is durable, and the store has nothing beyond its end.
+    """
     return _Recovery(at, derived, unsaved, segment_bytes, wall_ms).run()
 
 
 def blank(at: Location, derived: Derived, wall_ms: int) -> Recovered:
-    """As `recover` for a log without files, of which the store has only the first checkpoint. Nothing is read or written."""
+    """Return the recovered state of a new, empty log, without any I/O.
+
+    The log must have no files, and only its first checkpoint in the store.
+    """
     return Recovered(derived, [Segment(at.disk, at.directory, 0, created_ms=wall_ms)], _NOTHING_READ)
 
 
 class _Recovery:
+    """One run of `recover`."""
+
     def __init__(self, at: Location, derived: Derived, unsaved: Unsaved, segment_bytes: int, wall_ms: int) -> None:
         self.at = at
         self.derived = derived
@@ -106,11 +125,11 @@ class _Recovery:
         self.catalogue: dict[int, SegmentRecord] = {}
         self.segments: list[Segment] = []
         self.start_offset = 0
-        self.promised_end = -1  # bytes below this offset were synced, and not deleted since
+        self.promised_end = -1  # records below it were synced and not deleted since; -1 if there are none
         self.has_files = self.is_new = True
         self.must_reset = False
         self.scanned_bytes = self.batches = self.truncated_bytes = 0
-        self.has_gaps = False  # seen in what was read
+        self.has_gaps = False  # the scan has found offsets missing between batches
         self.damage: Damage | None = None
         self.batch = WriteBatch()
 
@@ -142,7 +161,7 @@ class _Recovery:
     def end_offset(self) -> Offset:
         return self.start_offset if self.must_reset else self.segments[-1].next_offset
 
-    # --- what is there
+    # --- finding the segments
 
     def _forget_everything(self) -> None:
         """Delete the partition's keys. Without a checkpoint it is unknown which state of the log they describe."""
@@ -158,6 +177,7 @@ class _Recovery:
         self.derived.aborted.truncate(0, WriteBatch())
 
     def _list_segments(self) -> None:
+        """Finish an interrupted swap or deletion, and load the segments' names and sizes and the log start offset."""
         at = self.at
         recover_swap(at.disk, at.store, at.keys, at.directory)
         self.catalogue = read_segments(at.store, at.keys)
@@ -183,7 +203,7 @@ class _Recovery:
         return Segment(self.at.disk, self.at.directory, base_offset, created_ms=self.wall_ms, has_gaps=self.compaction.has_gaps)
 
     def _begin_empty(self) -> None:
-        """A new log, or one whose files are gone."""
+        """Set up a log without segment files. If records were synced before, report their loss as damage."""
         at, start = self.at, self.start_offset
         if self.checkpoint is None:
             self.compaction = CompactionRecord()
@@ -199,14 +219,15 @@ class _Recovery:
         # The checkpoint marks the partition as known: recovery can distinguish a lost store from a young log.
         put_checkpoint(self.batch, at.keys, Checkpoint(start, start, self.truncations))
         if not self.has_files:
-            at.store.write(self.batch)  # there is nothing else of it; the first flush syncs it
+            at.store.write(self.batch)  # the log has no other state; the first flush syncs this
             return
         put_log_start(self.batch, at.keys, start)
         self._forget_behind_end()
 
-    # --- what can be trusted
+    # --- deciding what must be read
 
     def _open_segments(self) -> None:
+        """Restore the log from the store if the catalogue and a snapshot cover all segments, or else scan the rest."""
         self.is_new = self.promised_end < 0  # the process that made it may have died before its first flush
         first_base = self.segments[0].base_offset
         if first_base > self.start_offset:
@@ -226,6 +247,7 @@ class _Recovery:
             self._note_damage(self.end_offset, f"the log ends there, and was synced up to offset {self.recovery_point}")
 
     def _on_gap_at_start(self) -> None:
+        """Handle a first segment that begins after the log start offset: report damage, or reset a log that was never synced."""
         start = self.start_offset
         if self.promised_end < 0:  # the first file's name was never synced, so none of its records were acknowledged
             self.truncated_bytes = sum(segment.size for segment in self.segments)
@@ -236,13 +258,14 @@ class _Recovery:
         self.is_new = True  # its file is created by the repair
 
     def _forget_behind_end(self) -> None:
+        """Durably remove the derived data beyond the end of the log."""
         end = self.end_offset
         self.derived.forget_from(Cut(end, end, end), self.segments[-1].base_offset, self.batch)
         self._save_later()
         self.unsaved.save()
 
     def _vouched(self, segments: list[Segment]) -> int:
-        """The number of leading segments that match the catalogue and were synced."""
+        """Return the number of leading segments that were synced and match the catalogue, and fill in their fields from it."""
         for count, segment in enumerate(segments):
             record = self.catalogue.get(segment.base_offset)
             if record is None or record.size != segment.size or record.next_offset > self.recovery_point:
@@ -259,6 +282,7 @@ class _Recovery:
     # --- reading the rest
 
     def _scan(self, vouched: int) -> None:
+        """Restore the newest usable snapshot, check and replay the batches from there on, and save the result."""
         segments = self.segments
         # The checkpoint may be older than the log start, and only a snapshot knows the producers of deleted records.
         newest = max(self.recovery_point, self.start_offset)
@@ -267,7 +291,7 @@ class _Recovery:
         first = min(vouched, max(i for i, segment in enumerate(segments) if segment.base_offset <= start))
         last = segments[first + 1].base_offset - 1 if first + 1 < len(segments) else start
         entry = self._entry(segments[first], min(start, last))
-        # What the store knows of epochs below the recovery point is right: the log is compared with it, not it made anew.
+        # The stored leader epochs below the recovery point are correct. They are kept, and the batches are checked against them.
         cut = Cut(entry.offset, max(entry.offset, snapshot_offset), max(entry.offset, self.promised_end))
         self.derived.forget_from(cut, segments[first].base_offset, self.batch)
         try:
@@ -277,7 +301,9 @@ class _Recovery:
         self._save_scanned(first)
 
     def _entry(self, segment: Segment, offset: Offset) -> IndexEntry:
-        """The position at which the scan begins: an index entry if a batch really begins there, or else the segment's start."""
+        """Return where the scan begins: the index entry for `offset` if a batch really begins there, or else the
+        segment's start.
+        """
         entry = self.derived.index.floor(segment.base_offset, offset)
         if entry.position:
             try:
@@ -288,7 +314,7 @@ class _Recovery:
         return IndexEntry(segment.base_offset, 0, NO_TIMESTAMP)
 
     def _scan_from(self, first: int, entry: IndexEntry, snapshot_offset: int) -> None:
-        """Read to the end of the files. Raises DamagedBatch."""
+        """Check and replay the batches from `entry` to the end of the last file. Raises DamagedBatch."""
         position, expected, max_timestamp = entry.position, entry.offset, entry.max_timestamp
         current, leader_epoch = self.segments[first], UNDEFINED_EPOCH
         for segment in self.segments[first:]:
@@ -308,7 +334,7 @@ class _Recovery:
             current.next_offset = expected
 
     def _check_epoch(self, found: Found, segment: Segment, expected: int) -> None:
-        """Below the recovery point the store knows the leader epochs."""
+        """Raise DamagedBatch if a batch below the recovery point has another leader epoch than the store recorded."""
         offset = found.header.base_offset
         if offset < self.promised_end and (reason := self.derived.epochs.contradiction(offset, found.header.leader_epoch)):
             raise DamagedBatch(segment, found.position, expected, reason)
@@ -322,6 +348,7 @@ class _Recovery:
         self.batch = WriteBatch()
 
     def _note(self, found: Found, segment: Segment, snapshot_offset: int) -> None:
+        """Update the derived data and the counters with a valid batch."""
         header = found.header
         stored = StoredBatch(header, segment, found.position, header.size, segment.max_timestamp, self.wall_ms)
         self.derived.on_replayed(stored, self.batch, is_in_snapshot=header.next_offset <= snapshot_offset)
@@ -330,13 +357,13 @@ class _Recovery:
         self.batches += 1
 
     def _end_at(self, bad: DamagedBatch) -> None:
-        """The log is sound up to here. Truncate the rest if certainly nobody was promised it."""
+        """End the log before an invalid batch: truncate a torn write, or else report damage or a torn tail."""
         count = self.segments.index(bad.segment) + 1
         self.segments, later = self.segments[:count], self.segments[count:]
         later_bytes = sum(segment.size for segment in later)
         is_damage = (
             bad.offset < self.promised_end
-            or isinstance(bad.__cause__, StorageError)  # a crash tears what is written, and leaves it readable
+            or isinstance(bad.__cause__, StorageError)  # a crash does not make bytes unreadable
             or (self.checkpoint is None and (later_bytes > 0 or self._goes_on(bad)))
         )
         if not is_damage and is_half_written(bad, self.segment_bytes):
@@ -348,7 +375,7 @@ class _Recovery:
 
     @staticmethod
     def _goes_on(bad: DamagedBatch) -> bool:
-        """Whether a valid batch seems to follow the invalid one. A crash tears the end of a log, not its middle."""
+        """Return whether another batch seems to follow the invalid one. A crash tears the end of a log, not its middle."""
         try:
             header = read_header(bad.segment.read(bad.position, 128))
             follower = read_header(bad.segment.read(bad.position + header.size, 128))
@@ -359,7 +386,10 @@ class _Recovery:
     # --- saving the result
 
     def _save_scanned(self, first: int) -> None:
-        """Sync what was read (a process that died may not have), then let the store know."""
+        """Sync the scanned segments, which the previous process may not have done, and queue the store's updates.
+
+        The sync of the last segment and the write to the store happen when the caller saves `unsaved`.
+        """
         keys = self.at.keys
         for segment in self.segments[first:-1]:
             segment.file.sync()
@@ -387,7 +417,7 @@ class _Recovery:
         self.batch = WriteBatch()
 
     def _note_damage(self, offset: Offset, reason: str, *, is_certain: bool = True) -> None:
-        self.derived.epochs.truncate(offset, WriteBatch())  # not in the store: the next start compares again with what it knows
+        self.derived.epochs.truncate(offset, WriteBatch())  # only in memory: the next start needs the stored epochs
         self.damage = Damage(offset, reason, is_certain)
 
     def _high_watermark(self) -> Offset:

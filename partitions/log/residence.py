@@ -1,7 +1,8 @@
-"""Finds out whether a read would wait for the disk.
+"""Detects reads that would wait for the disk, so that the event loop does not block on them.
 
 A reader on the event loop passes a `Prefetched`. If it gets a `CacheMiss` instead of records, it lets another thread prefetch
-that place, notes this, and reads again. One read may need the index, then the segment, then the rest of a large batch.
+that data, calls `Prefetched.note`, and reads again. One read may need the index, then the segment, then the rest of a large
+batch.
 """
 
 from collections.abc import Hashable
@@ -12,12 +13,12 @@ from quorumlog.host.ports import Disk, KVStore
 from ..results import CacheMiss
 from .segment import Segment
 
-PREFETCHES_MAX = 2  # of one place; it is then read even if it seems to have left the memory again
+PREFETCHES_MAX = 2  # of the same data; after that it is read even if it seems to have left the cache again
 PREFETCH_BYTES_MIN = 1 << 20  # a reader of small pieces usually continues
 
 
 class Prefetched:
-    """The places that were prefetched for one read, or for one request."""
+    """The record of which file ranges and store keys were already prefetched for one read or one request."""
 
     __slots__ = ("_counts",)
 
@@ -25,9 +26,11 @@ class Prefetched:
         self._counts: dict[Hashable, int] = {}
 
     def note(self, place: CacheMiss) -> None:
+        """Count one prefetch of the data that this cache miss names."""
         self._counts[place.name] = self._counts.get(place.name, 0) + 1
 
     def missing_bytes(self, disk: Disk, segment: Segment, position: int, size: int) -> CacheMiss | None:
+        """Return a cache miss if this range of a segment must be prefetched first, or None if it may be read now."""
         name, size = (segment.path, position), min(size, segment.size - position)
         count = self._counts.get(name, 0)
         is_near = segment.is_open or count  # opening a file may wait for its inode
@@ -36,6 +39,7 @@ class Prefetched:
         return CacheMiss(name, size, partial(disk.prefetch, segment.path, position, max(size, PREFETCH_BYTES_MIN)))
 
     def missing_keys(self, store: KVStore, lowest: bytes, highest: bytes) -> CacheMiss | None:
+        """Return a cache miss if this range of store keys must be prefetched first, or None if it may be read now."""
         if self._counts.get(lowest, 0) >= PREFETCHES_MAX or (prefetch := store.prefetcher(lowest, highest)) is None:
             return None
         return CacheMiss(lowest, 0, prefetch)

@@ -13,12 +13,15 @@ def is_expired(segment: Segment, config: TopicConfig, wall_ms: int) -> bool:
 
 
 def kept_until_ms(segment: Segment, config: TopicConfig) -> float:
-    """Its age counts from the newest timestamp in it, or from when it was last written if its records have none."""
+    """Return the wall time until which `retention.ms` keeps a segment; infinity if there is no time limit.
+
+    Its age counts from its newest timestamp, or from its last write if its records have no timestamps.
+    """
     return segment.newest_ms + config.retention_ms if config.retention_ms >= 0 else float("inf")
 
 
 def retained_from(segments: Sequence[Segment], config: TopicConfig, *, high_watermark: Offset, wall_ms: int) -> int:
-    """The offset at which what stays begins. The last segment, which is appended to, always stays."""
+    """Return the base offset of the first segment that retention keeps. The active segment is always kept."""
     size = sum(segment.size for segment in segments)
     excess = size - config.retention_bytes if config.retention_bytes >= 0 else 0
     offset = segments[0].base_offset

@@ -6,18 +6,21 @@ from quorumlog.metadata.configs.topic import TopicConfig
 
 from .segment import Segment
 
-INDEX_ENTRY_BYTES = 8  # in a file of Kafka's, whose size `segment.index.bytes` bounds
+INDEX_ENTRY_BYTES = 8  # in Kafka's index file, whose size is limited by `segment.index.bytes`
 
 
 def segment_bytes_max(config: TopicConfig) -> int:
-    """Kafka also closes a segment whose index is full. With an entry for each batch (interval 0) this is not known beforehand."""
+    """Return the size at which a segment is rolled: `segment.bytes`, or less if Kafka's index would be full before.
+
+    With an index entry for each batch (interval 0), the index's size cannot be predicted, and is ignored.
+    """
     if config.index_interval_bytes == 0:
         return config.segment_bytes
     return min(config.segment_bytes, config.segment_index_bytes // INDEX_ENTRY_BYTES * config.index_interval_bytes)
 
 
 def roll_after_ms(segment: Segment, config: TopicConfig, directory: str) -> int:
-    """The age at which a segment is rolled. It is up to `segment.jitter.ms` earlier, by a random but constant amount.
+    """Return the age at which a segment is rolled: `segment.ms`, minus a jitter that is constant for each segment.
 
     With `max.compaction.lag.ms`, the segment is rolled in time for its compaction.
     """

@@ -19,44 +19,42 @@ from .segment import Segment
 
 CHUNK_BYTES = 1 << 20
 LENGTH_MIN = HEADER_SIZE - LENGTH_OVERHEAD
-OFFSET_BYTES = 8  # with which a batch begins
-_SHAPE = struct.Struct(">qiibIhi")  # a header up to its last offset delta: all that a walk over trusted batches needs
+OFFSET_BYTES = 8  # the size of the base offset, the first field of a batch
+_SHAPE = struct.Struct(">qiibIhi")  # a header up to its last offset delta: the fields that `cut_to_batches` needs
 
 
 class DamagedBatch(Exception):
-    """At this place of a segment there is no sound batch where one should begin."""
+    """The error for a position in a segment where a valid batch should begin, but does not."""
 
     def __init__(self, segment: Segment, position: int, offset: Offset, reason: str) -> None:
         super().__init__(f"{segment.path} at byte {position}, offset {offset}: {reason}")
         self.segment = segment
         self.position = position
-        self.offset = offset
+        self.offset = offset  # the offset that was expected at this position
         self.reason = str(self)
 
 
 class Found(Value, frozen=True):
-    """A batch and where it starts in its segment."""
+    """A batch's header, with the byte position of the batch in its segment or buffer."""
 
     position: int
     header: BatchHeader
 
     @property
     def end(self) -> int:
+        """The byte position after the batch."""
         return self.position + self.header.size
 
 
 def walk(segment: Segment, *, position: int, offset: Offset, leader_epoch: LeaderEpoch = -1) -> Iterator[Found]:
-    """The batches from `position`, where `offset` must begin, to the end of the segment.
+    """Check and yield the batches from the byte `position`, where `offset` must begin, to the end of the segment.
 
-    Each must follow the one before, without a gap unless the segment may have some, and in no older epoch than it (bytes that an
-    unsynced truncation brought back could be sound batches of a log that was given up), and its CRC must match.
-
-    Raises DamagedBatch.
+    Each batch must have a matching CRC, and continue the offsets of the previous one, unless the segment may have gaps. Its
+    leader epoch must not fall: an unsynced truncation could bring back valid batches of an abandoned log. Raises DamagedBatch.
     """
     chunk, chunk_position = b"", position
-    behind_hole: tuple[int, int] | None = (
-        None  # where the last batch lies, and what offset could have been there, if it left some out
-    )
+    # If the previous batch came after a gap: its position, and the offset that was expected there.
+    behind_hole: tuple[int, int] | None = None
     while position < segment.size:
         if position + HEADER_SIZE > chunk_position + len(chunk):
             chunk, chunk_position = read_bytes(segment, position, CHUNK_BYTES, offset), position
@@ -82,7 +80,10 @@ def walk(segment: Segment, *, position: int, offset: Offset, leader_epoch: Leade
 
 
 def _is_sound_before(segment: Segment, position: int, offset: Offset) -> bool:
-    """Whether a sound batch lies at `position` that begins before `offset`: then the one before it claims offsets of others."""
+    """Return whether the batch at `position` is valid and begins below `offset`.
+
+    If so, the base offset of the previous batch is corrupt: it overlaps this one.
+    """
     try:
         base_offset = read_header(segment.read(position, HEADER_SIZE)).base_offset
         return base_offset < offset and next(walk(segment, position=position, offset=base_offset), None) is not None
@@ -91,7 +92,7 @@ def _is_sound_before(segment: Segment, position: int, offset: Offset) -> bool:
 
 
 def walk_whole(segment: Segment) -> Iterator[tuple[BatchHeader, memoryview]]:
-    """Every batch of a segment, checked as `walk` does, with its bytes. Raises DamagedBatch."""
+    """Check and yield the header and the bytes of every batch of a segment. Raises DamagedBatch."""
     chunk, chunk_position, position = b"", 0, 0
     offset, leader_epoch = segment.base_offset, -1
     while position < segment.size:
@@ -111,9 +112,9 @@ def walk_whole(segment: Segment) -> Iterator[tuple[BatchHeader, memoryview]]:
 
 
 def read_bytes(segment: Segment, position: int, size: int, offset: Offset) -> bytes:
-    """Of the batch that holds `offset`, and of what follows. Bytes that cannot be read are as good as those that fail a CRC.
+    """Read up to `size` bytes of a segment, and report a read error as damage of the batch at `offset`.
 
-    Raises DamagedBatch, or StorageError if the file cannot even be opened: that says nothing about its bytes.
+    Raises DamagedBatch, or StorageError if the file cannot be opened, which does not show that its bytes are damaged.
     """
     segment.open()
     try:
@@ -123,11 +124,12 @@ def read_bytes(segment: Segment, position: int, size: int, offset: Offset) -> by
 
 
 def _is_behind_hole(segment: Segment, base_offset: Offset, expected: int) -> bool:
-    """Whether a compaction may have removed what was before this batch."""
+    """Return whether the batch begins after the expected offset, in a segment where compaction may have left gaps."""
     return segment.has_gaps and base_offset > expected
 
 
 def _header(segment: Segment, chunk: bytes, within: int, position: int, offset: Offset, leader_epoch: LeaderEpoch) -> BatchHeader:
+    """Parse the header at `within` of the chunk, and check its offset, leader epoch and size. Raises DamagedBatch."""
     try:
         header = read_header(chunk, within)
     except BatchError as error:
@@ -165,7 +167,11 @@ def read_from(
     room: int,
     slack: int,
 ) -> tuple[Buffer, Offset] | CacheMiss:
-    """Whole batches from `offset`, which is up to `slack` bytes behind `entry`, and the next offset. Raises DamagedBatch."""
+    """Read whole batches of a segment, from the one that contains `offset`, and return them with the next offset.
+
+    The read starts at the index `entry`, which is up to `slack` bytes before that batch. It ends at the offset `limit`, or when
+    `room` bytes are used. With `prefetched`, it may return a cache miss instead. Raises DamagedBatch.
+    """
     wanted = max(room, HEADER_SIZE) + slack
     while True:
         if prefetched and (place := prefetched.missing_bytes(disk, segment, entry.position, wanted)):
@@ -182,12 +188,12 @@ def read_from(
 
 
 class Cut(NamedTuple):
-    """Whole batches in what was read."""
+    """The byte range of the whole batches within a buffer that was read from a segment."""
 
     start: int  # in the bytes that were read
     end: int
-    next_offset: Offset  # behind the last of them
-    missing: int  # how many bytes the first batch takes from the position that was read, if not even that one is whole; else 0
+    next_offset: Offset  # the offset after the last of these batches
+    missing: int  # if the first wanted batch is incomplete, the buffer size that is needed to continue; otherwise 0
 
 
 def cut_to_batches(
@@ -201,12 +207,13 @@ def cut_to_batches(
     limit: int,
     max_bytes: int,
 ) -> Cut:
-    """Find in `data`, read at `position` where `expected` begins, the whole batches from the one that holds `offset` to `limit`.
+    """Return the byte range in `data` of the whole batches from the one that contains `offset` up to `limit`.
 
-    The first batch may exceed `max_bytes`. Raises DamagedBatch, unless sound batches came before the damaged one.
+    `data` was read at `position`, where the offset `expected` begins. The first batch may exceed `max_bytes`. Raises
+    DamagedBatch, unless the range already has valid batches before the damaged one.
 
-    Each batch has its CRC and its leader epoch checked before its header is believed, also where the header says that the batch
-    lies before `offset` or beyond `limit`: a rotten count of offsets would otherwise hide the batch from its readers for ever.
+    The CRC and leader epoch of a batch are checked before its header is trusted to skip it as being before `offset` or beyond
+    `limit`. A corrupt offset delta would otherwise hide the batch from its readers forever.
     """
     view = memoryview(data)
     size, cursor, start, end = len(view), 0, -1, 0
@@ -255,7 +262,7 @@ def cut_to_batches(
 
 
 def _offset_at(segment: Segment, view: memoryview, position: int, cursor: int) -> int:
-    """The offset that stands at `cursor` in what was read at `position`, or at which the segment ends there."""
+    """Return the base offset of the batch at `cursor` in a buffer read at `position`, or the segment's end offset."""
     if position + cursor >= segment.size:
         return segment.next_offset
     field = view[cursor : cursor + OFFSET_BYTES]
@@ -263,6 +270,7 @@ def _offset_at(segment: Segment, view: memoryview, position: int, cursor: int) -
 
 
 def _misshape(segment: Segment, position: int, base_offset: Offset, expected: int, magic: int, size: int, delta: int) -> str:
+    """Return what is wrong with these fields of a batch header, or an empty string if they are valid."""
     if base_offset != expected and not _is_behind_hole(segment, base_offset, expected):
         return f"the batch there begins at offset {base_offset}"
     if magic != MAGIC or size < HEADER_SIZE or delta < 0:

@@ -1,7 +1,7 @@
 """One file of the log: `<base offset, 20 digits>.log`, byte for byte a Kafka v2 log segment.
 
-The file holds record batches one after the other and nothing else. What is known about it (size, timestamps) is kept in the
-catalogue (`keys.py`) and can be read again from the file.
+The file contains consecutive record batches and nothing else. Its size and timestamps are kept in the *catalogue*, the store's
+list of segments (`keys.py`), and can be derived from the file again.
 """
 
 from collections.abc import Sequence
@@ -25,12 +25,12 @@ def file_name(base_offset: Offset) -> str:
 
 
 def cleaned_name(base_offset: Offset) -> str:
-    """The name of a compaction's output, until it replaces the old segments."""
+    """Return the temporary file name of a compaction's output, which it has until it replaces the old segments."""
     return file_name(base_offset) + CLEANED_SUFFIX
 
 
 def base_offset_of(name: str) -> int | None:
-    """The base offset in a segment's file name; None if it is the name of something else."""
+    """Return the base offset in a segment's file name, or None if it is not the name of a segment."""
     digits = name.removesuffix(SUFFIX)
     if digits == name or len(digits) != _DIGITS or not digits.isdecimal():
         return None
@@ -44,7 +44,10 @@ class Opener(Protocol):
 
 
 class Segment:
-    """Owned by its log, which opens, fills and closes it. The file is opened when it is first used."""
+    """One file of a log, with its offset range, size and timestamps.
+
+    The log owns it. The file is opened when it is first used.
+    """
 
     __slots__ = (
         "_disk", "_file", "base_offset", "created_ms", "has_gaps", "is_pinned", "max_timestamp", "next_offset",
@@ -56,7 +59,7 @@ class Segment:
         self._file: DiskFile | None = None
         self.path = f"{directory}/{file_name(base_offset)}"
         self.base_offset = base_offset
-        self.next_offset = base_offset
+        self.next_offset = base_offset  # the offset after its last record
         self.size = 0  # bytes of valid batches; a damaged file may be longer
         self.max_timestamp = NO_TIMESTAMP  # ms, the greatest of any batch
         self.created_ms = created_ms
@@ -69,7 +72,10 @@ class Segment:
         return self._file if self._file is not None else self.open()
 
     def open(self) -> DiskFile:
-        """Raises StorageError if there are too many open files, or the disk is gone."""
+        """Return the segment's file, and open it if necessary.
+
+        Raises StorageError, as with too many open files or a lost disk.
+        """
         if self._file is None:
             self._file = self._disk.open(self.path)
         return self._file
@@ -80,11 +86,11 @@ class Segment:
 
     @property
     def newest_ms(self) -> int:
-        """The time from which its age counts: the max timestamp, or the last write if its records have no timestamps."""
+        """The time from which the segment's age counts: its max timestamp, or its last write if it has no timestamps."""
         return self.max_timestamp if self.max_timestamp >= 0 else self.written_ms
 
     def record(self) -> SegmentRecord:
-        """Its entry in the catalogue."""
+        """Return the segment's entry for the catalogue in the store."""
         return SegmentRecord(self.size, self.next_offset, self.max_timestamp, self.created_ms)
 
     def append(self, buffers: Sequence[Buffer], *, size: int, next_offset: Offset, max_timestamp: int) -> None:
@@ -96,23 +102,23 @@ class Segment:
             self.max_timestamp = max_timestamp
 
     def read(self, position: int, size: int) -> bytes:
-        """Up to `size` bytes, within the valid part of the file."""
+        """Read up to `size` bytes at `position`, but not beyond the valid part of the file."""
         size = min(size, self.size - position)
         return self.file.read(position, size) if size > 0 else b""
 
     def opened_copy(self) -> "Segment":
-        """Its present batches, with an open file of their own, for a reader in another thread. The caller closes that file."""
+        """Return a copy of the segment with its own open file, for a reader in another thread. The caller closes that file."""
         other = copy(self)
         other.release()
         other.open()
         return other
 
     def release(self) -> DiskFile | None:
-        """The open file, if any, to be closed by the caller; the next use opens it again."""
+        """Detach and return the open file, if any, for the caller to close. The next use opens the file again."""
         file, self._file = self._file, None
         return file
 
     def close(self) -> None:
-        """The next use opens the file again."""
+        """Close the file if it is open. The next use opens it again."""
         if (file := self.release()) is not None:
             file.close()

@@ -22,7 +22,10 @@ from .segment import CLEANED_SUFFIX, Segment, base_offset_of, cleaned_name, file
 
 
 class PendingSwap:
-    """What is left to do for a swap that the log has made. Owned by the log; done once, by the first caller."""
+    """The remaining disk work after a log has switched to a compacted segment: sync, rename, and delete the old files.
+
+    The log owns it. The first caller of `finish` does the work.
+    """
 
     def __init__(
         self, disk: Disk, store: KVStore, keys: Keys, directory: str, segment: Segment, replaced: Sequence[DiskFile]
@@ -37,7 +40,7 @@ class PendingSwap:
         self._is_done = False
 
     def finish(self) -> None:
-        """Blocking; from any thread."""
+        """Complete the swap on disk, unless that is already done. Blocks; safe to call from any thread."""
         with self._lock:
             if self._is_done:
                 return
@@ -45,13 +48,16 @@ class PendingSwap:
             finish_swap(self._disk, self._store, self._keys, self._directory)
             self.segment.path = f"{self._directory}/{file_name(self.segment.base_offset)}"
             self.segment.is_pinned = False
-            for file in self._replaced:  # the space of a large one is given back now, which takes a while
+            for file in self._replaced:  # closing a deleted file frees its space, which can be slow
                 file.close()
             self._is_done = True
 
 
 def finish_swap(disk: Disk, store: KVStore, keys: Keys, directory: str) -> None:
-    """Do what SWAP says, if there is one; it is durable already."""
+    """Carry out the swap that the store records, if any: rename the compacted file, and delete the replaced segments.
+
+    The key SWAP must be durable already. It is deleted at the end.
+    """
     swap = read_swap(store, keys)
     if swap is None:
         return
@@ -62,22 +68,22 @@ def finish_swap(disk: Disk, store: KVStore, keys: Keys, directory: str) -> None:
     replaced = [name for name in disk.list(directory) if _is_between(base_offset_of(name), base_offset, end_offset)]
     for name in replaced:
         disk.delete(f"{directory}/{name}")
-    disk.sync_directory(directory)  # also of what a process before us removed
+    disk.sync_directory(directory)  # also covers the deletions of a previous process
     batch = WriteBatch()
     batch.delete(keys.swap)
     store.write(batch)
 
 
 def recover_swap(disk: Disk, store: KVStore, keys: Keys, directory: str) -> None:
-    """At a start: finish what was begun, remove what was only prepared."""
+    """Finish a swap that a crash has interrupted, and delete compacted files that were never swapped in."""
     if read_swap(store, keys) is not None:
-        store.sync()  # or a power cut now could take SWAP, and leave what it explains
+        store.sync()  # otherwise a power failure could lose SWAP, but keep the changed files
         finish_swap(disk, store, keys, directory)
     remove_cleaned(disk, directory)
 
 
 def remove_cleaned(disk: Disk, directory: str) -> None:
-    """Files of compactions that came to nothing."""
+    """Delete the `.cleaned` files that unfinished compactions have left in a log's directory."""
     for name in disk.list(directory):
         if name.endswith(CLEANED_SUFFIX):
             disk.delete(f"{directory}/{name}")

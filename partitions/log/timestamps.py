@@ -19,11 +19,11 @@ from .scan import DamagedBatch, Found, read_bytes, walk
 from .segment import Segment
 
 T = TypeVar("T")
-Steps = Generator[Callable[[], Any] | CacheMiss, Any, T]  # an `CacheMiss` is awaited
+Steps = Generator[Callable[[], Any] | CacheMiss, Any, T]  # the caller runs a callable, and awaits a `CacheMiss`
 
 
 class TimedOffset(NamedTuple):
-    """A record's offset and timestamp (ms), -1 and -1 for none."""
+    """A record's offset and timestamp (ms). Both are -1 if there is no such record."""
 
     offset: Offset
     timestamp: int
@@ -33,34 +33,37 @@ NOTHING = TimedOffset(-1, -1)
 
 
 class SegmentsChanged(Exception):
-    """Retention or compaction has removed segments during a search, which must begin again."""
+    """Signals that retention or compaction has removed segments during a search by time, which must begin again."""
 
 
 class TimeSearch:
-    """One search among the records below `limit`. Raises DamagedBatch and SegmentsChanged."""
+    """One search by timestamp among a log's records below the offset `limit`.
+
+    Its methods raise DamagedBatch and SegmentsChanged.
+    """
 
     def __init__(self, log: Log, *, limit: int, decompressed_bytes_max: int, check: Callable[[], None]) -> None:
-        """`check` is called after each step. It must raise if the log may have been truncated or closed."""
+        """Prepare a search. `check` is called after each step, and must raise if the log may have been truncated or closed."""
         self._log, self._check = log, check
         self._start, self._limit = log.start_offset, limit
         self._decompressed_bytes_max = decompressed_bytes_max
         self._segments = [one for one in log.segments if one.next_offset > self._start and one.base_offset < limit]
-        self._shape = (log.segments[0], log.swaps)
+        self._shape = (log.segments[0], log.swaps)  # changes when retention or compaction removes segments
 
     def first_at(self, timestamp_ms: int) -> Steps[TimedOffset | None]:
-        """The first record that is not older."""
+        """Find the first record whose timestamp is at least `timestamp_ms`; None if there is none."""
         for segment in self._segments:
             if segment.max_timestamp < timestamp_ms:
                 continue
             entry = yield from self._entry_before(segment, timestamp_ms)
-            if entry.position:  # the index knows only the first timestamp of a batch that hides them: the last before counts, too
+            if entry.position:  # start one entry earlier: the index has only the first timestamp of a batch that hides them
                 entry = self._log.index.floor(segment.base_offset, entry.offset - 1)
             if found := (yield from self._scan(segment, self._first_in, entry, timestamp_ms)):
                 return found
         return None
 
     def greatest(self) -> Steps[TimedOffset]:
-        """The record with the greatest timestamp."""
+        """Find the record with the greatest timestamp; NOTHING if there is none."""
         best = NOTHING
         for segment in sorted(self._segments, key=lambda segment: (-segment.max_timestamp, segment.base_offset)):
             if segment.max_timestamp <= best.timestamp:
@@ -76,7 +79,7 @@ class TimeSearch:
             return NOTHING
         if found := (yield from self.first_at(best.timestamp)):
             return found
-        # The header claims more than its records have, which leaders believe within a minute where they read a part of them.
+        # The header's max timestamp exceeds those of its records. A leader that samples records accepts up to a minute of that.
         segment = self._log.segment_at(best.offset)
         entry = self._log.index.floor(segment.base_offset, best.offset)
         return (yield from self._scan(segment, self._newest_of_batch, entry, best.offset))
@@ -84,22 +87,25 @@ class TimeSearch:
     # --- between the steps
 
     def _entry_before(self, segment: Segment, timestamp_ms: int) -> Steps[IndexEntry]:
+        """Prefetch the segment's index, and return the entry at which a search for `timestamp_ms` can start."""
         log = self._log
         if prefetch := log.store.prefetcher(log.keys.index(segment.base_offset), log.keys.index(segment.next_offset)):
             yield from self._step(prefetch)
         return log.index.floor_time(segment.base_offset, segment.next_offset, timestamp_ms)
 
     def _scan(self, segment: Segment, scan: Callable[..., T], entry: IndexEntry, *arguments: int) -> Steps[T]:
-        """The step reads from a file of its own, which stays valid if the log closes or deletes the segment."""
+        """Run `scan` over a segment as a step, with a separate file that stays valid if the log closes or deletes the segment."""
         if segment.is_pinned:  # it was just written, and its name is about to change
             return scan(segment, entry, *arguments)
         # Opening a file may wait for its inode. Also, a search that still waits for its first step then holds no file.
         yield from self._step(lambda: self._log.disk.prefetch(segment.path, entry.position, 1))
         copy = segment.opened_copy()
-        with closing(copy.file):  # a step that was given up fails at its next read
+        with closing(copy.file):  # an abandoned step fails at its next read
             return (yield from self._step(lambda: scan(copy, entry, *arguments)))
 
     def _step(self, work: Callable[[], T]) -> Steps[T]:
+        """Yield blocking work to the caller, check that the log has not changed meanwhile, and return the result."""
+
         def step() -> T | DamagedBatch:
             try:
                 return work()
@@ -125,7 +131,7 @@ class TimeSearch:
         return None
 
     def _newest_in(self, segment: Segment, entry: IndexEntry) -> TimedOffset:
-        """The greatest timestamp of the batches, and where that batch begins, or the record if known."""
+        """Return the greatest timestamp from `entry` on, with the offset of its batch, or of its record if that was read."""
         newest = NOTHING
         for found in self._batches(segment, entry):
             candidate = TimedOffset(found.header.base_offset, found.header.newest_timestamp)
@@ -139,7 +145,10 @@ class TimeSearch:
         return max(self._records(segment, found), key=_time)
 
     def _batches(self, segment: Segment, entry: IndexEntry) -> Generator[Found, None, None]:
-        """Control batches without a producer are skipped: they have the node's time, and no consumer gets a record of them."""
+        """Yield the segment's batches from `entry` on that are within the searched offsets.
+
+        Control batches without a producer are skipped: they have the node's time, and no consumer gets a record of them.
+        """
         for found in walk(segment, position=entry.position, offset=entry.offset):
             if found.header.base_offset >= self._limit:
                 return
@@ -147,7 +156,7 @@ class TimeSearch:
                 yield found
 
     def _records(self, segment: Segment, found: Found) -> list[TimedOffset]:
-        """A batch whose records cannot be read answers as one record, by its header."""
+        """Return the offset and timestamp of each record of a batch. If they cannot be read, return those of the header."""
         header = found.header
         batch = read_bytes(segment, found.position, header.size, header.base_offset)
         try:

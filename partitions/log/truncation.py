@@ -1,4 +1,4 @@
-"""Where a segment is truncated: always between two batches."""
+"""Finds the position at which a segment is truncated, which is always between two batches."""
 
 from typing import NamedTuple
 
@@ -11,13 +11,18 @@ from .segment import Segment
 
 
 class SegmentEnd(NamedTuple):
+    """The size, end offset and max timestamp that a segment has after a truncation."""
+
     size: int
     next_offset: Offset
     max_timestamp: int
 
 
 def end_before(segment: Segment, index: OffsetIndex, offset: Offset, *, at_damage: bool) -> SegmentEnd:
-    """The end of the last batch below `offset`. A damaged batch before it raises DamagedBatch; with `at_damage` it is the end."""
+    """Return where the segment ends if it keeps only the batches that lie completely below `offset`.
+
+    If an earlier batch is invalid, raise DamagedBatch; with `at_damage`, end the segment before that batch instead.
+    """
     entry = index.floor(segment.base_offset, offset)
     if segment.has_gaps:  # no index entry says where the previous batch ends
         entry = IndexEntry(segment.base_offset, 0, NO_TIMESTAMP)

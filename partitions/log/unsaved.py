@@ -4,7 +4,10 @@ from quorumlog.host.ports import Disk, DiskFile, KVStore, WriteBatch
 
 
 class Unsaved:
-    """Lives for the opening of some partitions. Nothing may use them until `save` has returned."""
+    """The syncs and store writes that are pending after the recovery of one or more logs.
+
+    The recovered partitions must not be used until `save` has returned.
+    """
 
     def __init__(self, disk: Disk, store: KVStore) -> None:
         self._disk = disk
@@ -14,11 +17,14 @@ class Unsaved:
         self.batch = WriteBatch()
 
     def save(self) -> None:
-        """The files first: a checkpoint must never claim what the disk does not hold. Raises StorageError."""
+        """Sync the collected files and directories, and then write and sync the store's changes. Raises StorageError.
+
+        The files come first: a checkpoint must never describe data that is not on the disk.
+        """
         if self.files or self.directories:
             self._disk.sync_all(self.files, list(dict.fromkeys(self.directories)))
         if self.batch:
             self._store.write(self.batch)
-            # Synced before anything is appended: entries of a lost tail must not come back beside the new one.
+            # Sync before anything is appended, so that keys of a lost tail cannot reappear beside the new records.
             self._store.sync()
         self.files, self.directories, self.batch = [], [], WriteBatch()
