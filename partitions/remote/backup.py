@@ -1,4 +1,4 @@
-"""What a cluster writes to its bucket beside tiered logs, so that it can be restored from the bucket alone. No I/O.
+"""Keys and formats of the backups that a restore needs beside the tiered logs: metadata and compacted topics. No I/O.
 
     metadata/INDEX-WRITTEN                                    a snapshot of the metadata (metadata/machine.py), sealed
     backups/TOPIC-ID/PARTITION/EPOCH-SEQUENCE-INDEX.piece     record batches, byte for byte as in the log, sealed;
@@ -31,7 +31,7 @@ _KEY = re.compile(r"backups/([0-9a-f]{32})/([0-9]{1,10})/([0-9]{10})-([0-9]{12})
 
 
 class MetadataKey(NamedTuple):
-    """The greatest one is the newest."""
+    """The object key of a snapshot of the metadata. Keys sort by age: the greatest one is the newest."""
 
     image_index: int
     written_ms: int
@@ -41,18 +41,20 @@ class MetadataKey(NamedTuple):
 
 
 class BackupKey(NamedTuple):
+    """The object key of a piece or a list in the backup of a compacted partition."""
+
     topic_id: UUID
     partition: int
     stamp: Stamp
-    image_index: int
-    kind: str
+    image_index: int  # of the writer's metadata
+    kind: str  # PIECE or LIST
 
     def __str__(self) -> str:
         return f"{backup_folder(self.topic_id, self.partition)}{self.stamp}-{self.image_index}.{self.kind}"
 
 
 class Piece(NamedTuple):
-    """One object with the batches from `base_offset` to below `end_offset`."""
+    """A backup's entry for one object, which has the batches from `base_offset` to below `end_offset`."""
 
     key: str
     base_offset: Offset
@@ -64,7 +66,10 @@ class Piece(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PartitionBackup:
-    """What the partition had committed at `written_ms`. The first piece may begin below `start_offset`."""
+    """The backup of a compacted partition: the list of the pieces with what it had committed at `written_ms`.
+
+    The first piece may begin below `start_offset`.
+    """
 
     start_offset: Offset
     end_offset: Offset
@@ -87,7 +92,7 @@ class PartitionBackup:
 
 
 def decode_backup(data: Buffer) -> PartitionBackup:
-    """Raises CorruptObject."""
+    """Parse the list object of a partition's backup. Raises CorruptObject."""
     try:
         start_offset, end_offset, written_ms, pieces, *more = json.loads(bytes(opened(data, LIST_MAGIC)))
         compacted_to, committed_ms, had_delays, *event_ids = more or [0, None, False]
@@ -104,11 +109,13 @@ def backup_folder(topic_id: UUID, partition: int) -> str:
 
 
 def parse_metadata_key(key: str) -> MetadataKey | None:
+    """Parse the object key of a snapshot of the metadata. Return None for any other key."""
     match = _METADATA_KEY.fullmatch(key)
     return MetadataKey(int(match[1]), int(match[2])) if match else None
 
 
 def parse_backup_key(key: str) -> BackupKey | None:
+    """Parse the object key of a backup's piece or list. Return None for any other key."""
     if (match := _KEY.fullmatch(key)) is None:
         return None
     return BackupKey(UUID(hex=match[1]), int(match[2]), Stamp(int(match[3]), int(match[4])), int(match[5]), match[6])

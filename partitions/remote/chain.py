@@ -16,14 +16,20 @@ from .segment_object import Packed
 
 
 def fits(manifest: Manifest, found: Packed, *, gap_end: Offset | None = None) -> bool:
-    """Whether its last record has the leader epoch that the manifest knows. Within a gap, that knows only the bounds."""
+    """Return whether the last record of the object `found` has the leader epoch that the manifest expects at its offset.
+
+    Within a gap that ends at `gap_end`, the manifest knows only a lower and an upper bound for that epoch.
+    """
     last, epoch = found.segment.end_offset - 1, found.epochs[-1][0]
     upper = last if gap_end is None else max(last, min(gap_end, manifest.end_offset - 1))
     return manifest.epoch_at(last) <= epoch <= manifest.epoch_at(upper)
 
 
 def fits_record(recorded: RemoteLog, found: Packed) -> bool:
-    """The same for the metadata, which knows only the leader epoch of the last record."""
+    """Return whether the last leader epoch of the object `found` is consistent with the remote log in the metadata.
+
+    The metadata knows only the leader epoch of the log's last record.
+    """
     end, epoch = found.segment.end_offset, found.epochs[-1][0]
     return (
         epoch == recorded.last_epoch if end == recorded.end_offset else epoch <= recorded.last_epoch or end > recorded.end_offset
@@ -31,7 +37,10 @@ def fits_record(recorded: RemoteLog, found: Packed) -> bool:
 
 
 def prefix(found: Packed, end: Offset) -> Packed:
-    """Its offsets and epochs below `end`. The sizes and the times are still those of the whole object."""
+    """Return the description of an object, limited to the offsets and leader epochs below `end`.
+
+    The sizes and the times are still those of the whole object.
+    """
     if found.segment.end_offset <= end:
         return found
     epochs = tuple(one for one in found.epochs if one[1] < end) or found.epochs[:1]
@@ -39,25 +48,33 @@ def prefix(found: Packed, end: Offset) -> Packed:
 
 
 class Chain:
-    """Takes the sound objects in the order of their first offsets, and chooses their records below `end`."""
+    """A builder that selects, from objects that may overlap, a sequence without overlaps for the offsets below `end`.
+
+    The caller adds the intact objects in the order of their first offsets.
+    """
 
     def __init__(self, end: Offset = maxsize) -> None:
         self._chosen: list[Packed] = []
-        self._overlapping: list[Packed] = []
+        self._overlapping: list[Packed] = []  # added objects that overlap each other, and among which no choice is made yet
         self._overlapping_to, self._end = 0, end
 
     def add(self, found: Packed) -> None:
+        """Add a candidate object. It must not begin before an object that was added earlier."""
         if found.segment.base_offset >= self._overlapping_to:
             self._choose()
         self._overlapping.append(found)
         self._overlapping_to = max(self._overlapping_to, found.segment.end_offset)
 
     def finish(self) -> list[Packed]:
-        """Objects, or a `prefix` of them, in their order. They do not overlap, but there is a gap where one is lost."""
+        """Return the selected objects, or a `prefix` of them, in the order of their offsets.
+
+        They do not overlap, but there is a gap where an object is lost.
+        """
         self._choose()
         return self._chosen
 
     def _choose(self) -> None:
+        """Select from the current group of overlapping objects, preferring greater stamps, and begin a new group."""
         winners: list[Packed] = []
         candidates = sorted(self._overlapping, key=lambda one: one.segment.stamp, reverse=True)
         for found in (one for one in candidates if one.segment.end_offset <= self._end):
@@ -73,7 +90,10 @@ class Chain:
         self._overlapping.clear()
 
     def _fill_to(self, end: Offset, candidates: Iterable[Packed]) -> None:
-        """If there is a gap below `end`, use an object that continues beyond it, in place of the older ones that it contains."""
+        """Fill a gap below `end` with the first part of a candidate that continues beyond `end`, if there is one.
+
+        That candidate replaces the selected objects with smaller stamps whose records it contains.
+        """
         if self._chosen and self._chosen[-1].segment.end_offset >= end:
             return
         crossing = [one for one in candidates if one.segment.base_offset < end < one.segment.end_offset]
@@ -86,7 +106,10 @@ class Chain:
 
 
 def _can_follow(chosen: list[Packed], found: Packed) -> bool:
-    """If its leader epoch is lower, an election has dropped it."""
+    """Return whether an object can be appended to `chosen`: it does not overlap the last one, and its epoch is not lower.
+
+    An object with a lower leader epoch has records that an election has dropped.
+    """
     return all(
         last.segment.end_offset <= found.segment.base_offset and last.epochs[-1][0] <= found.epochs[0][0] for last in chosen[-1:]
     )

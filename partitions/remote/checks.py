@@ -1,4 +1,4 @@
-"""What the scrubber of a remote log knows, and which objects it reads when. No I/O.
+"""The findings of the scrubber of a remote log, and the schedule by which it reads the objects. No I/O.
 
 From level 4 on, the leader stores its findings for the next leader. The numbers are big-endian:
 
@@ -22,9 +22,12 @@ _REQUEST, _RANGE = struct.Struct(">q"), struct.Struct(">qq")
 
 @dataclass(frozen=True, slots=True)
 class Ranges:
-    """A set of offsets. If it has too many ranges, the last ones are joined, so it can contain more than was added."""
+    """An immutable set of offsets, stored as half-open ranges.
 
-    bounds: tuple[tuple[Offset, Offset], ...] = ()
+    Beyond `RANGES_MAX` ranges, the last ones are joined, so the set can contain more than was added.
+    """
+
+    bounds: tuple[tuple[Offset, Offset], ...] = ()  # (start, end), sorted; they neither overlap nor touch
 
     def __iter__(self) -> Iterator[tuple[Offset, Offset]]:
         return iter(self.bounds)
@@ -36,6 +39,7 @@ class Ranges:
         return any(start <= offset < end for start, end in self.bounds)
 
     def plus(self, *more: tuple[Offset, Offset]) -> "Ranges":
+        """Return the union of this set and the given (start, end) ranges."""
         joined: list[tuple[Offset, Offset]] = []
         for start, end in sorted(one for one in (*self.bounds, *more) if one[0] < one[1]):
             if joined and (start <= joined[-1][1] or len(joined) == RANGES_MAX):
@@ -45,20 +49,23 @@ class Ranges:
         return Ranges(tuple(joined))
 
     def minus(self, start: Offset, end: Offset) -> "Ranges":
+        """Return this set without the offsets from `start` to below `end`."""
         return Ranges().plus(*(rest for low, high in self for rest in ((low, min(high, start)), (max(low, end), high))))
 
 
 @dataclass(frozen=True, slots=True)
 class Findings:
-    request_met: int = 0
-    lost: Ranges = field(default_factory=Ranges)
+    """The results of scrubbing one remote log, which its leader stores for the next leader."""
+
+    request_met: int = 0  # the last `quorumlog.scrub.request` that was completed
+    lost: Ranges = field(default_factory=Ranges)  # offsets without an intact copy
 
     def encode(self) -> bytes:
         return sealed([_REQUEST.pack(self.request_met), *(_RANGE.pack(*one) for one in self.lost)], MAGIC)
 
 
 def decode_findings(data: Buffer) -> Findings:
-    """Raises CorruptObject."""
+    """Parse the object in which a leader has stored the scrubber's findings. Raises CorruptObject."""
     view = opened(data, MAGIC)
     try:
         return Findings(_REQUEST.unpack_from(view)[0], Ranges().plus(*_RANGE.iter_unpack(view[_REQUEST.size :])))
@@ -67,9 +74,13 @@ def decode_findings(data: Buffer) -> Findings:
 
 
 def has_its_turn(crc: int, *, from_ms: int, to_ms: int, interval_ms: int) -> bool:
-    """The CRC gives each object a fixed time in the interval. That spreads the reads, and a new leader needs no position."""
+    """Return whether the object with this CRC is scheduled for scrubbing between `from_ms` and `to_ms`.
+
+    The CRC gives each object a fixed time in each interval. That spreads the reads, and a new leader needs no stored position.
+    """
     return interval_ms > 0 and ((crc * interval_ms >> 32) - from_ms) % interval_ms < to_ms - from_ms
 
 
 def span(segment: RemoteSegment) -> tuple[Offset, Offset]:
+    """Return the range of offsets of a segment as (start, exclusive end)."""
     return segment.base_offset, segment.end_offset

@@ -21,16 +21,21 @@ _HEAD, _TOPIC = struct.Struct(">9sqqqiq"), struct.Struct(">16sH")
 
 
 class CommitNote(NamedTuple):
-    """The two times and the producer identify the transaction, also in the markers that another coordinator sends again."""
+    """The data in a commit marker that identifies its transaction and lists the partitions that took part.
+
+    The two times and the producer identify the transaction, also in the markers that another coordinator sends again.
+    """
 
     begun_ms: int
     decided_ms: int
-    image_index: int
+    image_index: int  # of the coordinator's metadata when it wrote the note
     shard: int  # the partition of `__transaction_state`
     decision: Offset  # the commit was logged there below this offset
-    places: frozenset[TopicIdPartition]  # those that the bucket gets. Empty: too many to name, so it may be any
+    # The transaction's partitions that are uploaded. Empty: too many to list, so any may have taken part.
+    places: frozenset[TopicIdPartition]
 
     def encode(self, bucket_id: UUID) -> bytes:
+        """Serialize the note for a commit marker. The partitions are left out if they do not fit into a marker."""
         bits: dict[UUID, int] = defaultdict(int)
         for topic_id, partition in self.places:
             bits[topic_id] |= 1 << partition
@@ -42,14 +47,17 @@ class CommitNote(NamedTuple):
 
 
 def decode_note(data: bytes, bucket_id: UUID) -> CommitNote | None:
-    """None if the marker has no note, or that of another cluster: a mirror or an earlier restore has copied it."""
+    """Parse the note of a commit marker.
+
+    Return None if the marker has no note, or has that of another cluster: a mirror or an earlier restore has copied it.
+    """
     if not data.startswith(_signature(bucket_id)):
         return None
     return CommitNote._make((*_HEAD.unpack_from(data)[1:], _places(data[_HEAD.size :])))
 
 
 def commit_time_ms(buffer: Buffer, position: int, header: BatchHeader) -> int:
-    """The time of the batch at this position if it is a commit marker; otherwise 0."""
+    """Return the timestamp of the batch at `position` if it is a commit marker, and otherwise 0."""
     if not (header.is_control and header.is_transactional):
         return 0
     marker = read_marker(memoryview(buffer)[position : position + header.size], header)
@@ -57,15 +65,18 @@ def commit_time_ms(buffer: Buffer, position: int, header: BatchHeader) -> int:
 
 
 def _signature(bucket_id: UUID) -> bytes:
+    """Return the bytes with which each note of this bucket begins: the version, and the end of the bucket's id."""
     return b"\0" + bucket_id.bytes[8:]
 
 
 @lru_cache(maxsize=1024)
 def _places(data: bytes) -> frozenset[TopicIdPartition]:
+    """Decode the topics section of a note into a set of partitions."""
     return frozenset((topic_id, bit) for topic_id, mask in _masks(data) for bit in range(mask.bit_length()) if mask >> bit & 1)
 
 
 def _masks(data: bytes) -> Iterator[tuple[UUID, int]]:
+    """Yield each topic id in the topics section of a note, with the bit mask of its partitions."""
     end = 0
     while end < len(data):
         topic_id, size = _TOPIC.unpack_from(data, end)

@@ -15,7 +15,10 @@ from .commits import commit_time_ms
 
 
 class LastCommit:
-    """Lives while one backup is written."""
+    """A tracker of the time of a partition's newest commit marker, which is given the batches of a backup.
+
+    It continues from the previous backup, and exists while one backup is written.
+    """
 
     def __init__(self, previous: PartitionBackup | None, *, has_delays: bool) -> None:
         if previous is None or previous.committed_ms is None:
@@ -25,6 +28,7 @@ class LastCommit:
         self.seen_ms, self.had_delays = previous.committed_ms or 0, previous.had_delays or has_delays
 
     def read(self, buffers: Sequence[Buffer]) -> None:
+        """Scan the next batches of the backup for commit markers, entries of delayed records, and missing offsets."""
         for buffer in buffers:
             for position, header in iterate_headers(buffer):
                 self.seen_ms = max(self.seen_ms, commit_time_ms(buffer, position, header))
@@ -34,7 +38,10 @@ class LastCommit:
                     self._read_to = header.next_offset
 
     def possible_ms(self, start_offset: Offset, *, delete_retention_ms: int, wall_ms: int) -> int:
-        """As `seen_ms`, with the markers that retention or compaction may have removed before they were read."""
+        """Return the latest time at which the partition can have had a commit marker.
+
+        This is `seen_ms`, or a later time if retention or compaction may have removed markers before a backup read them.
+        """
         if self.had_delays and start_offset > self._previous.end_offset:
             return max(self.seen_ms, wall_ms)
         expired_ms = wall_ms - delete_retention_ms

@@ -26,6 +26,8 @@ _KEY = re.compile(
 
 
 class Stamp(NamedTuple):
+    """The version in an object's key: the leader epoch of its writer, and a rising number. A later write has a greater one."""
+
     leader_epoch: LeaderEpoch
     sequence: int
 
@@ -43,11 +45,12 @@ class ObjectKey(NamedTuple):
 
     @property
     def base_offset(self) -> Offset | None:
-        """Of an object with batches."""
+        """The first offset of a segment object; None for a manifest, a page or the scrubber's findings."""
         return int(self.name[len(SEGMENTS) :].partition("-")[0]) if self.name.startswith(SEGMENTS) else None
 
 
 def owner_key(bucket_id: UUID) -> str:
+    """Return the key of the object with which a cluster claims its prefix in the store."""
     return OWNERS + bucket_id.hex
 
 
@@ -56,7 +59,11 @@ def topic_directory(topic_id: UUID) -> str:
 
 
 def partition_directory(topic_id: UUID, partition: int) -> str:
-    """The names below are relative to it. No object depends on it, so a partition can be copied to another directory."""
+    """Return the common prefix of the keys of a partition's objects.
+
+    The names of segments, pages and manifests are relative to it. No object's contents depend on it, so a partition can be copied
+    to another directory.
+    """
     return f"{topic_directory(topic_id)}{partition}/"
 
 
@@ -65,7 +72,7 @@ def segment_name(base_offset: Offset, stamp: Stamp) -> str:
 
 
 def segments_from(base_offset: Offset) -> str:
-    """Sorts before the names of the objects that begin at this offset or later."""
+    """Return the name prefix that sorts just before all segment objects that begin at `base_offset` or later."""
     return f"{SEGMENTS}{base_offset:020d}"
 
 
@@ -78,14 +85,17 @@ def manifest_name(stamp: Stamp) -> str:
 
 
 def parse_key(key: str) -> ObjectKey | None:
-    """None if it is not the key of a partition's object."""
+    """Split the key of a partition's object into its parts. Return None for any other key."""
     if (match := _KEY.fullmatch(key)) is None:
         return None
     return ObjectKey(UUID(hex=match[1]), int(match[2]), match[3], Stamp(int(match[4]), int(match[5])))
 
 
 def newest_manifests(keys: Iterable[str]) -> dict[tuple[UUID, int], Stamp]:
-    """By topic id and partition: the manifest that describes the log if only the bucket is left."""
+    """Return the stamp of the newest manifest among `keys`, for each topic id and partition.
+
+    That manifest describes the log if only the bucket is left.
+    """
     newest: dict[tuple[UUID, int], Stamp] = {}
     for key in filter(None, map(parse_key, keys)):
         if key.name.startswith(MANIFESTS):

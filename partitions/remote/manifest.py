@@ -45,16 +45,16 @@ EpochStart = tuple[LeaderEpoch, Offset]
 
 
 class RemoteSegment(NamedTuple):
-    """One object with the batches from `base_offset` to below `end_offset`."""
+    """A manifest's entry for one object, which has the batches from `base_offset` to below `end_offset`."""
 
     base_offset: Offset
     end_offset: Offset
     leader_epoch: LeaderEpoch  # of its stamp
-    sequence: int
+    sequence: int  # of its stamp
     size: int  # bytes of batches
-    object_size: int
-    crc: int
-    max_timestamp: int
+    object_size: int  # bytes of the whole object; 0 for a gap
+    crc: int  # as in the object's seal
+    max_timestamp: int  # ms; -1 if no record has a timestamp
     uploaded_ms: int
 
     @property
@@ -63,23 +63,28 @@ class RemoteSegment(NamedTuple):
 
     @property
     def name(self) -> str:
+        """The key of the object, relative to the directory of its partition."""
         return segment_name(self.base_offset, self.stamp)
 
     @property
     def newest_ms(self) -> int:
-        """The time from which its age counts."""
+        """The time from which retention counts the object's age: its newest timestamp, or else the time of its upload."""
         return self.max_timestamp if self.max_timestamp >= 0 else self.uploaded_ms
 
     @property
     def is_gap(self) -> bool:
+        """Whether this entry is only a placeholder for offsets whose object and original entry are lost."""
         return self.object_size == 0
 
 
 def gap(start: Offset, end: Offset, stamp: Stamp, newest_ms: int) -> RemoteSegment:
+    """Return a placeholder entry for the offsets from `start` to below `end`, whose object and original entry are lost."""
     return RemoteSegment(start, end, *stamp, size=0, object_size=0, crc=0, max_timestamp=-1, uploaded_ms=newest_ms)
 
 
 class Page(NamedTuple):
+    """A manifest's reference to a separate object with older entries, the last of which ends at `end_offset`."""
+
     stamp: Stamp
     end_offset: Offset
 
@@ -90,16 +95,19 @@ class Page(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """The log has the records from `start_offset` to below `end_offset`. Its first segment may begin earlier."""
+    """The immutable list of the objects that make up a partition's remote log.
+
+    The log has the records from `start_offset` to below `end_offset`. Its first segment may begin earlier.
+    """
 
     topic: str
-    stamp: Stamp = NO_STAMP
+    stamp: Stamp = NO_STAMP  # NO_STAMP for a manifest that was never written
     start_offset: Offset = 0
     end_offset: Offset = 0
     written_ms: int = 0
-    epochs: tuple[EpochStart, ...] = ()
-    pages: tuple[Page, ...] = ()
-    segments: tuple[RemoteSegment, ...] = ()  # after the last page
+    epochs: tuple[EpochStart, ...] = ()  # each leader epoch of the records with its first offset, in rising order
+    pages: tuple[Page, ...] = ()  # the older entries, in the order of their offsets
+    segments: tuple[RemoteSegment, ...] = ()  # the entries after the last page. Each begins where the previous one ends
     waiting_from: Offset = 0  # no entry below has a delayed record that waits
     delays_end: Offset = 0  # no object has an entry of delayed records from this offset on
     committed_ms: int = 0  # of the newest commit marker that was uploaded beside such entries, even if it has expired
@@ -107,49 +115,57 @@ class Manifest:
 
     @property
     def size(self) -> int:
-        """Bytes of batches."""
+        """The bytes of batches in all listed objects, including those listed in pages."""
         return self.paged_size + size_of(self.segments)
 
     @property
     def last_epoch(self) -> LeaderEpoch:
+        """The leader epoch of the last record; -1 if there is none."""
         return self.epochs[-1][0] if self.epochs else -1
 
     @property
     def has_delays(self) -> bool:
+        """Whether the retained objects contain entries of delayed records."""
         return self.delays_end > self.start_offset
 
     @property
     def has_traces_of_delays(self) -> bool:
+        """Whether the manifest has any data about delayed records, and so needs the format QLM2 of level 4."""
         return self.has_delays or self.committed_ms > 0
 
     def summary(self) -> RemoteLog:
-        """What the metadata records of it."""
+        """Return the summary that the cluster's metadata records: offsets, last leader epoch, size and stamp."""
         return RemoteLog(self.start_offset, self.end_offset, self.last_epoch, self.size, *self.stamp)
 
     def position_of(self, offset: Offset) -> int:
-        """The position of the first of `segments` that ends above `offset`."""
+        """Return the index in `segments` of the first one that ends above `offset`."""
         return bisect_right(self.segments, offset, key=_END)
 
     def page_number(self, offset: Offset) -> int:
-        """The position of the first page that ends above `offset`."""
+        """Return the index in `pages` of the first one that ends above `offset`."""
         return bisect_right(self.pages, offset, key=_END)
 
     def page_of(self, offset: Offset) -> Page | None:
+        """Return the page that has the entry for `offset`, or None if the offset is beyond the last page."""
         return self.pages[self.page_number(offset)] if self.pages and offset < self.paged_to else None
 
     @property
     def paged_to(self) -> Offset:
+        """The offset at which the last page ends; the start offset if there are no pages."""
         return self.pages[-1].end_offset if self.pages else self.start_offset
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch:
-        """The leader epoch of a record; -1 if the manifest does not have it."""
+        """Return the leader epoch of the record at `offset`, or -1 if the manifest does not cover it."""
         at = bisect_right(self.epochs, offset, key=itemgetter(1)) - 1
         return self.epochs[at][0] if at >= 0 and offset < self.end_offset else -1
 
     # --- changes
 
     def starting_at(self, offset: Offset) -> "Manifest":
-        """Without what ends at or below `offset`. If pages remain, the caller corrects `paged_size`."""
+        """Return a copy that starts at `offset`, without the segments, pages and epochs that end at or below it.
+
+        If pages remain, the caller corrects `paged_size`.
+        """
         if offset <= self.start_offset:
             return self
         first_epoch = max(0, bisect_right(self.epochs, offset, key=itemgetter(1)) - 1)
@@ -164,19 +180,20 @@ class Manifest:
         )
 
     def with_segment(self, segment: RemoteSegment, epochs: Iterable[EpochStart]) -> "Manifest":
+        """Return a copy with `segment` appended, and with those of its leader epochs that are new."""
         assert self.end_offset == segment.base_offset < segment.end_offset, (self.end_offset, segment)
         later = (one for one in epochs if one[0] > self.last_epoch)
         return replace(self, end_offset=segment.end_offset, epochs=(*self.epochs, *later), segments=(*self.segments, segment))
 
     def with_epochs(self, epochs: Iterable[EpochStart]) -> "Manifest":
-        """With the leader epochs of objects that fill a gap."""
+        """Return a copy with these leader epochs merged in, for objects that fill a gap. The lower first offset counts."""
         starts = dict(self.epochs)
         for epoch, offset in epochs:
             starts[epoch] = min(offset, starts.get(epoch, offset))
         return replace(self, epochs=tuple(sorted(starts.items())))
 
     def with_page(self, stamp: Stamp, count: int) -> tuple["Manifest", bytes]:
-        """Move the first `count` of `segments` to a new page. Returns its object, too."""
+        """Move the first `count` of `segments` to a new page. Return the new manifest and the bytes of the page."""
         moved, rest = self.segments[:count], self.segments[count:]
         pages = (*self.pages, Page(stamp, moved[-1].end_offset))
         return replace(self, pages=pages, segments=rest, paged_size=self.paged_size + size_of(moved)), encode_page(moved)
@@ -196,7 +213,7 @@ class Manifest:
 
 
 def decode_head(data: Buffer) -> Manifest:
-    """A manifest without `paged_size`. Raises CorruptObject."""
+    """Parse a manifest object without loading its pages, so `paged_size` is 0. Raises CorruptObject."""
     if bytes(data[-SEAL.size :]).startswith(DELAYS_MAGIC):
         view = opened(data, DELAYS_MAGIC)
         head = _decode_head(view[: -_DELAYS.size])
@@ -219,7 +236,10 @@ def _decode_head(view: memoryview) -> Manifest:
 
 
 def completed(head: Manifest, pages: Sequence[Buffer]) -> Manifest:
-    """The same log without pages, from the objects of `head.pages` in their order. Raises CorruptObject."""
+    """Return the manifest `head` with the entries of its pages inlined into `segments`.
+
+    `pages` has the objects of `head.pages` in their order. Raises CorruptObject, also if the entries are not contiguous.
+    """
     paged = (one for page, data in zip(head.pages, pages, strict=False) for one in PageEntries(page, data).after(0))
     segments = tuple(segment for segment in (*paged, *head.segments) if segment.end_offset > head.start_offset)
     expected = min(head.start_offset, segments[0].base_offset) if segments else head.start_offset
@@ -237,31 +257,36 @@ def encode_page(segments: Iterable[RemoteSegment]) -> bytes:
 
 
 class PageEntries:
-    """The contents of a page. They stay encoded, which takes an eighth of the memory."""
+    """The segment entries of one loaded page of a manifest. They stay encoded, which takes an eighth of the memory."""
 
     __slots__ = ("_view",)
 
     def __init__(self, page: Page, data: Buffer) -> None:
-        """Raises CorruptObject."""
+        """Verify that `data` is an intact page that ends where `page` says. Raises CorruptObject."""
         self._view = view = opened(data, PAGE_MAGIC)
         if not view or len(view) % _ENTRY.size or self._end_at(len(view) - _ENTRY.size) != page.end_offset:
             raise CorruptObject(f"its entries do not end at offset {page.end_offset}")
 
     def after(self, offset: Offset) -> Iterator[RemoteSegment]:
-        """The segments that end above `offset`."""
+        """Iterate over the segments of this page that end above `offset`."""
         first = bisect_right(range(0, len(self._view), _ENTRY.size), offset, key=self._end_at)
         return map(RemoteSegment._make, _ENTRY.iter_unpack(self._view[first * _ENTRY.size :]))
 
     def _end_at(self, position: int) -> Offset:
+        """Return the end offset of the entry at this byte position."""
         return int(_ENTRY.unpack_from(self._view, position)[1])
 
 
 def size_of(segments: Iterable[RemoteSegment]) -> int:
+    """Return the total bytes of batches in the segments."""
     return sum(map(attrgetter("size"), segments))
 
 
 def tables(view: memoryview, layouts: Sequence[struct.Struct], counts: Sequence[int]) -> list[list[tuple[int, ...]]]:
-    """Tables of numbers that follow each other, and fill `view`. Raises struct.error."""
+    """Unpack consecutive tables of fixed-size rows: `counts[i]` rows of `layouts[i]`.
+
+    Raises struct.error unless they fill `view` exactly.
+    """
     found, at = [], 0
     for layout, count in zip(layouts, counts, strict=True):
         found.append(list(layout.iter_unpack(view[at : at + count * layout.size])))

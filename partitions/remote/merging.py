@@ -5,6 +5,13 @@ group, an object is written again only if that doubles its size, so each byte is
 
 Retention deletes whole objects. A group therefore stays within a tenth of the topic's limits, and within a week in case a limit
 is set later.
+
+Example, with a size limit of 100 (so an object below 25 is small), `count_min` 3, and all objects in one period:
+
+    sizes of the objects    20 20 20 20 15   10   60   16 4 3 2
+    groups                 [20 20 20 20 15] [10] [60] [16 4 3 2]    10 does not fit into the first group; 60 is large
+    after the first merge  [95]             [10] [60] [16 4 3 2]    the first group is complete, so it is merged whole
+    after the second       [95]             [10] [60] [16 9]        4+3+2 is at least twice 4; 16+4+3+2 is not twice 16
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -25,20 +32,25 @@ SMALL = 4  # an object is small if it has less than a quarter of the full size
 
 
 class Limits(NamedTuple):
-    """Of a merged object."""
+    """The limits on the size of a merged object, and on the period of time that it covers."""
 
     size: int
     period_ms: int  # the newest timestamps of its parts lie in one such period, or before it
 
     @classmethod
     def of(cls, config: TopicConfig, object_bytes: int) -> Self:
+        """Derive the limits for a topic: the full object size and a week, or a tenth of its retention if that is less."""
+
         def within(most: int, retention: int) -> int:
             return min(most, max(1, retention // PARTS_OF_RETENTION)) if config.is_deleting and retention >= 0 else most
 
         return cls(within(object_bytes, config.retention_bytes), within(PERIOD_MS_MAX, config.retention_ms))
 
     def expire_together(self, first: RemoteSegment, later: RemoteSegment) -> bool:
-        """An object without timestamps ages from its upload on. Merged with one that has some, it would take their age."""
+        """Return whether two objects are close enough in age to be merged, so that retention deletes them together.
+
+        An object without timestamps ages from its upload on. It is not merged with one that has some, whose age it would take.
+        """
         is_alike = (first.max_timestamp < 0) == (later.max_timestamp < 0)
         return is_alike and later.newest_ms // self.period_ms <= first.newest_ms // self.period_ms
 
@@ -46,7 +58,10 @@ class Limits(NamedTuple):
 def groups(
     segments: Iterable[RemoteSegment], limits: Limits, is_border: Callable[[Offset], bool] = lambda _: False
 ) -> Iterator[list[RemoteSegment]]:
-    """All segments in their order. A large one is alone in its group. No group crosses a border."""
+    """Split consecutive segments into groups that each fit into one merged object, and yield the groups in order.
+
+    A large segment is alone in its group. A new group begins at each offset for which `is_border` is true.
+    """
     group, room = list[RemoteSegment](), 0
     for segment in segments:
         is_small = SMALL * segment.size < limits.size and not segment.is_gap
@@ -63,7 +78,11 @@ def groups(
 
 
 def next_merge(grouped: Sequence[Sequence[RemoteSegment]], *, count_min: int) -> Sequence[RemoteSegment]:
-    """The segments to merge next, or none. The last group waits until so many of its objects are worth it."""
+    """Return the segments to merge next, or an empty sequence.
+
+    The first complete group with several members is merged whole. Otherwise the end of the last group is merged, if it has at
+    least `count_min` objects and at least twice the size of the first of them.
+    """
     if complete := next((group for group in grouped[:-1] if len(group) > 1), None):
         return complete
     last = grouped[-1] if grouped else ()
@@ -76,7 +95,7 @@ def next_merge(grouped: Sequence[Sequence[RemoteSegment]], *, count_min: int) ->
 
 
 class Part(NamedTuple):
-    """What a merge needs of an object."""
+    """One input of a merge: the manifest entry, the batches and the aborted transactions of a downloaded object."""
 
     segment: RemoteSegment
     batches: bytes
@@ -84,11 +103,11 @@ class Part(NamedTuple):
 
     @classmethod
     def of(cls, segment: RemoteSegment, data: Buffer) -> Self:
-        """Raises CorruptObject."""
+        """Verify a downloaded object against its manifest entry, and extract what a merge needs. Raises CorruptObject."""
         return cls(segment, bytes(data[: segment.size]), unpack(data, segment).aborted)
 
     def continues(self, before: "Part") -> bool:
-        """Whether both agree about the aborted transactions that cross their border.
+        """Return whether this object and its predecessor agree about the aborted transactions that cross their border.
 
         They do not if an unclean election has lost a marker. In one response, a consumer would then drop the later records of
         that producer, too.
@@ -96,11 +115,15 @@ class Part(NamedTuple):
         return self._aborted_at(self.segment.base_offset) == before._aborted_at(self.segment.base_offset)
 
     def _aborted_at(self, border: Offset) -> set[tuple[int, Offset]]:
+        """Return the producer id and the marker's offset of each aborted transaction that is open at `border`."""
         return {(one.producer_id, one.last_offset) for one in self.aborted if one.first_offset < border <= one.last_offset}
 
 
 def merged(parts: Sequence[Part], stamp: Stamp) -> Packed:
-    """One object of neighbours that continue each other. It may run in any thread."""
+    """Combine consecutive objects into one new object with the given stamp.
+
+    Each part must continue the previous one (`Part.continues`). Safe to call from any thread.
+    """
     aborted = {one.last_offset: one for part in reversed(parts) for one in part.aborted}
     packed = pack(
         parts[0].segment.base_offset,

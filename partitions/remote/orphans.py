@@ -1,4 +1,4 @@
-"""Decides which objects belong to no log, and never will. No I/O.
+"""Finds orphans: objects in the store that belong to no log, and never will. No I/O.
 
 A listing only proposes candidates. An old or incomplete one delays a deletion, and causes no wrong one.
 """
@@ -13,7 +13,7 @@ from .manifest import Manifest
 
 
 def unlisted(keys: Iterable[ObjectKey], recorded: Manifest, names: Container[str]) -> list[str]:
-    """The objects of a partition that are older than a recorded manifest, and not among the `names` that it has.
+    """Return the keys of a partition's orphans: objects older than the `recorded` manifest that are not among its `names`.
 
     Each later manifest adds only objects with greater stamps, so this is also right for a former leader. The exception is
     the objects that fill a gap, which the caller counts among the names.
@@ -22,7 +22,7 @@ def unlisted(keys: Iterable[ObjectKey], recorded: Manifest, names: Container[str
 
 
 def abandoned(keys: Iterable[str], image: Image) -> list[str]:
-    """The objects of deleted topics, and those of earlier leader epochs of a partition that has no manifest.
+    """Return the keys that belong to deleted topics, or to earlier leader epochs of a partition without a manifest.
 
     The image must contain each topic that was created before the keys were written, or before their topics were listed.
     """
@@ -38,11 +38,15 @@ def _is_abandoned(key: ObjectKey, image: Image) -> bool:
 
 
 def has_manifest(image: Image, topic_id: UUID, partition: int) -> bool:
+    """Return whether the metadata records a manifest for this partition."""
     remote = image.remote(topic_id, partition)
     return remote is not None and remote.manifest_epoch >= 0
 
 
 def _in_order(keys: Iterable[ObjectKey]) -> list[str]:
-    """Manifests first, the oldest of them first: the newest one that is left always has its objects."""
+    """Return the full keys in a safe order for deletion: manifests before other objects, and the oldest first.
+
+    The newest manifest that is left then always has its objects.
+    """
     ordered = sorted(keys, key=lambda key: (not key.name.startswith(MANIFESTS), key.stamp))
     return [partition_directory(key.topic_id, key.partition) + key.name for key in ordered]

@@ -6,7 +6,10 @@ HELD_MAX = 16  # of 28 kB each
 
 
 class Pages:
-    """Owned by the tier, for one leader epoch. It never drops the first page, which retention needs at each check."""
+    """An LRU cache of the pages of a manifest, which also remembers the greatest timestamp of each page.
+
+    The tier owns it for one leader epoch. It never evicts the first page, which retention needs at each check.
+    """
 
     __slots__ = ("_held", "_listed", "_max_timestamps")
 
@@ -16,24 +19,28 @@ class Pages:
         self._max_timestamps: dict[Page, int] = {}
 
     def on_manifest(self, manifest: Manifest) -> None:
+        """Forget the pages that the new manifest does not list."""
         if manifest.pages is not self._listed:
             self._listed, listed = manifest.pages, set(manifest.pages)
             self._held = {page: entries for page, entries in self._held.items() if page in listed}
             self._max_timestamps = {page: time_ms for page, time_ms in self._max_timestamps.items() if page in listed}
 
     def get(self, page: Page) -> PageEntries | None:
+        """Return the entries of a page and count it as recently used, or return None if it is not cached."""
         if (entries := self._held.pop(page, None)) is not None:
             self._held[page] = entries
         return entries
 
     def max_timestamp(self, page: Page) -> int | None:
-        """None if the page was never loaded."""
+        """Return the greatest record timestamp of the objects in a page, or None if the page was never loaded."""
         return self._max_timestamps.get(page)
 
     def note(self, page: Page, entries: PageEntries) -> None:
+        """Remember the greatest timestamp of a loaded page, without caching its entries."""
         self._max_timestamps[page] = max(one.max_timestamp for one in entries.after(0))
 
     def hold(self, page: Page, entries: PageEntries) -> None:
+        """Cache the entries of a page. If the cache is full, evict the least recently used page other than the first."""
         self._held[page] = entries
         if len(self._held) > HELD_MAX:
             del self._held[next(one for one in self._held if one not in self._listed[:1])]

@@ -26,7 +26,10 @@ PAGES_AT_ONCE = 32
 def read_remote(
     tier: Tier, log: Log, offset: Offset, *, limit: Offset, max_bytes: int, prefetched: Prefetched | None
 ) -> tuple[Batches, tuple[AbortedTransaction, ...]]:
-    """Whole batches of one object, and the aborted transactions among them. It never waits for the store."""
+    """Read whole batches from `offset` on from one cached object, and return them with their aborted transactions.
+
+    It never waits for the store: if something must be downloaded first, the result is empty and has a `CacheMiss`.
+    """
     source = _source(tier, log)
     if isinstance(segments := _segments_after(tier, source, offset), CacheMiss):
         return Batches([], 0, offset, segments), ()
@@ -35,7 +38,7 @@ def read_remote(
         cached = source.find(segment, segments)
         try:
             found = cached if isinstance(cached, CacheMiss) else _read(cached, log, offset, limit, max_bytes, prefetched)
-        except DamagedBatch:  # the object was sound when it arrived, so the fault is in the copy
+        except DamagedBatch:  # the object was intact when it arrived, so the fault is in the copy
             source.release(segment, is_damaged=True)
             continue
         if isinstance(found, CacheMiss):
@@ -47,7 +50,10 @@ def read_remote(
 
 
 def epoch_end(tier: Tier, log: Log, epoch: LeaderEpoch) -> EpochEnd:
-    """The end of a leader epoch in the remote and the local log. Raises a retriable ClusterError while the manifest loads."""
+    """Return where a leader epoch ends, considering both the remote and the local log.
+
+    Raises a retriable ClusterError while the manifest loads.
+    """
     local, recorded, manifest = log.epochs.end_of(epoch, log.end_offset), tier.recorded, tier.manifest
     if recorded is None or tier.start_offset >= log.start_offset or 0 <= log.epochs.epoch_at(log.start_offset) <= epoch:
         return local
@@ -62,6 +68,7 @@ def epoch_end(tier: Tier, log: Log, epoch: LeaderEpoch) -> EpochEnd:
 def _read(
     cached: Cached, log: Log, offset: Offset, limit: Offset, room: int, prefetched: Prefetched | None
 ) -> Batches | CacheMiss:
+    """Read at most about `room` bytes of batches, from `offset` to below `limit`, from the cached copy of an object."""
     file, entry = cached.file, cached.contents.floor(offset)
     epochs = LeaderEpochs(log.keys, cached.contents.epochs)
     read = read_from(log.disk, file, epochs, entry, prefetched, offset=offset, limit=limit, room=room, slack=INDEX_INTERVAL_BYTES)
@@ -72,7 +79,7 @@ def _read(
 
 
 def _segments_after(tier: Tier, source: Source, offset: Offset) -> Iterator[RemoteSegment] | CacheMiss:
-    """At least the segment that has this offset."""
+    """Return the segments from the one that contains `offset` on, or begin to load the manifest or page that lists it."""
     if tier.manifest is None or offset >= tier.manifest.end_offset:
         return source.manifest()
     found = tier.segments_after(tier.manifest, offset)
@@ -80,15 +87,17 @@ def _segments_after(tier: Tier, source: Source, offset: Offset) -> Iterator[Remo
 
 
 def _source(tier: Tier, log: Log) -> Source:
+    """Return the tier's access to the object store. Raises ClusterError if the node has none."""
     if tier.source is None:
         raise ClusterError(ErrorCode.kafka_storage_error, f"{log.location.tp} is tiered, and this node has no remote_storage_url")
     return tier.source
 
 
 class TieredTimeSearch(TimeSearch):
-    """Searches the objects below the local start, and then the local log. The manifest says which objects are worth reading.
+    """A search for records by timestamp in a tiered partition: first in the remote objects, then in the local log.
 
-    Objects and pages can be merged while the search waits, so it remembers only offsets.
+    The timestamps in the manifest decide which objects are read. Objects and pages can be merged while the search waits, so it
+    remembers only offsets.
     """
 
     def __init__(self, tier: Tier, log: Log, *, limit: int, decompressed_bytes_max: int, check: Callable[[], None]) -> None:
@@ -97,6 +106,7 @@ class TieredTimeSearch(TimeSearch):
         self._local_start, self._start = log.start_offset, tier.start_offset
 
     def first_at(self, timestamp_ms: int) -> Steps[TimedOffset | None]:
+        """Find the first record whose timestamp is at least `timestamp_ms`."""
         offset = self._start
         while offset < self._local_start:
             greatest, end = yield from self._page(offset)
@@ -108,6 +118,7 @@ class TieredTimeSearch(TimeSearch):
         return (yield from self._local().first_at(timestamp_ms))
 
     def greatest(self) -> Steps[TimedOffset]:
+        """Find the record with the greatest timestamp."""
         offset, pages, best = self._start, [], NOTHING
         while offset < self._local_start:
             greatest, end = yield from self._page(offset)
@@ -121,17 +132,22 @@ class TieredTimeSearch(TimeSearch):
         return max(best, (yield from self._local().greatest()), key=_rank)
 
     def _local(self) -> TimeSearch:
+        """Return a search of the local log. Raises SegmentsChanged if the local start has moved meanwhile."""
         if self._log.start_offset != self._local_start:  # more records are only in the store now
             raise SegmentsChanged
         return TimeSearch(self._log, limit=self._limit, decompressed_bytes_max=self._decompressed_bytes_max, check=self._check)
 
     def _manifest(self) -> Steps[Manifest]:
+        """Wait until a manifest is loaded that reaches the local start, and return it."""
         while (manifest := self._tier.manifest) is None or manifest.end_offset < self._local_start:
             yield from self._wait(self._source.manifest())
         return manifest
 
     def _page(self, offset: Offset) -> Steps[tuple[int, Offset]]:
-        """The greatest timestamp and the end of the page with this offset, or of the entries after the last page."""
+        """Return the greatest timestamp and the end offset of the page that contains `offset`, loading it if necessary.
+
+        The entries after the last page count as one more page.
+        """
         while (page := (manifest := (yield from self._manifest())).page_of(offset)) is not None:
             if (greatest := self._tier.pages.max_timestamp(page)) is not None:
                 return greatest, page.end_offset
@@ -140,6 +156,7 @@ class TieredTimeSearch(TimeSearch):
         return max((one.max_timestamp for one in manifest.segments), default=-1), manifest.end_offset
 
     def _listed(self, start: Offset, end: Offset) -> Steps[list[RemoteSegment]]:
+        """Return the manifest's entries for the offsets from `start` to below `end`, as far as they are below the local start."""
         segments, end = list[RemoteSegment](), min(end, self._local_start)
         while start < end:
             if self._tier.start_offset != self._start:
@@ -152,12 +169,14 @@ class TieredTimeSearch(TimeSearch):
         return segments
 
     def _wait(self, place: CacheMiss) -> Steps[None]:
+        """Suspend the search until a download has ended. Raises SegmentsChanged if the log start has moved meanwhile."""
         yield place
         self._check()
         if self._tier.start_offset != self._start:  # the object may have been deleted
             raise SegmentsChanged
 
     def _in_object(self, segment: RemoteSegment, scan: Callable[..., T], *arguments: int) -> Steps[T]:
+        """Download the object of a segment if necessary, and return the result of `scan` on its cached copy."""
         offset = max(segment.base_offset, self._start)
         while True:
             (segment,) = yield from self._listed(offset, offset + 1)
@@ -175,10 +194,12 @@ class TieredTimeSearch(TimeSearch):
     # --- within a step
 
     def _first_in_object(self, file: Segment, contents: Contents, timestamp_ms: int) -> TimedOffset | None:
+        """Return the first record of an object whose timestamp is at least `timestamp_ms`, if there is one."""
         older = [entry for entry in contents.index if entry.max_timestamp < timestamp_ms]
         return self._first_in(file, older[-1] if older else contents.index[0], timestamp_ms)
 
     def _newest_in_object(self, file: Segment, contents: Contents) -> TimedOffset:
+        """Return the retained record of an object that has the greatest timestamp."""
         newest = NOTHING
         for found in sorted(self._batches(file, contents.index[0]), key=lambda found: -found.header.newest_timestamp):
             if found.header.newest_timestamp > newest.timestamp or found.header.hides_timestamps:
@@ -188,5 +209,5 @@ class TieredTimeSearch(TimeSearch):
 
 
 def _rank(record: TimedOffset) -> tuple[int, int]:
-    """Of records with the same timestamp, the first one counts."""
+    """Return a sort key by which the greatest timestamp wins, and among equal timestamps the lowest offset."""
     return record.timestamp, -record.offset

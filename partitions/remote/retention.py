@@ -10,11 +10,11 @@ from quorumlog.wire.ids import Offset
 from ..log.segment import Segment
 from .manifest import Manifest, RemoteSegment
 
-AS_TOTAL = -2
+AS_TOTAL = -2  # as the value of `local.retention.ms` or `local.retention.bytes`: use the limit of the whole log
 
 
 def local_limits(config: TopicConfig) -> tuple[int, int]:
-    """Of age in ms, and of bytes; -1: none."""
+    """Return the retention limits of the local part of a tiered log as (age in ms, bytes). -1 means no limit."""
     total_ms, total_bytes = (config.retention_ms, config.retention_bytes) if config.is_deleting else (-1, -1)
     return (
         total_ms if config.local_retention_ms == AS_TOTAL else config.local_retention_ms,
@@ -23,23 +23,34 @@ def local_limits(config: TopicConfig) -> tuple[int, int]:
 
 
 def keeps_only_a_tail(config: TopicConfig) -> bool:
-    """Whether a new replica may skip all that is in the store (KIP-1023). It derives the event ids from the records."""
+    """Return whether a new replica may skip the uploaded records, and copy only the rest of the log (KIP-1023).
+
+    That requires a limit of the local retention, and uploads that are switched on. A topic with deduplication never skips,
+    because a replica derives the event ids from the records.
+    """
     has_own_limit = config.local_retention_ms >= 0 or config.local_retention_bytes >= 0
     return has_own_limit and not config.remote_log_copy_disable and not config.quorumlog_dedup_window_ms
 
 
 def is_locally_expired(segment: Segment, config: TopicConfig, wall_ms: int) -> bool:
+    """Return whether a segment is older than the topic's local retention time."""
     return wall_ms > _local_until_ms(segment, config)
 
 
 def _local_until_ms(segment: Segment, config: TopicConfig) -> float:
-    """Timestamps in the future do not keep a segment on the disk (KAFKA-20609)."""
+    """Return the time at which a segment exceeds the local retention time.
+
+    Timestamps in the future do not keep a segment on the disk (KAFKA-20609).
+    """
     limit_ms = local_limits(config)[0]
     return min(segment.newest_ms, segment.written_ms) + limit_ms if limit_ms >= 0 else NEVER
 
 
 def next_local_expiry_ms(segments: Sequence[Segment], config: TopicConfig) -> float:
-    """When the active segment expires or `local_start` rises, if all records are uploaded."""
+    """Return when local retention next has work, assuming that all records are uploaded.
+
+    That is when the active segment expires, or `local_start` rises.
+    """
     first, active = segments[0], segments[-1]
     rolls_ms = _local_until_ms(active, config) if active.size > 0 else NEVER
     if first is active:
@@ -52,7 +63,10 @@ def next_local_expiry_ms(segments: Sequence[Segment], config: TopicConfig) -> fl
 def next_total_expiry_ms(
     oldest: Iterable[RemoteSegment], segments: Sequence[Segment], config: TopicConfig, wall_ms: int
 ) -> float:
-    """When time alone can next raise `total_start`. What has expired and is still there waits for another change."""
+    """Return when the next object or local segment exceeds `retention.ms`, so that `total_start` can rise.
+
+    One that has expired and is still there is ignored, because it waits for another change.
+    """
     if not config.is_deleting or config.retention_ms < 0:
         return NEVER
     newest = [one.newest_ms for one in islice(oldest, 1)] + [one.newest_ms for one in segments]
@@ -60,7 +74,10 @@ def next_total_expiry_ms(
 
 
 def local_start(segments: Sequence[Segment], config: TopicConfig, *, uploaded_to: Offset, wall_ms: int) -> Offset:
-    """The offset at which the local segments that stay begin. Only what is in the store is deleted."""
+    """Return the offset below which local retention may delete the segments on the disk.
+
+    A segment is deleted only if it is uploaded, and is older than the window of deduplication.
+    """
     limit_bytes = local_limits(config)[1]
     excess = sum(segment.size for segment in segments) - limit_bytes if limit_bytes >= 0 else 0
     offset = segments[0].base_offset
@@ -76,6 +93,7 @@ def local_start(segments: Sequence[Segment], config: TopicConfig, *, uploaded_to
 
 
 def has_limit(config: TopicConfig) -> bool:
+    """Return whether the topic deletes old records by age or by size."""
     return config.is_deleting and (config.retention_ms >= 0 or config.retention_bytes >= 0)
 
 
@@ -88,8 +106,9 @@ def total_start(
     limit: Offset,
     wall_ms: int,
 ) -> Offset:
-    """The offset at which the records that stay begin, at most `limit`. `oldest` has the entries of the first page, and
-    one call passes no more than these.
+    """Return the start offset that `retention.ms` and `retention.bytes` require of the whole log, remote and local.
+
+    The result is at most `limit`. `oldest` has the entries of the first page, and one call advances over no more than these.
 
     No offset counts twice (KAFKA-20732), and only recorded objects count (KAFKA-17062). A local segment counts if none of it is
     uploaded, because the size of a part of it is not known exactly.

@@ -1,4 +1,4 @@
-"""The end of each object: 4 bytes that name its format, and the CRC-32C of all bytes before the CRC."""
+"""The *seal* at the end of each object: 4 bytes that name its format, and the CRC-32C of all bytes before the CRC."""
 
 import struct
 from collections.abc import Iterable
@@ -15,7 +15,7 @@ class CorruptObject(Exception):
 
 
 def sealed(parts: Iterable[Buffer], magic: bytes) -> bytes:
-    """The parts as one object."""
+    """Join the parts into one object, and append the seal: `magic` and a CRC-32C."""
     parts, crc = list(parts), 0
     for part in parts:
         crc = crc32c(part, crc)
@@ -23,18 +23,18 @@ def sealed(parts: Iterable[Buffer], magic: bytes) -> bytes:
 
 
 def crc_of(data: Buffer) -> int:
-    """The CRC that an object states."""
+    """Return the CRC that is stored in the last four bytes of an object, without verifying it."""
     return int.from_bytes(data[-4:], "big")
 
 
 def check_seal(data: Buffer) -> None:
-    """Raises CorruptObject."""
+    """Verify an object against the CRC-32C at its end. Raises CorruptObject."""
     if len(data) < SEAL.size or crc32c(memoryview(data)[:-4]) != crc_of(data):
         raise CorruptObject(f"the CRC-32C of its {len(data)} bytes does not match")
 
 
 def opened(data: Buffer, magic: bytes) -> memoryview:
-    """The object without its seal. Raises CorruptObject."""
+    """Verify the CRC and the format `magic` of an object, and return its contents without the seal. Raises CorruptObject."""
     view = memoryview(data)
     check_seal(view)
     if (found := bytes(view[-SEAL.size : -4])) != magic:

@@ -37,7 +37,7 @@ _TRAILER = struct.Struct(">IIIIIB")
 
 
 class Contents(Value, frozen=True):
-    """What a reader needs to know about the batches of an object."""
+    """The tables at the end of a segment object, which a reader needs: index, leader epochs and aborted transactions."""
 
     index: tuple[IndexEntry, ...]
     epochs: tuple[EpochStart, ...]
@@ -45,18 +45,22 @@ class Contents(Value, frozen=True):
     has_gaps: bool  # the topic was compacted before it was tiered
 
     def floor(self, offset: Offset) -> IndexEntry:
+        """Return the last index entry at or below `offset`, or the first entry if there is none."""
         return self.index[max(0, bisect_right(self.index, offset, key=attrgetter("offset")) - 1)]
 
     def aborted_between(self, start: Offset, end: Offset) -> tuple[AbortedTransaction, ...]:
+        """Return the aborted transactions that overlap the offsets from `start` to below `end`."""
         return tuple(one for one in self.aborted if one.last_offset >= start and one.first_offset < end)
 
 
 class Packed(Value, frozen=True):
+    """A segment object that is ready for upload, or only its description, with what a manifest records about it."""
+
     data: bytes  # empty if there is nothing to upload
     segment: RemoteSegment
     epochs: tuple[EpochStart, ...]
-    delays_end: Offset  # of its last entry of delayed records, or 0
-    committed_ms: int  # of its newest commit marker, or 0
+    delays_end: Offset  # the end offset of its last entry of delayed records, or 0
+    committed_ms: int  # the time of its newest commit marker, or 0
 
 
 def pack(
@@ -67,7 +71,10 @@ def pack(
     stamp: Stamp,
     wall_ms: int,
 ) -> Packed:
-    """An object of whole batches that were read from `base_offset` on. It may run in any thread."""
+    """Build a segment object, with its index and manifest entry, from whole batches that were read from `base_offset` on.
+
+    Safe to call from any thread.
+    """
     index: list[IndexEntry] = []
     epochs: list[EpochStart] = []
     size, end_offset, newest, has_gaps, epoch, indexed_to = 0, base_offset, NO_TIMESTAMP, False, -1, 0
@@ -95,7 +102,7 @@ def pack(
 
 
 def batches_between(batches: Buffer, start: Offset, end: Offset) -> memoryview:
-    """Those that have an offset from `start` to below `end`."""
+    """Return the slice with those batches that contain an offset from `start` to below `end`."""
     view, first = memoryview(batches), 0
     for position, header in iterate_headers(view):
         if header.base_offset >= end:
@@ -106,12 +113,15 @@ def batches_between(batches: Buffer, start: Offset, end: Offset) -> memoryview:
 
 
 def batches_size(data: Buffer) -> int:
-    """Of a sound object."""
+    """Return the bytes of batches in a segment object, as its trailer states them. The object must be intact."""
     return int(_TRAILER.unpack_from(data, len(data) - SEAL.size - _TRAILER.size)[0])
 
 
 def describe(data: Buffer, base_offset: Offset, stamp: Stamp, uploaded_ms: int, end: Offset | None = None) -> Packed:
-    """What a manifest would say about an object, or about its batches below `end`, without its `data`. Raises CorruptObject."""
+    """Reconstruct the manifest entry and the leader epochs of a segment object from its bytes.
+
+    With `end`, only the batches below that offset count. The result has no `data`. Raises CorruptObject.
+    """
     view = opened(data, MAGIC)[: batches_size(data)]
     again = pack(base_offset, [view if end is None else batches_between(view, 0, end)], (), stamp=stamp, wall_ms=uploaded_ms)
     segment = again.segment._replace(object_size=len(data), crc=crc_of(data))
@@ -119,11 +129,12 @@ def describe(data: Buffer, base_offset: Offset, stamp: Stamp, uploaded_ms: int, 
 
 
 def entry_only(segment: RemoteSegment) -> Packed:
+    """Wrap a manifest entry in a `Packed` that has no data to upload."""
     return Packed(b"", segment, (), 0, 0)
 
 
 def sliced(segment: RemoteSegment, data: Buffer, start: Offset, end: Offset) -> Packed:
-    """An object with the batches from `start` to below `end`. Raises CorruptObject."""
+    """Build a new object from the batches of an existing one, from offset `start` to below `end`. Raises CorruptObject."""
     aborted = unpack(data, segment).aborted_between(start, end)
     batches = batches_between(memoryview(data)[: segment.size], start, end)
     packed = pack(start, [batches], aborted, stamp=segment.stamp, wall_ms=segment.uploaded_ms)
@@ -133,13 +144,16 @@ def sliced(segment: RemoteSegment, data: Buffer, start: Offset, end: Offset) -> 
 
 
 def extended(manifest: Manifest, packed: Packed) -> Manifest:
-    """With one more object at its end."""
+    """Return a copy of the manifest with the object `packed` appended."""
     new = replace(manifest.with_segment(packed.segment, packed.epochs), delays_end=packed.delays_end or manifest.delays_end)
     return replace(new, committed_ms=max(new.committed_ms, packed.committed_ms)) if new.has_delays else new
 
 
 def unpack(data: Buffer, segment: RemoteSegment) -> Contents:
-    """Check an object against its manifest entry. Its batches are the first `segment.size` bytes. Raises CorruptObject."""
+    """Verify a segment object against its manifest entry, and return its index, leader epochs and aborted transactions.
+
+    Its batches are the first `segment.size` bytes. Raises CorruptObject.
+    """
     view = opened(data, MAGIC)
     if crc_of(data) != segment.crc:
         raise CorruptObject(f"its CRC-32C is {crc_of(data):#010x}, the manifest says {segment.crc:#010x}")

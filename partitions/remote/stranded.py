@@ -23,20 +23,27 @@ READ_BYTES = 256 << 10
 
 
 class Stranded:
-    """Lives until the records are moved, at most for one leader epoch. Methods raise ClusterError."""
+    """The recovery of waiting delayed records that exist only in the object store: it finds them and appends them locally.
+
+    It exists until the records are moved, at most for one leader epoch. Its methods raise ClusterError.
+    """
 
     def __init__(self, partition: Partition, start: Offset) -> None:
         self._partition, self._offset, self._local_from = partition, start, partition.tier.local_from
         self._table = Table(partition.log.store, partition.log.keys.prefix + b"r")
-        self._unpaired: tuple[BatchHeader, Entry] | None = None
+        self._unpaired: tuple[BatchHeader, Entry] | None = None  # a paired entry whose following batch is not read yet
         self._aborted: set[AbortedTransaction] = set()  # of the objects, which have no transaction without an outcome
         self.clear()
 
     def clear(self) -> None:
+        """Empty the temporary table of waiting records."""
         self._table.reset(Position(0, -1, -1))
 
     def replay_next(self, prefetched: Prefetched) -> bool | CacheMiss:
-        """False at the end of the log."""
+        """Replay the next batches of the remote or the local log into the temporary table.
+
+        Return True after progress, False if nothing is left to replay, or the `CacheMiss` to wait for.
+        """
         partition, reader = self._partition, self._partition.reader
         if (offset := max(self._offset, partition.log_start_offset)) >= partition.log_end_offset:
             return self._settle_next()
@@ -56,7 +63,10 @@ class Stranded:
         return True
 
     def next_items(self) -> list[Item]:
-        """As many as one entry takes. Call it directly after the replay."""
+        """Return the next waiting records that the local log lacks, as many as fit into one MOVED entry.
+
+        Call it directly after the replay.
+        """
         items, size = list[Item](), 0
         for item in islice(self._table.by_location(self._local_from), STEP_RECORDS_MAX):
             if (size := size + len(item.id) + len(item.body)) > STEP_BYTES_MAX and items:
@@ -65,9 +75,11 @@ class Stranded:
         return items
 
     def move(self, items: list[Item], *, now: float, wall_ms: int) -> Appended:
+        """Append these waiting records to the local log as a MOVED entry."""
         return self._partition.appender.append_entry(Entry(Kind.MOVED, items), None, now=now, wall_ms=wall_ms)
 
     def _on_batch(self, batch: Buffer, header: BatchHeader) -> None:
+        """Replay one batch. A paired entry is applied only when the next batch turns out to have the same leader epoch."""
         before, self._unpaired = self._unpaired, None
         if before is not None and before[0].leader_epoch == header.leader_epoch:
             self._apply(before[0].base_offset, before[1])
@@ -78,7 +90,7 @@ class Stranded:
                 self._apply(header.base_offset, entry)
 
     def _settle_next(self) -> bool:
-        """End a transaction of the objects whose SETTLED entry was lost. False if there is none."""
+        """Settle one transaction in the objects whose SETTLED entry was lost. Return False if there is none."""
         location, producer_id = next(self._table.held(), (self._local_from, -1))
         if location >= self._local_from:
             return False
@@ -88,7 +100,11 @@ class Stranded:
         return True
 
     def _apply(self, offset: Offset, entry: Entry) -> None:
-        """A leader that did not know these records has not logged their cancellation by a transaction."""
+        """Apply an entry to the temporary table.
+
+        For a committed transaction, first remove the records that it cancels. A leader that did not know these records has not
+        logged their cancellation.
+        """
         table, after = self._table, Position(self._table.position.offset + 1, -1, -1)
         for location, is_commit in entry.outcomes:
             while is_commit and (victims := table.victims_of(location)):

@@ -25,38 +25,44 @@ from .segment_object import Contents
 
 
 class Cached(Value, frozen=True):
-    """An object on this node's disk."""
+    """A downloaded segment object in the cache on this node's disk."""
 
     file: Segment  # its batches
     contents: Contents
 
 
 class Source(Protocol):
-    """Brings a leader's objects to its node. No call waits."""
+    """The interface through which a leader's reads get manifests, pages and objects from the store. No call waits."""
 
     def manifest(self) -> CacheMiss:
-        """Load the manifest into the tier."""
+        """Begin to load the manifest into the tier, and return the `CacheMiss` to wait for."""
         ...
 
     def pages(self, pages: Sequence[Page]) -> CacheMiss:
-        """Load the first of these pages into the tier, and the greatest timestamps of the others."""
+        """Begin to load the first of these pages, and the greatest timestamps of the others. Return what to wait for."""
         ...
 
     def find(self, segment: RemoteSegment, following: Iterable[RemoteSegment] = ()) -> Cached | CacheMiss:
-        """The object of a segment. The reader will need the `following` ones, too."""
+        """Return the cached object of a segment, or begin its download. The `following` objects may be prefetched."""
         ...
 
     def suspect_from(self) -> Offset:
-        """The first local record whose object may be missing or damaged, or any offset above the uploaded ones."""
+        """Return the first local offset whose uploaded object may be missing or damaged.
+
+        If there is none, the result is above all uploaded offsets.
+        """
         ...
 
     def release(self, segment: RemoteSegment, *, is_damaged: bool = False) -> None:
-        """A reader has reached the end of the object, or found its copy damaged."""
+        """Let the cache evict an object that a reader has finished, or discard the copy if it `is_damaged`."""
         ...
 
 
 class Tier:
-    """Owned by its partition."""
+    """One replica's view of its partition's remote log, and of the offsets at which the local log joins it.
+
+    The partition owns it.
+    """
 
     __slots__ = ("_log", "manifest", "pages", "recorded", "source")
 
@@ -69,33 +75,38 @@ class Tier:
         self.pages: Pages  # of that manifest
 
     def record(self, recorded: RemoteLog | None) -> None:
+        """Store what the cluster's metadata now says about the remote log."""
         self.recorded = recorded
 
     def attach(self, source: Source | None) -> None:
-        """A leader epoch begins or ends."""
+        """Set the access to the object store when a leader epoch begins, or None when it ends. Forget manifest and pages."""
         self.source, self.manifest = source, None
         self.pages = Pages()
 
     def on_manifest(self, manifest: Manifest) -> None:
+        """Adopt a newly loaded or written manifest."""
         self.manifest = manifest
         self.pages.on_manifest(manifest)
 
     def segments_after(self, manifest: Manifest, offset: Offset) -> Iterator[RemoteSegment] | Page:
-        """The segments that end above `offset`, as far as they are in one page; or that page, if it is not loaded."""
+        """Return the segments that end above `offset`, up to the end of their page.
+
+        If that page is not loaded, return the page instead.
+        """
         if (page := manifest.page_of(offset)) is None:
             return iter(manifest.segments[manifest.position_of(offset) :])
         return page if (entries := self.pages.get(page)) is None else entries.after(offset)
 
     @property
     def start_offset(self) -> Offset:
-        """The first offset that can be read, here or in the store."""
+        """The first offset that can be read, from the local log or from the store."""
         recorded, local = self.recorded, self._log.start_offset
         # After a gap the remote records do not count: retention had deleted later ones before they were uploaded.
         return local if recorded is None or recorded.end_offset < local else recorded.start_offset
 
     @property
     def local_from(self) -> Offset:
-        """The records from this offset on are read from the local log, and not from the store."""
+        """The start of the local log. The records from this offset on are read from the disk, and not from the store."""
         return self._log.start_offset
 
     @property
@@ -111,12 +122,15 @@ class Tier:
 
     @property
     def safe_to(self) -> Offset:
-        """The local records below are not needed for an upload or a repair."""
+        """The offset below which local records may be deleted, because neither an upload nor a repair needs them."""
         return self.upload_offset if self.source is None else min(self.upload_offset, self.source.suspect_from())
 
     @property
     def is_continued(self) -> bool:
-        """Whether the local log reaches the end of the remote one, and agrees with it. A complete replica's always does."""
+        """Whether the local log reaches the end of the remote log, and has the same leader epoch there.
+
+        This is always true on a replica that has all committed records.
+        """
         recorded, log = self.recorded, self._log
         if recorded is None or recorded.end_offset <= log.start_offset:
             return True
@@ -125,7 +139,10 @@ class Tier:
         return not recorded.has_records or log.epochs.epoch_at(recorded.end_offset - 1) == recorded.last_epoch
 
     def kept_from(self, high_watermark: Offset) -> Offset:
-        """Delayed records may wait from here on. A floor counts when it is uploaded, or the store would lose moved records."""
+        """Return the first offset that must not be deleted, because delayed records may still wait from there on.
+
+        In a tiered log, a FLOOR entry counts only when it is uploaded. Otherwise the store would lose moved records.
+        """
         entries, config = self._log.derived.entries, self._log.config
         if not config.remote_storage_enable or config.remote_log_copy_disable:
             return entries.kept_from(high_watermark)
@@ -136,28 +153,28 @@ class Tier:
         return next(entries.offsets(entries.floor(min(self.upload_offset, high_watermark)), high_watermark), high_watermark)
 
     def lacks_floor(self, high_watermark: Offset) -> bool:
-        """Whether an upload would raise `kept_from`."""
+        """Return whether a committed FLOOR entry is not uploaded yet, so that an upload would raise `kept_from`."""
         return self.kept_from(high_watermark) < self.waiting_from(high_watermark)
 
     def waiting_from(self, end: Offset) -> Offset:
-        """The first entry that may have a waiting record, according to the local log below `end`."""
+        """Return the offset of the first entry that may have a waiting delayed record, by the local log below `end`."""
         return self._log.derived.entries.kept_from(end)
 
     @property
     def stranded_from(self) -> Offset | None:
-        """Where delayed records may wait in objects whose batches the local log lacks."""
+        """The offset from which delayed records may wait in objects whose batches the local log lacks; None if none can."""
         if (manifest := self.manifest) is None:
             return None
         start = max(manifest.waiting_from, self.start_offset)
         return start if start < min(manifest.delays_end, self._log.start_offset) else None
 
     def agrees_with(self, manifest: Manifest) -> bool:
-        """Whether the local log reaches the end of a manifest that is not recorded, and has the same leader epoch there."""
+        """Return whether the local log reaches the end of an unrecorded manifest, and has the same leader epoch there."""
         end, log = manifest.end_offset, self._log
         return end <= log.end_offset and (end <= log.start_offset or log.epochs.epoch_at(end - 1) == manifest.last_epoch)
 
     def retained_from(self, manifest: Manifest | None, *, limit: Offset, wall_ms: int) -> Offset:
-        """The log start that retention requires, at most `limit`.
+        """Return the log start offset that retention requires, at most `limit`.
 
         Without the oldest entries the age of the remote records is unknown, but the local ones alone may exceed the size.
         """
@@ -167,16 +184,19 @@ class Tier:
         return total_start(manifest.starting_at(start), oldest, self._log.segments, config, limit=limit, wall_ms=wall_ms)
 
     def next_expiry_ms(self, manifest: Manifest, wall_ms: int) -> float:
-        """When time alone can next raise `retained_from`."""
+        """Return the next time at which records exceed `retention.ms`, so that `retained_from` can rise."""
         return next_total_expiry_ms(self._oldest(manifest) or (), self._log.segments, self._log.config, wall_ms)
 
     def _oldest(self, manifest: Manifest) -> Iterator[RemoteSegment] | None:
-        """None also while the size of the pages includes deleted records."""
+        """Return the oldest retained segments of the manifest, or None if their page is not loaded.
+
+        The result is also None while the size of the pages still includes deleted records.
+        """
         found = self.segments_after(manifest, self.start_offset)
         return None if isinstance(found, Page) or manifest.start_offset < self.start_offset < manifest.paged_to else found
 
     def local_bytes_from(self, offset: Offset) -> int:
-        """The bytes of the local batches from `offset` on, as exactly as the index knows them."""
+        """Return the bytes of the local batches from `offset` on, as exactly as the index knows them."""
         log, size = self._log, 0
         for segment in reversed(log.segments):
             if segment.next_offset <= offset:

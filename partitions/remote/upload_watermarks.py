@@ -5,6 +5,16 @@
 A watermark has one offset for each partition of `__transaction_state`, and covers the decisions below them. It stays true for
 ever, so any node may merge any of these objects into a new one, and then delete them. The time is only for reports: all that
 the partition had committed by then is uploaded or deleted.
+
+Example, with two partitions (*shards*) of `__transaction_state`:
+
+    one object    orders-0: (40, 12)    orders-1: (31, 12)
+    another one   orders-0: (31, 17)
+    merged        orders-0: (40, 17)    orders-1: (31, 12)
+
+A transaction wrote to both partitions, and its commit was logged at offset 35 of shard 0. A restore finds its marker in neither.
+The watermark of orders-0 covers 35, so that marker has expired, and nothing is missing there. The watermark of orders-1 does not,
+so that partition may lack records of the transaction. `node/features/tiering/watermark_writer.py` shows how a watermark advances.
 """
 
 import json
@@ -20,20 +30,27 @@ from .commits import TopicIdPartition
 from .sealed import CorruptObject, opened, sealed
 
 WATERMARKS_FOLDER, MAGIC = "horizons/", b"QLH1"
-Decisions = tuple[Offset, ...]  # by shard
+Decisions = tuple[Offset, ...]  # for each partition (shard) of `__transaction_state`, an offset: the decisions below it
 
 
 @dataclass(frozen=True, slots=True)
 class UploadWatermarks:
-    decided: Decisions = ()  # high watermarks, for the nodes that have no replica of a shard
-    reached: Mapping[TopicIdPartition, Decisions] = field(default_factory=dict)
-    times_ms: Mapping[TopicIdPartition, int] = field(default_factory=dict)
+    """The upload watermarks of many partitions: which decided transactions each has uploaded. All values only rise."""
+
+    decided: Decisions = ()  # the high watermarks of the shards, for the nodes that have no replica of one
+    reached: Mapping[TopicIdPartition, Decisions] = field(default_factory=dict)  # the upload watermark of each partition
+    times_ms: Mapping[TopicIdPartition, int] = field(default_factory=dict)  # when each was taken; 0 if it has no time
 
     def of(self, place: TopicIdPartition, shard: int) -> Offset:
+        """Return the offset in a shard of `__transaction_state` below which a partition has uploaded all transactions.
+
+        The result is 0 if the partition has no upload watermark.
+        """
         watermark = self.reached.get(place, ())
         return watermark[shard] if shard < len(watermark) else 0
 
     def merged(self, other: "UploadWatermarks") -> "UploadWatermarks":
+        """Return the combination of both sets of watermarks, with the maximum of each offset and time."""
         pairs = {place: (self.reached.get(place, ()), watermark) for place, watermark in other.reached.items()}
         latest = {pair: _latest(*pair) for pair in set(pairs.values())}  # most partitions have the same
         reached = {place: latest[pair] for place, pair in pairs.items()}
@@ -41,6 +58,7 @@ class UploadWatermarks:
         return UploadWatermarks(_latest(self.decided, other.decided), {**self.reached, **reached}, {**self.times_ms, **times_ms})
 
     def within(self, topic_ids: Container[UUID]) -> "UploadWatermarks":
+        """Return a copy with only the partitions of the given topics."""
         reached = {place: watermark for place, watermark in self.reached.items() if place[0] in topic_ids}
         return UploadWatermarks(self.decided, reached, {place: self.times_ms.get(place, 0) for place in reached})
 
@@ -53,7 +71,7 @@ class UploadWatermarks:
 
 
 def decode_watermarks(data: Buffer) -> UploadWatermarks:
-    """Raises CorruptObject."""
+    """Parse a stored object with upload watermarks. Raises CorruptObject."""
     try:
         decided, groups = json.loads(bytes(opened(data, MAGIC)))
         reached, times_ms = dict[TopicIdPartition, Decisions](), dict[TopicIdPartition, int]()
@@ -67,4 +85,5 @@ def decode_watermarks(data: Buffer) -> UploadWatermarks:
 
 
 def _latest(one: Decisions, other: Decisions) -> Decisions:
+    """Return the greater offset for each shard."""
     return tuple(max(pair) for pair in zip_longest(one, other, fillvalue=0))
