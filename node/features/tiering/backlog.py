@@ -7,7 +7,7 @@ MARKS_MAX = 64
 
 
 class Backlog:
-    """It is false if nothing waits."""
+    """A short history of when the records that wait for upload were first seen. It is falsy if no record waits."""
 
     def __init__(self) -> None:
         self._marks: list[tuple[Offset, float]] = []  # an end offset, and when the first of its records was seen
@@ -16,6 +16,7 @@ class Backlog:
         return bool(self._marks)
 
     def note(self, *, saved_to: Offset, end: Offset, now: float) -> None:
+        """Record that the log reaches `end` at time `now`, and forget the uploaded offsets below `saved_to`."""
         marks = self._marks
         while marks and (marks[0][0] <= saved_to or end <= saved_to):
             del marks[0]
@@ -23,15 +24,16 @@ class Backlog:
             marks.append((end, marks.pop()[1] if len(marks) >= MARKS_MAX else now))
 
     def since(self, offset: Offset) -> float | None:
-        """When the record at this offset was seen."""
+        """Return when the record at `offset` was first seen waiting, or None if it was not seen yet."""
         return next((since for end, since in self._marks if end > offset), None)
 
     def age_s(self, saved_to: Offset, now: float) -> float:
+        """Return for how long the oldest record that is not uploaded has waited; 0 if there is none."""
         return 0.0 if (since := self.since(saved_to)) is None else now - since
 
 
 def unsaved_bytes(partition: Partition, saved_to: Offset) -> int:
-    """Of the committed records from this offset on. It is not exact, but it is 0 only if there are none."""
+    """Estimate the bytes of committed records from `saved_to` on, which the bucket lacks. It is 0 only if there are none."""
     if saved_to >= partition.high_watermark:
         return 0
     return max(1, partition.tier.local_bytes_from(saved_to) - partition.tier.local_bytes_from(partition.high_watermark))

@@ -21,7 +21,10 @@ logger = logging.getLogger(__name__)
 
 
 class BackupScrub(MaintenanceJob, PartitionTask):
-    """A new leader writes and verifies all of its backup, which meets each earlier request of an operator."""
+    """The maintenance job that verifies the objects of a compacted partition's backup, and has a damaged one rewritten.
+
+    A new leader writes and verifies all of its backup, which fulfils each earlier scrub request of an operator.
+    """
 
     AT_ONCE = 1
 
@@ -30,7 +33,7 @@ class BackupScrub(MaintenanceJob, PartitionTask):
         self.led, self._store, self._on_end = led, shared.bucket.store, on_end
         self._round_s = shared.config.remote_orphan_check_interval_ms / 1000
         self._next_at, self._turns_from_ms = self._clock.now() + self._round_s, self._clock.wall_ms()
-        self._request = led.partition.config.quorumlog_scrub_request
+        self._request = led.partition.config.quorumlog_scrub_request  # the last request that it has begun or need not run
         self._left: dict[str, int] = {}  # the keys to read, with their sizes
         self.damaged = 0  # objects, since the last request
 
@@ -39,20 +42,24 @@ class BackupScrub(MaintenanceJob, PartitionTask):
 
     @property
     def is_requested(self) -> bool:
+        """Whether a check is still pending: objects remain to be read, a request is new, or there is no valid backup yet."""
         return self._has_work or self.led.saved_to < 0
 
     @property
     def left_bytes(self) -> int:
+        """The bytes of the objects that the current round has yet to read."""
         return sum(self._left.values())
 
     @property
     def _has_work(self) -> bool:
+        """Whether objects remain to be read, or an operator has made a new request."""
         return bool(self._left) or self.partition.config.quorumlog_scrub_request not in (0, self._request)
 
     def due_at(self) -> float:
         return 0.0 if self._has_work else self._next_at
 
     async def step(self) -> None:
+        """Verify the next object of the current round, or begin a new round."""
         if not self._left:
             await self._choose()
             return
@@ -68,6 +75,7 @@ class BackupScrub(MaintenanceJob, PartitionTask):
         await self._shared.rest_after_scrubbing(objects=1, size=self._left.pop(key))
 
     async def _choose(self) -> None:
+        """Select the objects for a round: all after an operator's request, otherwise those that are due or not in the listing."""
         partition, keys, to_ms = self.partition, self.led.keys, self._clock.wall_ms()
         sizes = {one.key: one.size for one in await self._store.list(backup_folder(partition.topic_id, partition.tp.partition))}
         if is_requested := self._has_work:

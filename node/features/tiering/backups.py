@@ -68,7 +68,10 @@ OTHERS = ""  # the queue of all other topics
 
 
 class Backups:
-    """Owned by the node's tiering, which runs `save_metadata` and `save_partitions`."""
+    """The writer of this node's backups in the bucket: snapshots of the metadata, and the compacted partitions that it leads.
+
+    The node's tiering owns it, and runs `save_metadata` and `save_partitions`.
+    """
 
     def __init__(self, bucket: Bucket, parts: Parts, health: Health) -> None:
         leading = parts.leading
@@ -82,7 +85,7 @@ class Backups:
         self._image_begun_at: float | None = None
         self._renewal_ms = parts.config.remote_orphan_check_interval_ms
         self._health = health
-        self._is_tidy = True
+        self._is_tidy = True  # what the last snapshot has made obsolete is deleted
         self._queues = {SCHEMAS_TOPIC: BackupQueue(min(CHECK_S, self._interval_s)), OFFSETS_TOPIC: BackupQueue(self._interval_s)}
         self._queues[OTHERS] = others = BackupQueue(self._interval_s)
         self.led = leading.partition_tasks.register(
@@ -91,12 +94,16 @@ class Backups:
 
     @property
     def lag_s(self) -> float:
-        """For how long the oldest round of backups, or the upload of the metadata, has been running or failing."""
+        """The time for which the oldest round of backups, or the upload of the metadata, has been running or failing."""
         now, begun = self._clock.now(), [self._image_begun_at, *(queue.begun_at for queue in self._queues.values())]
         return max((now - at for at in begun if at is not None), default=0.0)
 
     async def save_metadata(self) -> None:
-        """Topics, settings and users are saved at once. Leaders and ISRs change too often for that."""
+        """Keep a current snapshot of the metadata in the bucket while this node is the active controller.
+
+        Runs until cancelled. Changes of topics, settings and users are saved at once. Leaders and ISRs change too often for that,
+        and wait for the interval.
+        """
         due_at = 0.0
         while True:
             await sleep(min(CHECK_S, self._interval_s))
@@ -118,18 +125,25 @@ class Backups:
                 due_at = self._clock.now() + self._interval_s
 
     async def save_partitions(self) -> None:
+        """Back up the compacted partitions that this node leads, with one task for each queue. Runs until cancelled."""
         async with asyncio.TaskGroup() as group:
             for queue in self._queues.values():
                 group.create_task(self._run(queue))
 
     async def flush_image(self) -> None:
-        """Any node may save its metadata, because a restore takes the newest. Raises ObjectStoreError."""
+        """Upload a snapshot of this node's metadata, unless the bucket has one that is at least as new.
+
+        Any node may do this, because a restore takes the newest. Raises ObjectStoreError.
+        """
         image, keys = self._cluster.image, [parse_metadata_key(one.key) for one in await self._bucket.store.list(METADATA)]
         if all(key is None or key.image_index < image.index for key in keys):
             await self._save_image(image)
 
     async def accept_former_backups(self) -> None:
-        """For a stop, which need not wait until a new leader has written the same records again. Raises ObjectStoreError."""
+        """Let an earlier leader's backup count as saved for each partition that this node has not backed up yet.
+
+        A node that stops then need not wait until it has written the same records again. Raises ObjectStoreError.
+        """
 
         async def read(led: LedBackup) -> None:
             partition, newest = led.partition, await self._newest_list(led.partition)
@@ -140,7 +154,10 @@ class Backups:
         await each(read, [led for led in self.led if led.saved is None])
 
     async def _run(self, queue: BackupQueue) -> None:
-        """What fails is tried again in the next round, and does not hold up the rest."""
+        """Back up the partitions of one queue in rounds: at each interval, and earlier if a partition is urgent.
+
+        A backup that fails is tried again in the next round, and does not hold up the others.
+        """
         due_at = 0.0
         while True:
             await wait_at_most(queue.hurried, min(CHECK_S, self._interval_s))
@@ -166,6 +183,7 @@ class Backups:
     # --- metadata
 
     async def _save_image(self, image: Image) -> None:
+        """Upload a snapshot of the metadata, in which mirrors are ended and subscriptions are paused."""
         key = MetadataKey(image.index, self._clock.wall_ms())
         without_secrets = with_paused_subscriptions(with_ended_mirrors(image))
         data = await self._replicas.cold_reads.run(lambda: sealed([dump_image(without_secrets)], METADATA_MAGIC))
@@ -173,7 +191,7 @@ class Backups:
         self._saved_image, self._saved_key, self._is_tidy = image, key, False
 
     async def _tidy(self, image: Image) -> None:
-        """Deletes what the saved image makes obsolete."""
+        """Delete older snapshots of the metadata, and the backups of topics that are deleted or no longer compacted."""
         store = self._bucket.store
         async for page in store.list_pages(METADATA):
             await self._bucket.delete([one.key for one in page if (key := parse_metadata_key(one.key)) and key < self._saved_key])
@@ -188,6 +206,7 @@ class Backups:
     # --- partitions
 
     async def _attempt(self, led: LedBackup) -> None:
+        """Try once to back up a partition, and record a failure instead of raising it."""
         try:
             if self._bucket.is_ours and led in led.queue.leaders:
                 await self._save_partition(led)
@@ -199,6 +218,7 @@ class Backups:
             logger.debug("a backup was interrupted: %s", error)
 
     async def _save_partition(self, led: LedBackup) -> None:
+        """Bring the backup of a partition up to date: upload new pieces, then their list, and delete the replaced objects."""
         partition, saved = led.partition, led.saved
         if partition.damage is not None or not partition.replica.knows_committed:  # its backup would replace a longer one
             led.saved = None
@@ -224,7 +244,10 @@ class Backups:
             raise
 
     async def _previous(self, led: LedBackup) -> PartitionBackup | None:
-        """The backup that the next one replaces. A new leader reads it only if its log can have lost markers that matter."""
+        """Return the backup that the next one replaces, if there is one.
+
+        A new leader reads it from the bucket only if its log can have lost markers that matter.
+        """
         if led.saved is not None:
             return led.saved.backup
         if not self._may_lose_markers(led.partition) or (newest := await self._newest_list(led.partition)) is None:
@@ -232,25 +255,30 @@ class Backups:
         return await self._read_list(newest)
 
     def _may_lose_markers(self, partition: Partition) -> bool:
+        """Return whether a restore must allow for commit markers that were removed from this partition."""
         image = self._cluster.image
         return image.level >= DISASTER_RECOVERY and TRANSACTIONS_TOPIC in image.topics and not is_internal(partition.tp.topic)
 
     async def _newest_list(self, partition: Partition) -> BackupKey | None:
+        """Return the key of the partition's newest backup list in the bucket, or None."""
         listed = await self._bucket.store.list(backup_folder(partition.topic_id, partition.tp.partition))
         return max((key for one in listed if (key := parse_backup_key(one.key)) and key.kind == LIST), default=None)
 
     async def _read_list(self, key: BackupKey) -> PartitionBackup | None:
+        """Download and parse a backup list. Return None if it is missing or damaged."""
         try:
             return decode_backup(await self._bucket.store.get(str(key)))
         except (NoSuchObject, CorruptObject):
             return None
 
     def _blank(self, partition: Partition) -> Saved:
+        """Return an empty backup at the start of the log, from which a full backup begins."""
         start, wall_ms = partition.log_start_offset, self._clock.wall_ms()
         backup, compaction = PartitionBackup(start, start, wall_ms), partition.compaction
         return Saved(backup, wall_ms, compaction.last_run_ms, compaction.request_met, self._cluster.image.level)
 
     def _is_outdated(self, saved: Saved, partition: Partition) -> bool:
+        """Return whether the backup must be written again from the start of the log, instead of being extended."""
         backup = saved.backup
         if saved.level != self._cluster.image.level:
             return True
@@ -260,12 +288,15 @@ class Backups:
         return is_old or saved.request_met != partition.compaction.request_met or backup.size > 2 * partition.size + SLACK_BYTES
 
     def _may_miss_deletions(self, backup: PartitionBackup, partition: Partition) -> bool:
-        """Whether compaction may have removed a tombstone or a marker that belongs to records in the backup."""
+        """Return whether compaction may have removed a tombstone or a marker that belongs to records in the backup."""
         has_passed = bool(backup.pieces) and partition.compaction.cleaned_to > backup.end_offset
         return has_passed and self._clock.wall_ms() - backup.written_ms >= partition.config.delete_retention_ms // 2
 
     async def _extended(self, saved: Saved, led: LedBackup, last_commit: LastCommit) -> PartitionBackup:
-        """With all committed batches. Raises ClusterError."""
+        """Upload the committed batches that the saved backup lacks, and return the backup that includes them.
+
+        The caller writes its list. Raises ClusterError or ObjectStoreError.
+        """
         partition = led.partition
         pieces = [piece for piece in saved.backup.pieces if piece.end_offset > partition.log_start_offset]
         offset = saved.backup.end_offset
@@ -302,30 +333,41 @@ class Backups:
         return self._with_last_commit(replace(backup, compacted_to=compacted_to, event_ids=event_ids), partition, last_commit)
 
     def _with_last_commit(self, backup: PartitionBackup, partition: Partition, last: LastCommit) -> PartitionBackup:
+        """Return the backup with the latest time at which the partition can have had a commit marker."""
         time_ms, retention_ms = last.seen_ms, partition.config.delete_retention_ms
         if self._may_lose_markers(partition):
             time_ms = last.possible_ms(backup.start_offset, delete_retention_ms=retention_ms, wall_ms=self._clock.wall_ms())
         return replace(backup, committed_ms=time_ms, had_delays=last.had_delays)
 
     async def _save_event_ids(self, led: LedBackup, start: Offset, end: Offset) -> tuple[str, ...]:
-        """Of a range in which records may be gone. A restore reads the other ids from the records."""
+        """Upload the event ids of the offsets from `start` to below `end`, and return the object's key, if there are any.
+
+        Compaction may have removed records in that range. A restore reads the other ids from the records.
+        """
         if led.partition.dedup is None or (chunk := led.partition.dedup.exported(start, end)) is None:
             return ()
         await self._bucket.store.put_verified(key := str(self._key(led, PIECE)), sealed([chunk], EVENT_IDS_MAGIC))
         return (key,)
 
     async def _read(self, led: LedBackup, offset: Offset) -> tuple[list[Buffer], Offset]:
-        """The batches of one piece, and their end. Not as a consumer reads them: it does not get delayed records that wait."""
+        """Read the batches for one piece from `offset` on, and return them with their end offset.
+
+        They are read as stored, because a consumer's view lacks the delayed records that wait.
+        """
         end = led.partition.high_watermark
         scan = self._scans.scan(led.partition, offset, end, View.STORED, bytes_max=PIECE_BYTES, leader_epoch=led.leader_epoch)
         return [buffer async for read in scan for buffer in read.buffers], scan.offset
 
     def _key(self, led: LedBackup, kind: str) -> BackupKey:
+        """Return a key with a new stamp for a piece or a list of this partition."""
         partition, stamp = led.partition, Stamp(led.leader_epoch, next(self._sequences))
         return BackupKey(partition.topic_id, partition.tp.partition, stamp, self._cluster.image.index, kind)
 
     async def _delete(self, folder: str, is_obsolete: Callable[[BackupKey], bool]) -> set[str]:
-        """Lists first, so that none is left that names a deleted piece. Returns all keys that were listed."""
+        """Delete the obsolete backup objects in a folder, and return all keys that the folder had before.
+
+        Backup lists are deleted first, so that none is left that names a deleted piece.
+        """
         listed = [one.key for one in await self._bucket.store.list(folder)]
         keys = list(filter(is_obsolete, filter(None, map(parse_backup_key, listed))))
         await self._bucket.delete([str(key) for key in keys if key.kind == LIST])
@@ -334,18 +376,23 @@ class Backups:
 
 
 def _dropped(partition: Partition) -> tuple[Offset, Offset]:
+    """Return the offsets up to which retention and compaction may have removed records from the log."""
     return partition.log_start_offset, partition.compaction.touched_to
 
 
 def _needs_backup(partition: Partition) -> bool:
-    """A restore aborts all open transactions, so it needs nothing of their coordinators."""
+    """Return whether a partition is backed up: each compacted one is, except those of `__transaction_state`.
+
+    A restore aborts all open transactions, so it needs nothing of their coordinators.
+    """
     return partition.is_compacted and partition.tp.topic != TRANSACTIONS_TOPIC
 
 
 def _configured(image: Image) -> tuple[int, ...]:
-    """A part that has not changed is the same object.
+    """Return a fingerprint of those parts of the metadata whose changes are saved at once.
 
-    A first upload counts, because a cluster that has lost its record would delete the objects unless the bucket shows the loss.
+    It uses object identities, because a part that has not changed is the same object. A partition's first upload counts: a
+    cluster that has lost the record of it would delete the objects, unless the bucket shows the loss.
     """
     parts = image.topic_names, image.topic_configs, image.broker_configs, image.group_configs, image.access
     uploaded = sum(map(len, image.remotes.values()))

@@ -35,17 +35,20 @@ REQUESTS_AT_ONCE = 16
 
 
 class Refused(Exception):
-    """The prefix is not this cluster's."""
+    """The node must not write to the prefix in the object store: it is another cluster's, or has newer metadata."""
 
 
 class Bucket:
-    """Owned by the node's tiering, which runs `watch`."""
+    """The node's access to the cluster's prefix in the object store, which checks that this cluster owns the prefix.
+
+    The node's tiering owns it, and runs `watch`.
+    """
 
     def __init__(self, store: ObjectStore, parts: Parts, health: Health) -> None:
         self.store = store
         self._cluster, self._controller, self._health = parts.leading.cluster, parts.controller, health
         self._is_controller, self._new_uuid = parts.is_controller, parts.host.new_uuid
-        self._seen: Claim | None = None
+        self._seen: Claim | None = None  # the claim that was last verified in the store; None before that, and after a refusal
         self._loop_turn = asyncio.Lock()
         self.is_refused = False
         self.is_stopping = False
@@ -56,10 +59,14 @@ class Bucket:
 
     @property
     def is_ours(self) -> bool:
-        """It stays true while the store cannot be reached."""
+        """Whether this node has verified the cluster's claim, and so may write and delete objects.
+
+        It stays true while the store cannot be reached.
+        """
         return self._seen is not None and self._seen == self._cluster.image.bucket
 
     async def watch(self, interval_s: float) -> None:
+        """Verify the cluster's claim on the prefix periodically, and report failures. Runs until it is cancelled."""
         while True:
             try:
                 await self._check()
@@ -76,12 +83,18 @@ class Bucket:
             await sleep(interval_s * CHECKS_BETWEEN if is_settled else interval_s)
 
     async def share_loop(self) -> None:
-        """Call it before work on hundreds of entries. Only one caller continues in each iteration of the event loop."""
+        """Yield to the event loop before CPU-heavy work, such as processing hundreds of entries.
+
+        Only one caller continues in each iteration of the loop.
+        """
         async with self._loop_turn:
             await sleep(0)
 
     async def delete(self, keys: Sequence[str]) -> None:
-        """Manifests are deleted first. An object with a lock stays until a later search finds it. Raises ObjectStoreError."""
+        """Delete these objects, manifests first.
+
+        A locked object stays until a later search for orphans finds it. Raises ObjectStoreError.
+        """
         for some in ([key for key in keys if MANIFESTS in key], [key for key in keys if MANIFESTS not in key]):
             for at in range(0, len(some), PAGE_KEYS_MAX):
                 await self.share_loop()
@@ -89,6 +102,7 @@ class Bucket:
                     await self.store.delete_many(some[at : at + PAGE_KEYS_MAX])
 
     async def _check(self) -> None:
+        """Verify once that the prefix is this cluster's; on the controller, claim it if it is unused. Raises Refused."""
         if self._cluster.image.level < TIERS.level:
             return
         if self._cluster.image.bucket is None and self._is_controller():
@@ -110,19 +124,23 @@ class Bucket:
         self._seen = replace(claim, is_behind=False)
 
     async def barrier(self) -> int:
-        """An index that covers all that was committed before this call. Raises ClusterError."""
+        """Ask the controller for a metadata index that covers all that was committed before this call. Raises ClusterError."""
         if (claim := self._cluster.image.bucket) is None:
             raise ClusterError(ErrorCode.unsupported_version, "the cluster has no bucket any more")
         unchanged = ClaimBucket(replace(claim, is_claimed=False))  # the controller never takes a claim back
         return (await self._controller.answer(unchanged, timeout_s=self.controller_timeout_s)).index
 
     async def catch_up(self) -> None:
-        """Return when this node has all metadata that was committed before this call. Raises ClusterError."""
+        """Verify that this node has all metadata that was committed before this call. Raises ClusterError if it does not."""
         if await self.barrier() > self._cluster.image.index:
             raise ClusterError(ErrorCode.request_timed_out, "its metadata is out of date")
 
     async def _check_not_behind(self, claim: Claim) -> None:
-        """The refusal is recorded, because the index catches up. It lasts until an operator has removed the newer metadata."""
+        """Raise Refused if the store has a snapshot of the metadata that is newer than the cluster's own.
+
+        The refusal is recorded, because the cluster's index catches up. It lasts until an operator has removed the newer
+        metadata.
+        """
         saved = [key.image_index for found in await self.store.list(METADATA) if (key := parse_metadata_key(found.key))]
         is_behind = bool(saved) and (claim.is_behind or max(saved) > await self.barrier())
         if is_behind != claim.is_behind:
@@ -134,6 +152,7 @@ class Bucket:
             )
 
     async def _claim(self, claim: Claim) -> None:
+        """Write the owner object and record the claim, if this node is the controller. Raises Refused if the prefix is in use."""
         is_used = await self.store.folders(TOPICS) or await self.store.folders(BACKUPS) or await self.store.list(METADATA)
         if is_used and self._cluster.image.bucket == claim:
             raise Refused(f"{self.store.url} has the records of another cluster: give each cluster a prefix of its own")
@@ -142,11 +161,15 @@ class Bucket:
             await self._record(Claim(claim.bucket_id, is_claimed=True))
 
     async def _record(self, claim: Claim) -> None:
+        """Ask the controller to store the claim in the metadata."""
         await self._controller.request(ClaimBucket(claim), timeout_s=CONTROLLER_TIMEOUT_S)
 
 
 async def each(call: Callable[..., Awaitable[T]], items: Iterable[object], at_once: int = REQUESTS_AT_ONCE) -> list[T]:
-    """The results of some requests at a time. If one fails, its error is raised when the others of its group have ended."""
+    """Await `call` for each item, `at_once` at a time, and return the results in the order of the items.
+
+    If a call fails, its error is raised when the others of its group have ended.
+    """
     waiting, results = list(items), list[T]()
     for at in range(0, len(waiting), at_once):
         for result in await asyncio.gather(*map(call, waiting[at : at + at_once]), return_exceptions=True):

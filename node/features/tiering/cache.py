@@ -38,8 +38,8 @@ DIRECTORY = "remote-cache"
 OBJECTS_MAX = 256  # each keeps a file open
 DOWNLOAD_BYTES_MAX = 96 << 20  # in memory at once
 IN_USE_S = 1.0  # after its last use, an object is not evicted for so long
-KEPT_FROM_PREFETCH_S = 10.0  # the same if the room is only for a guess
-UNREAD_S = 10.0  # the same until the reader that wanted it has returned; also the longest wait of the first one for room
+KEPT_FROM_PREFETCH_S = 10.0  # the same, if the room is only for a prefetch
+UNREAD_S = 10.0  # the same, until the reader that wanted it has returned. Also the longest wait for room of `_first`
 PAUSE_S = 0.25  # after a failure, or if there is no room
 PAUSE_MAX_S, DAMAGE_PAUSE_MAX_S = 2.0, 60.0  # after requests that failed; after downloads that were in vain
 FAILURE_KEPT_S = 60.0  # after its pause
@@ -47,16 +47,20 @@ FAILURE_KEPT_S = 60.0  # after its pause
 
 @dataclass(slots=True, eq=False)
 class _Entry:
+    """An object in the cache, or one that is being downloaded."""
+
     segment: RemoteSegment
     path: str
     used_at: float
     cached: Cached | None = None  # None during the download
     is_written: bool = False  # or about to be
-    ended: asyncio.Event = field(default_factory=asyncio.Event)  # the download, perhaps in a failure
-    on_end: Callable[[], None] | None = None
+    ended: asyncio.Event = field(default_factory=asyncio.Event)  # set when the download has succeeded or failed
+    on_end: Callable[[], None] | None = None  # wakes the reader that waits for the download; None for a prefetch
 
 
 class _Wanted(NamedTuple):
+    """A reader's request for an object that waits for room in the cache."""
+
     key: str
     segment: RemoteSegment
     since: float
@@ -64,7 +68,7 @@ class _Wanted(NamedTuple):
 
 
 class Cache:
-    """Owned by the node's tiering."""
+    """The bounded cache of downloaded segment objects on this node's disk. The node's tiering owns it."""
 
     def __init__(
         self,
@@ -80,25 +84,29 @@ class Cache:
         self._store, self._disk, self._thread, self._tasks, self._health = store, disk, thread, tasks, health
         self._space, self._configured_max = space, bytes_max
         self.bytes_max = bytes_max  # also limited by the disk
-        self._single_max = maxsize  # of an object that is alone here
+        self._single_max = maxsize  # the greatest size of an object that is alone in the cache
         self.on_checked: Callable[[str, RemoteSegment, bool], None] = lambda _key, _segment, _is_sound: None
         self._now = asyncio.get_running_loop().time
         self._entries: dict[str, _Entry] = {}  # by key
         self._numbers = count()
-        self._without_room: dict[Callable[[], None], None] = {}
+        self._without_room: dict[Callable[[], None], None] = {}  # callbacks of the readers that must try again; an ordered set
         self._waker: asyncio.TimerHandle | None = None
-        self._first: _Wanted | None = None  # gets the next room; otherwise small objects and guesses would take it all
+        self._first: _Wanted | None = None  # gets the next room; otherwise small objects and prefetches would take it all
         self._failed: dict[str, tuple[int, float]] = {}  # by key: failures in a row, and the end of the pause
         self._downloading_bytes = 0
         self.size = self.downloaded_bytes = 0
 
     def start(self) -> None:
+        """Empty the cache's directory, and begin to follow the free disk space."""
         self._disk.delete(DIRECTORY)
         self._disk.make_directory(DIRECTORY)
         self._space.lend(self._give_way)
 
     def find(self, key: str, segment: RemoteSegment, on_change: Callable[[], None]) -> Cached | CacheMiss:
-        """If the object is not here, `on_change` is called when it is worth trying again."""
+        """Return the cached copy of an object, or a `CacheMiss` after beginning its download if there is room.
+
+        After a miss, `on_change` is called when it is worth trying again.
+        """
         if key in self._failed and self._now() < self._failed[key][1]:
             self._wake_later(on_change)
             return CacheMiss.arriving(key, partial(sleep, PAUSE_S))
@@ -114,14 +122,18 @@ class Cache:
         return entry.cached or CacheMiss.arriving(key, entry.ended.wait)
 
     def prefetch(self, key: str, segment: RemoteSegment) -> bool:
-        """False if there is no room. It leaves half of the downloads to readers that are waiting."""
+        """Begin to download an object that a reader will probably need.
+
+        Return False if there is no room for it now. Prefetches leave half of the capacity for downloads to readers that are
+        waiting.
+        """
         if key in self._entries:
             return True
         may_begin = self._first is None and 2 * self._downloading_bytes < DOWNLOAD_BYTES_MAX and key not in self._failed
         return may_begin and self._begin(key, segment, KEPT_FROM_PREFETCH_S) is not None
 
     async def copy_of(self, key: str) -> Packed | None:
-        """The object for a repair, if it is here and still has its CRC."""
+        """Rebuild an object from its cached copy, for a repair. Return None if it is not cached, or its CRC differs."""
         if (entry := self._entries.get(key)) is None or entry.cached is None:
             return None
         own, aborted = entry.segment, entry.cached.contents.aborted
@@ -134,6 +146,7 @@ class Cache:
         return None
 
     def release(self, key: str, *, is_damaged: bool) -> None:
+        """Make an object the first choice for eviction because its reader is done, or remove it now if it `is_damaged`."""
         entry = self._entries.get(key)
         if entry is not None and entry.cached is not None:
             entry.used_at = min(entry.used_at, self._now() - KEPT_FROM_PREFETCH_S)
@@ -142,7 +155,7 @@ class Cache:
             self._wake_in(0.0)
 
     def forget_old_failure(self) -> None:
-        """The reader that met it may be gone."""
+        """Forget the failed downloads that no reader has retried for a while, because their readers may be gone."""
         for key in [key for key, (_, until) in self._failed.items() if self._now() - until > FAILURE_KEPT_S]:
             del self._failed[key]
 
@@ -158,7 +171,7 @@ class Cache:
     # --- inside
 
     def _give_way(self, free: int, least_free: int) -> int:
-        """Returns the bytes that it had on the disk."""
+        """Adapt the cache's limit to the free disk space, and evict what exceeds it. Return the bytes on the disk before that."""
         here = {key: entry for key, entry in self._entries.items() if entry.is_written}
         held = sum(entry.segment.size for entry in here.values())
         self.bytes_max = min(self._configured_max, max(0, free + held - least_free) // 2)
@@ -172,23 +185,29 @@ class Cache:
         return held
 
     def _wait_for_room(self, key: str, segment: RemoteSegment, on_change: Callable[[], None]) -> None:
+        """Queue a reader for which there is no room. If no other one is first in line, it gets the next room."""
         if self._first is None:
             self._first = _Wanted(key, segment, self._now(), on_change)
         self._wake_later(on_change)
 
     def _wake_later(self, on_change: Callable[[], None]) -> None:
+        """Call `on_change` after a pause, so that its reader tries again."""
         self._without_room[on_change] = None
         if self._waker is None:
             self._wake_in(PAUSE_S)
 
     def _wake_in(self, delay_s: float) -> None:
+        """Set the timer for `_wake`, if any reader waits."""
         if self._without_room or self._first is not None:
             if self._waker is not None:
                 self._waker.cancel()
             self._waker = asyncio.get_running_loop().call_later(delay_s, self._wake)
 
     def _wake(self) -> None:
-        """Begin the first download even if its reader is not here: a client may send one fetch after another on a connection."""
+        """Try to begin the download that is first in line, and notify all waiting readers.
+
+        The download begins even if its reader has no fetch pending: a client may send one fetch after another on a connection.
+        """
         waiting, self._without_room, self._waker = self._without_room, {}, None
         if (first := self._first) is not None:
             idle_s = IN_USE_S if self._now() - first.since < UNREAD_S else -UNREAD_S
@@ -199,6 +218,7 @@ class Cache:
             on_change()
 
     def _begin(self, key: str, segment: RemoteSegment, idle_s: float) -> _Entry | None:
+        """Begin a download, evicting objects that were unused for `idle_s`. Return its entry, or None if there is no room."""
         is_busy = self._downloading_bytes and self._downloading_bytes + segment.object_size > DOWNLOAD_BYTES_MAX
         if is_busy or not self._make_room(segment.size, idle_s):
             return None
@@ -209,7 +229,10 @@ class Cache:
         return entry
 
     def _make_room(self, size: int, idle_s: float) -> bool:
-        """An object that is larger than the cache is accepted if it is the only one."""
+        """Evict the least recently used objects that were unused for `idle_s`, until `size` bytes fit.
+
+        Return whether they do. An object that is larger than the cache is accepted if it is the only one.
+        """
         if size > self._single_max:
             return False
         while self._entries and (self.size + size > self.bytes_max or len(self._entries) >= OBJECTS_MAX):
@@ -227,6 +250,7 @@ class Cache:
         self._disk.delete(entry.path)
 
     async def _download(self, key: str, entry: _Entry) -> None:
+        """Download, verify and store an object, and wake its reader. After a failure, further attempts pause for a while."""
         try:
             data = await self._store.get(key)
             self.downloaded_bytes += len(data)
@@ -253,7 +277,10 @@ class Cache:
             entry.on_end()
 
     def _write(self, entry: _Entry, data: bytes) -> Contents:
-        """In the thread. The file is not synced."""
+        """Verify a downloaded object, write its batches to the entry's file, and return its tables.
+
+        Runs in the worker thread. The file is not synced.
+        """
         contents = unpack(data, entry.segment)
         entry.is_written = True
         file = self._disk.open(entry.path)
@@ -264,6 +291,7 @@ class Cache:
         return contents
 
     def _opened(self, entry: _Entry, contents: Contents) -> Segment:
+        """Open the file of a cached object as a log segment."""
         remote = entry.segment
         file = Segment(self._disk, DIRECTORY, remote.base_offset, created_ms=remote.uploaded_ms, has_gaps=contents.has_gaps)
         file.path, file.size, file.next_offset = entry.path, remote.size, remote.end_offset

@@ -1,6 +1,6 @@
 """Reads and replaces the manifest of a partition that this node leads, for one leader epoch.
 
-    a change   take the turn -> put new objects and pages -> put a new manifest -> the controller records it
+    a change   take the lock -> put new objects and pages -> put a new manifest -> the controller records it
                -> delete what it has replaced
 
 Each step may fail or end without a response. The next attempt starts from what the controller has recorded, with new keys.
@@ -27,7 +27,7 @@ from .shared import Shared
 
 
 class Outdated(ClusterError):
-    """The manifest has changed, or is about to. The work can be repeated."""
+    """The error that the manifest has changed, or is about to, during some work. The work can be repeated."""
 
     def __init__(self) -> None:
         super().__init__(ErrorCode.invalid_update_version, "the manifest has changed")
@@ -38,13 +38,16 @@ class Unreadable(ObjectStoreError):
 
 
 def damage_text(url: str, key: str, error: Exception) -> str:
+    """Return the message for an operator about a missing or damaged object."""
     return f"{url}/{key} is damaged: {error}" if isinstance(error, CorruptObject) else str(error)
 
 
 class Catalog:
-    """Owned by the `LedLog`. Its coroutines raise ObjectStoreError or ClusterError.
+    """The leader's reader and writer of one partition's manifest in the object store.
 
-    A writer holds the `turn` from its first stamp to its commit. An object with a smaller stamp than the recorded manifest
+    The `LedLog` owns it. Its coroutines raise ObjectStoreError or ClusterError.
+
+    A writer holds the lock `turn` from its first stamp to its commit. An object with a smaller stamp than the recorded manifest
     would count as an orphan.
     """
 
@@ -53,31 +56,34 @@ class Catalog:
         self.leader_epoch = partition.leader_epoch
         self.directory = partition_directory(partition.topic_id, partition.tp.partition)
         self.turn = asyncio.Lock()
-        self.is_unreadable = False  # until it is rebuilt
+        self.is_unreadable = False  # the recorded manifest or a page is missing or damaged, and not rebuilt yet
         self.orphans_after: Stamp | None = None  # there may be orphans as soon as a greater manifest is recorded
-        self.written_to = 0  # the end of the last manifest that it has put
-        self._written = NO_STAMP  # of the last one that it has tried to put
+        self.written_to = 0  # the end offset of the last manifest that it has put, recorded or not
+        self._written = NO_STAMP  # the stamp of the last manifest that it has tried to put
 
     # --- reading
 
     @property
     def recorded(self) -> RemoteLog:
+        """The remote log as the cluster's metadata records it; an empty one if there is none."""
         return self._tier.recorded or RemoteLog()
 
     @property
     def current(self) -> Manifest | None:
-        """The recorded manifest, if it is loaded."""
+        """The manifest that the metadata names, or None if it is not loaded. It is empty before the first upload."""
         stamp, held = self.recorded.manifest, self._tier.manifest
         if stamp == NO_STAMP:
             return Manifest(self.partition.tp.topic)
         return held if held is not None and held.stamp == stamp else None
 
     def required(self) -> Manifest:
+        """Return the manifest that the metadata names. Raises Outdated if it is not loaded."""
         if (manifest := self.current) is None:
             raise Outdated
         return manifest
 
     async def load(self) -> None:
+        """Download the manifest that the metadata names, and give it to the tier. Raises Unreadable if it is lost."""
         recorded = self.recorded
         key = self.directory + manifest_name(Stamp(*recorded.manifest))
         try:
@@ -88,6 +94,7 @@ class Catalog:
         self._adopt(replace(head, paged_size=recorded.size - head.size))
 
     async def read_page(self, page: Page) -> PageEntries:
+        """Download a page of the manifest. Raises Unreadable if it is lost, or Outdated if it was replaced meanwhile."""
         key = self.directory + page.name
         try:
             return PageEntries(page, await self._get(key))
@@ -95,14 +102,14 @@ class Catalog:
             raise self._failure(key, error, is_needed=page in self.required().pages) from error
 
     async def segments_after(self, manifest: Manifest, offset: Offset) -> list[RemoteSegment]:
-        """The segments that end above `offset`, as far as they are in one page. The page is read from the store."""
+        """Return the segments that end above `offset`, up to the end of their page, which is read from the store."""
         offset = max(offset, manifest.start_offset)
         if (page := manifest.page_of(offset)) is None:
             return list(manifest.segments[manifest.position_of(offset) :])
         return list((await self.read_page(page)).after(offset))
 
     async def has(self, segment: RemoteSegment) -> bool:
-        """Whether retained records are still read from this object."""
+        """Return whether the current manifest still lists this segment, and it has retained records."""
         first = (await self.segments_after(self.required(), segment.base_offset))[:1]
         return first == [segment] and segment.end_offset > self._tier.start_offset
 
@@ -112,6 +119,7 @@ class Catalog:
         return data
 
     def _failure(self, key: str, error: Exception, *, is_needed: bool) -> Exception:
+        """Return the exception for a missing or damaged manifest or page, and request a rebuild if it is still needed."""
         if not is_needed:
             return Outdated()
         self.is_unreadable = True
@@ -119,24 +127,29 @@ class Catalog:
         return Unreadable(damage_text(self._store.url, key, error))
 
     def _adopt(self, manifest: Manifest) -> None:
+        """Give a manifest to the tier and wake the waiting readers, unless the tier has one that is at least as new."""
         if self._tier.manifest is None or self._tier.manifest.stamp < manifest.stamp:
             self._tier.on_manifest(manifest)
             self._shared.leading.replicas.reads.wake(self.partition.tp)
 
-    # --- whole changes, which take the turn
+    # --- whole changes, which take the lock
 
     async def rewrite(self) -> None:
-        """Record the same manifest under a new key."""
+        """Write and record the current manifest again, unchanged, under a new key."""
         async with self.change():
             await self.commit(old := self.required(), old)
 
     @property
     def is_newest(self) -> bool:
-        """Whether the store can have no greater manifest than the recorded one, except that of a later leader."""
+        """Whether the recorded manifest is certainly the newest one in the store, apart from that of a later leader."""
         return self._written == self.recorded.manifest
 
     async def exchange(self, gone: Sequence[RemoteSegment], objects: Sequence[Packed]) -> None:
-        """Let other objects take the place of some neighbours."""
+        """Replace the consecutive segments `gone` with `objects` in the manifest, for a merge or a repair.
+
+        It uploads the objects that have data, rewrites the affected pages, commits the manifest, and deletes what was replaced.
+        Raises Outdated if the manifest no longer lists `gone`.
+        """
         async with self.change():
             old = self.required()
             first, last = max(0, old.page_number(gone[0].base_offset) - 1), old.page_number(gone[-1].base_offset)
@@ -165,7 +178,7 @@ class Catalog:
 
     @asynccontextmanager
     async def change(self) -> AsyncIterator[None]:
-        """Take the turn."""
+        """Hold the lock for a change of the manifest. If the change fails, note that it may have left orphans."""
         async with self.turn:
             try:
                 yield
@@ -177,23 +190,30 @@ class Catalog:
         return Stamp(self.leader_epoch, next(self._shared.sequences))
 
     async def put(self, name: str, data: bytes) -> None:
+        """Upload and verify an object under this name in the partition's directory."""
         await self._store.put_verified(self.directory + name, data)
 
     async def put_again(self, packed: Packed) -> RemoteSegment:
-        """Put an object that was packed before the turn. Its bytes do not depend on its stamp."""
+        """Upload an object under a new stamp, and return its manifest entry.
+
+        This is for an object that was packed before the lock was taken. Its bytes do not depend on its stamp.
+        """
         segment = packed.segment._replace(leader_epoch=self.leader_epoch, sequence=self.new_stamp().sequence)
         await self.put(segment.name, packed.data)
         return segment
 
     async def paged(self, manifest: Manifest, *, count_min: int) -> Manifest:
-        """Move entries to new pages, until fewer than `count_min` are left."""
+        """Move the manifest's entries to newly uploaded pages until fewer than `count_min` are left, and return the result."""
         while len(manifest.segments) >= count_min:
             manifest, page = manifest.with_page(self.new_stamp(), self._shared.config.remote_page_objects)
             await self.put(manifest.pages[-1].name, page)
         return manifest
 
     async def without_deleted(self, old: Manifest) -> tuple[Manifest, list[str]]:
-        """The manifest from the log start on, and the names that it drops. If they are many, the rest is left as orphans."""
+        """Return the manifest without what is below the log start, and the names of the objects that it no longer needs.
+
+        If these are many, only some are named, and the rest is left as orphans.
+        """
         start = self._tier.start_offset
         if start <= old.start_offset or (self.is_unreadable and start < old.paged_to):
             return old, []
@@ -210,6 +230,7 @@ class Catalog:
         return new, names
 
     async def commit(self, old: Manifest, new: Manifest, obsolete: Iterable[str] = ()) -> None:
+        """Upload the manifest `new`, have the controller record it, and then delete the manifest `old` and `obsolete` objects."""
         new = await self.paged(new, count_min=self._shared.config.remote_page_objects)
         await self._shared.bucket.share_loop()
         new = replace(new, stamp=self.new_stamp(), written_ms=self._shared.leading.clock.wall_ms())
@@ -223,6 +244,7 @@ class Catalog:
             await self._shared.bucket.delete([self.directory + name for name in (manifest_name(old.stamp), *obsolete)])
 
     async def record(self, based_on: Stamp, new: Manifest) -> None:
+        """Have the controller record an uploaded manifest as the successor of `based_on`; then apply local retention."""
         partition = self.partition
         await self._shared.request(
             ExtendRemote(partition.topic_id, partition.tp.partition, self.leader_epoch, *based_on, new.summary())

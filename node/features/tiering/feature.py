@@ -21,6 +21,8 @@ LOSSES_MAX = 20  # in a report
 
 
 class TieredStorage(Feature):
+    """The node's feature for tiered storage: it starts and stops `Tiering`, and provides its metrics and reports."""
+
     TITLE = "Tiered storage"
     METRICS = (
         gauge("remote.failing", "1 while requests to the object store fail, or its prefix is not this cluster's"),
@@ -66,7 +68,7 @@ class TieredStorage(Feature):
             await self.tiering.close()
 
     def observers(self) -> dict[str, Observe]:
-        """A node without an object store has no series."""
+        """Return the function that reads each metric, by name. A node without an object store has no series."""
 
         def of(value: Callable[[Tiering], float]) -> Observe:
             return lambda: [] if self.tiering is None else [Observation(value(self.tiering))]
@@ -87,7 +89,11 @@ class TieredStorage(Feature):
         }
 
     def state_in(self, partition: Partition) -> list[Declaration]:
-        """A version without level 4 cannot read a remote log that has entries of delayed records, even of delivered ones."""
+        """Return the declaration of delayed records if the partition's remote log may have their entries; otherwise nothing.
+
+        This prevents a downgrade: a version without level 4 cannot read such a remote log, even if all its delayed records are
+        delivered.
+        """
         if not partition.config.remote_storage_enable or self._leading.cluster.image.level < DISASTER_RECOVERY:
             return []
         led = None if self.tiering is None else self.tiering.led.get(partition)
@@ -102,13 +108,16 @@ class TieredStorage(Feature):
         ]
 
     def _flush(self, question: Question) -> Awaitable[FlushState] | None:
+        """Advance the flush that a client requests, and return its state. The client needs ALTER on the cluster."""
         question.authorizer.require(question.client, Operation.ALTER, ResourceType.CLUSTER)
         return None if self.tiering is None else self.tiering.flushes.step(question.argument)
 
     def _tiers(self, question: Question) -> list[ReplicaTier]:
+        """Report the local and remote offsets and sizes of this node's replicas of a topic."""
         return [self._tier(one) for one in self._leading.replicas.of_topic(question.resource, self._leading.cluster.image)]
 
     def _tier(self, partition: Partition) -> ReplicaTier:
+        """Describe the local and remote offsets, the sizes and the upload lag of one replica."""
         tier, tiering = partition.tier, self.tiering
         led = None if tiering is None else tiering.led.get(partition)
         error = None if tiering is None or led is None else led.store_error or led.loss or tiering.health.error_of(tiering.bucket)
@@ -128,10 +137,12 @@ class TieredStorage(Feature):
         )
 
     def _checks(self, question: Question) -> list[BucketCheck]:
+        """Report the progress of the scrubber for the partitions of a topic that this node leads."""
         partitions = self._leading.replicas.of_topic(question.resource, self._leading.cluster.image)
         return [] if self.tiering is None else [check for one in partitions if (check := _check_of(self.tiering, one))]
 
     def _store(self, _question: Question) -> Store:
+        """Report the state of this node's use of the object store: errors, lag, cache size and losses."""
         image, tiering = self._leading.cluster.image, self.tiering
         if tiering is None:
             is_needed = image.bucket is not None and any(own.get(REMOTE_ENABLE) == "true" for own in image.topic_configs.values())
@@ -151,6 +162,7 @@ class TieredStorage(Feature):
 
 
 def _check_of(tiering: Tiering, partition: Partition) -> BucketCheck | None:
+    """Describe the scrubbing of a partition's remote log or backup. Return None if this node does not scrub it."""
     log = tiering.led.get(partition)
     if (scrub := log.scrub if log else tiering.backup_scrubs.get(partition)) is None or not (log or tiering.bucket.is_ours):
         return None

@@ -26,19 +26,24 @@ logger = logging.getLogger(__name__)
 FLUSHES_MAX = 8  # an older one begins again when its client returns
 STEP_TIMEOUT_S = 20.0
 CHECK_S = 0.02
-PATIENCE_S = 1.5  # of a stop, with open transactions and with failures
+PATIENCE_S = 1.5  # a stop waits so long for open transactions and for failing uploads
 
 
 @dataclass(slots=True)
 class Flush:
+    """The progress of one flush: an immediate upload of all that this node's partitions have committed."""
+
     goals: dict[Upload, Goal] = field(default_factory=dict)
-    has_begun: bool = False
-    has_metadata: bool = False
+    has_begun: bool = False  # the node has verified that its metadata is current
+    has_metadata: bool = False  # the snapshot of the metadata is in the bucket
 
 
 @dataclass(slots=True)
 class Flushes:
-    """Owned by the node's tiering. The requests of the client drive a flush, so one that it gives up leaves no task."""
+    """The runner of this node's flushes, which upload all committed records and the metadata at once.
+
+    The node's tiering owns it. The requests of the client drive a flush, so one that the client gives up leaves no task.
+    """
 
     leading: Leading
     bucket: Bucket
@@ -50,6 +55,7 @@ class Flushes:
     _by_id: dict[str, Flush] = field(default_factory=dict)
 
     async def step(self, flush_id: str) -> FlushState:
+        """Begin or advance the flush with this id, and return its state. A failure is reported in the state."""
         flush, error = self._by_id.setdefault(flush_id, Flush()), None
         if len(self._by_id) > FLUSHES_MAX:
             del self._by_id[next(iter(self._by_id))]
@@ -61,7 +67,10 @@ class Flushes:
         return self._state(flush, error)
 
     async def before_stop(self, timeout_s: float) -> None:
-        """A failure is only logged: the records are on the disks, and the next leader uploads them."""
+        """Upload the committed records and the metadata before the node stops, for at most `timeout_s`.
+
+        A failure is only logged: the records are on the disks, and the next leader uploads them.
+        """
         flush, cause = Flush(), "its uploads cannot end now"
         try:
             async with asyncio.timeout(min(timeout_s, PATIENCE_S) if self.health.error_of(self.bucket) else timeout_s):
@@ -73,6 +82,7 @@ class Flushes:
             logger.warning("the node stops, and %s. The bucket may be behind in: %s", cause, some_of(lacks))
 
     async def _step(self, flush: Flush) -> None:
+        """Hurry the uploads of a flush. When all have ended, save the upload watermarks and the metadata."""
         if not self.bucket.is_ours:
             raise ObjectStoreError(self.health.error_of(self.bucket) or "it does not use the object store yet")
         if not flush.has_begun:
@@ -84,6 +94,10 @@ class Flushes:
             flush.has_metadata = True
 
     async def _before_stop(self, flush: Flush) -> None:
+        """Wait for the uploads, and then save the metadata and the upload watermarks.
+
+        An upload that has an obstacle is given up after `PATIENCE_S`.
+        """
         now = self.leading.clock.now
         patient_until = now() + PATIENCE_S
         with suppress(ObjectStoreError):
@@ -96,13 +110,14 @@ class Flushes:
             await self.watermarks.save()
 
     def _pursue(self, flush: Flush) -> list[Goal]:
-        """Returns the goals to wait for."""
+        """Give each led partition a goal, begin the uploads at once, and return the goals that are still to be waited for."""
         flush.goals = {one: flush.goals.get(one) or Goal(one) for one in self.uploads()}
         left = [goal for one, goal in flush.goals.items() if not goal.pursue() and not _is_switched_off(one)]
         self.begin_work()
         return left
 
     def _state(self, flush: Flush, error: str | None) -> FlushState:
+        """Describe a flush for its client: which partitions are saved, switched off or still waiting, and why."""
         image, defaults = self.leading.cluster.image, self.leading.replicas.broker_defaults
         topics = {name: len(one.partitions) for name, one in image.topics.items() if is_in_bucket(image, name, defaults)}
         others = sorted(set(image.topics) - {*topics, TRANSACTIONS_TOPIC})
@@ -119,4 +134,5 @@ class Flushes:
 
 
 def _is_switched_off(upload: Upload) -> bool:
+    """Return whether the partition is tiered, but `remote.log.copy.disable` stops its uploads."""
     return upload.partition.config.remote_storage_enable and upload.partition.config.remote_log_copy_disable

@@ -7,31 +7,33 @@ from quorumlog.wire.ids import Offset
 
 
 class Upload(Protocol):
-    """The leader's work for a tiered or a compacted partition, in one leader epoch."""
+    """The interface of a leader's task that copies one tiered or compacted partition to the bucket, for one leader epoch."""
 
     partition: Partition
 
     @property
     def saved_to(self) -> Offset:
-        """The records below this offset are in the bucket, or deleted."""
+        """The offset below which all records are in the bucket, or deleted."""
 
     @property
     def error(self) -> str | None:
-        """Why the last attempt has failed."""
+        """The reason why the last attempt to upload has failed, or None."""
 
     def hurry(self, end: Offset) -> None:
         """Upload the records below `end` without waiting for the interval."""
 
 
 class Goal:
-    """All records that are committed now, and the markers of their transactions."""
+    """A target for a partition's upload: all records that are committed now, and the markers of their transactions."""
 
     def __init__(self, upload: Upload) -> None:
         self._upload = upload
-        self._committed: Offset | None = None
-        self.end: Offset | None = None  # known when these transactions have ended
+        self._committed: Offset | None = None  # the high watermark when the leader first knew it. It is set once
+        # The offset that the upload must reach. It is set once no transaction below `_committed` is open.
+        self.end: Offset | None = None
 
     def is_reached(self) -> bool:
+        """Return whether the bucket has all that the goal requires. A call also fixes the goal's offsets once they are known."""
         partition = self._upload.partition
         if self._committed is None and partition.replica.knows_committed and partition.damage is None:
             self._committed = partition.high_watermark
@@ -40,14 +42,14 @@ class Goal:
         return self.end is not None and self._upload.saved_to >= self.end
 
     def pursue(self) -> bool:
-        """As `is_reached`, and the upload begins at once."""
+        """Return whether the goal is reached. If it is not, let the upload begin without waiting for its interval."""
         if not (is_reached := self.is_reached()) and self._committed is not None:
             self._upload.hurry(self.end or self._committed)
         return is_reached
 
     @property
     def obstacle(self) -> str | None:
-        """Why waiting may not help."""
+        """The reason why the goal may not be reached soon, such as an error or an open transaction; otherwise None."""
         upload, partition = self._upload, self._upload.partition
         if partition.damage is not None:
             return "its log is damaged"

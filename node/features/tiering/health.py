@@ -10,12 +10,17 @@ PASSING_S = 60.0
 
 
 class Failure(NamedTuple):
+    """An ongoing failure of one kind of work: when it began, and its latest message."""
+
     since: float
     text: str
 
 
 class Health:
-    """Each kind of work reports its own failures and their end. An outage is logged once, however many partitions it stops."""
+    """The registry of the ongoing failures of tiered storage on this node, by the work that has failed.
+
+    Each kind of work reports its own failures and their end. An outage is logged once, however many partitions it stops.
+    """
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
@@ -24,6 +29,7 @@ class Health:
         self.failure_count = 0
 
     def on_failure(self, work: Hashable, error: Exception | str) -> None:
+        """Record that `work` has failed. The failure lasts until `on_end` is called for it."""
         if not self._failures:
             logger.warning("tiered storage: %s. Records stay on the disk until they are uploaded", error)
         held = self._failures.get(work)
@@ -31,16 +37,17 @@ class Health:
         self.failure_count += 1
 
     def on_passing_failure(self, work: Hashable, error: Exception | str) -> None:
-        """The failure of a read. Its reader may never return, so it also ends with time."""
+        """Record a failure that also ends by itself after `PASSING_S`. This is for reads, whose reader may never return."""
         self.on_failure(work, error)
         self._passing[work] = self._now() + PASSING_S
 
     def forget_passing(self) -> None:
+        """End the temporary failures whose time has expired."""
         for work in [work for work, until in self._passing.items() if until < self._now()]:
             self.on_end(work)
 
     def on_end(self, work: Hashable) -> None:
-        """The work has succeeded, or is not needed any more."""
+        """Clear the failure of `work`, because it has succeeded or is not needed any more."""
         self._passing.pop(work, None)
         if self._failures.pop(work, None) is not None and not self._failures:
             logger.info("tiered storage has no failures any more")
@@ -51,8 +58,10 @@ class Health:
 
     @property
     def error(self) -> str | None:
+        """The message of the oldest ongoing failure, or None."""
         return next((failure.text for failure in self._failures.values()), None)
 
     @property
     def failing_s(self) -> float:
+        """The duration of the oldest ongoing failure; 0 if there is none."""
         return next((self._now() - failure.since for failure in self._failures.values()), 0.0)

@@ -26,7 +26,10 @@ ATTEMPTS = 5  # for one page of the listing, while merges replace the pages of t
 
 
 class Inventory(MaintenanceJob):
-    """It is due for a new leader, after failed changes, and at intervals."""
+    """The maintenance job that compares a partition's objects with its manifest, to find orphans and missing objects.
+
+    It is due for a new leader, after failed changes, and at intervals.
+    """
 
     AT_ONCE = 2
 
@@ -47,6 +50,7 @@ class Inventory(MaintenanceJob):
         return 0.0 if catalog.orphans_after is not None and manifest.stamp > catalog.orphans_after else self._next_at
 
     async def step(self) -> None:
+        """List all objects of the partition, delete the orphans, and report missing objects to the scrubber."""
         catalog, first, offset = self._catalog, self._catalog.required(), 0
         if catalog.orphans_after is not None and catalog.orphans_after < first.stamp:
             self._next_at, catalog.orphans_after = 0.0, None
@@ -59,7 +63,10 @@ class Inventory(MaintenanceJob):
         self._next_at = self._clock.now() + self._shared.config.remote_orphan_check_interval_ms / 1000
 
     async def _settle(self, sizes: dict[ObjectKey, int], first: Manifest, start: Offset, end: Offset) -> None:
-        """`sizes` has the objects that begin from `start` to below `end`, and perhaps others."""
+        """Compare one page of the listing with the manifest, and delete the orphans in it.
+
+        `sizes` has the objects that begin from `start` to below `end`, and perhaps others.
+        """
         catalog = self._catalog
         for attempt in reversed(range(ATTEMPTS)):
             try:
@@ -78,7 +85,10 @@ class Inventory(MaintenanceJob):
     async def _compare(
         self, manifest: Manifest, sizes: dict[ObjectKey, int], first: Manifest, start: Offset, end: Offset
     ) -> list[str]:
-        """Returns the orphans. An object that is newer than the `first` manifest need not be in the listing."""
+        """Return the keys of the orphans in `sizes`, and report absent objects, or those of another size, to the scrubber.
+
+        An object that is newer than `first`, the manifest from before the listing, need not be in the listing.
+        """
         by_name, names = {key.name: size for key, size in sizes.items()}, {page.name for page in manifest.pages}
         offset = min([start, *(base for key in sizes if (base := key.base_offset) is not None)])
         suspect_ranges = self._scrub.suspect_ranges
@@ -96,4 +106,5 @@ class Inventory(MaintenanceJob):
 
 
 async def _sizes(listed: Sequence[ObjectInfo]) -> dict[ObjectKey, int]:
+    """Return the size of each listed object by its parsed key. Other tasks can run meanwhile."""
     return {key: one.size async for part in InParts(listed, PARSED_AT_ONCE) for one in part if (key := parse_key(one.key))}

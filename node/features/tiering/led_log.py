@@ -36,7 +36,10 @@ OBJECTS_AT_ONCE = 4  # of one partition, for one manifest
 
 
 class LedLog(PartitionTask):
-    """The node's tiering runs `work` when it `is_due`, one at a time, and its `maintenance_jobs` beside that."""
+    """The leader's task for one tiered partition: it uploads new records, and applies retention to the remote log.
+
+    The node's tiering runs `work` when it `is_due`, one call at a time, and its `maintenance_jobs` beside that.
+    """
 
     def __init__(self, partition: Partition, shared: Shared, on_end: Callable[["LedLog"], None]) -> None:
         self.partition, self._tier, self._shared, self._on_end = partition, partition.tier, shared, on_end
@@ -47,7 +50,7 @@ class LedLog(PartitionTask):
         self._source, self._rebuild = RemoteSource(catalog, scrub, shared), Rebuild(catalog, scrub, shared)
         self.maintenance_jobs = scrub, self._rebuild, Inventory(catalog, scrub, shared), Merger(catalog, scrub, shared)
         self._stable, self._committed = Backlog(), Backlog()  # what can be uploaded; what a disaster would lose
-        self.lost_since = NEVER
+        self.lost_since = NEVER  # when the present `loss` was first seen
         self._is_working = False
         self._failures = 0
         self._paused_until = self._trim_at = self._clock.now()
@@ -63,7 +66,7 @@ class LedLog(PartitionTask):
 
     @property
     def loss(self) -> str | None:
-        """Which retained records cannot be read, and why."""
+        """A message that says which retained records cannot be read, and why; None if none are lost."""
         if not (lost := self.scrub.lost):
             return None
         offsets = some_of([f"{start} to {end - 1}" for start, end in lost])
@@ -71,31 +74,39 @@ class LedLog(PartitionTask):
 
     @property
     def may_have_delays(self) -> bool:
-        """Whether its objects have the formats for delayed records, or that is not known."""
+        """Whether the remote log uses the formats for delayed records. It is also true while the manifest is not loaded."""
         return (manifest := self._catalog.current) is None or manifest.has_traces_of_delays
 
     # --- as an `Upload`
 
     @property
     def saved_to(self) -> Offset:
-        """The last nodes that stop have no controller. A restore takes the newest manifest, also if it is not recorded."""
+        """The offset below which all records are in the bucket, or deleted.
+
+        During a stop, a manifest that could not be recorded counts, too: the last nodes have no controller, and a restore takes
+        the newest manifest.
+        """
         return max(
             self._tier.upload_offset, self._catalog.written_to if self._shared.bucket.is_stopping and self._failures else 0
         )
 
     @property
     def store_error(self) -> str | None:
+        """The message of an ongoing failure of this partition's uploads, manifest loads or rebuild, or None."""
         return next(filter(None, map(self._shared.health.error_of, (self, self._source, self._rebuild))), None)
 
     @property
     def error(self) -> str | None:
+        """The reason why uploads fail, in the store or at the controller, or None."""
         return self.store_error or ("its last upload was not recorded" if self._failures else None)
 
     @property
     def is_wanted(self) -> bool:
+        """Whether records that were requested with `hurry` are not uploaded yet."""
         return self.saved_to < self._wanted
 
     def hurry(self, end: Offset) -> None:
+        """Request the upload of the records below `end`, without waiting for the interval or for a backoff."""
         if end > self._wanted:
             self._wanted, self._paused_until = end, self._clock.now()
 
@@ -103,13 +114,18 @@ class LedLog(PartitionTask):
 
     @property
     def lag_bytes(self) -> int:
-        """Of the committed records that the store lacks, also behind an open transaction."""
+        """The estimated bytes of committed records that the store lacks, including those behind an open transaction."""
         return unsaved_bytes(self.partition, self._tier.upload_offset)
 
     def lag_s(self, now: float) -> float:
+        """Return for how long the oldest committed record that the store lacks has waited."""
         return self._committed.age_s(self._tier.upload_offset, now)
 
     def is_due(self, now: float) -> bool:
+        """Return whether `work` should run now, for an upload, for retention or to update the manifest.
+
+        A call also updates the backlogs, and begins to load the manifest if necessary.
+        """
         self._note_waiting(now)
         self.lost_since = min(self.lost_since, now) if self.loss else NEVER
         if self._is_working or now < self._paused_until or self.partition.damage is not None:
@@ -130,7 +146,10 @@ class LedLog(PartitionTask):
         return self._shared.bucket.is_ours and (is_outdated or self._should_upload(self._tier.upload_offset, now))
 
     def idle_until_ms(self, now: float) -> float | None:
-        """For a log that is not due: when it can be due again without a change. None if it must be checked at each interval."""
+        """Return the time until which a log that is not due needs no check, unless its partition changes.
+
+        Return None if it must be checked at each interval.
+        """
         manifest, wall_ms = self._catalog.current, self._clock.wall_ms()
         if manifest is None or self._stable or self._is_working or now < self._paused_until or self.partition.damage is not None:
             return None
@@ -140,11 +159,11 @@ class LedLog(PartitionTask):
 
     @property
     def _is_rebuilding(self) -> bool:
-        """That can take long, so no upload waits for its turn."""
+        """Whether a lost manifest is being rebuilt. That can take long, so uploads do not wait for the catalog's lock."""
         return self._catalog.is_unreadable and self._catalog.turn.locked()
 
     def _load(self) -> bool:
-        """Begin to load what retention needs. Returns whether it is here."""
+        """Begin to load the manifest and the page that retention needs. Return whether they are loaded already."""
         if (manifest := self._catalog.current) is None:
             self._source.manifest()
         elif manifest.pages and has_limit(self.partition.config) and self._tier.pages.get(manifest.pages[0]) is None:
@@ -154,19 +173,25 @@ class LedLog(PartitionTask):
         return False
 
     def _have_delays_ended(self, manifest: Manifest) -> bool:
-        """Whether the manifest can return to the format that a downgrade needs."""
+        """Return whether delayed records are gone and switched off, so that the manifest can return to its older format.
+
+        A downgrade needs that format.
+        """
         return manifest.committed_ms > 0 and not manifest.has_delays and not self.partition.config.quorumlog_delay_enable
 
     def _note_waiting(self, now: float) -> None:
+        """Record in the backlogs how far the stable and the committed records reach now."""
         partition, saved_to = self.partition, self._tier.upload_offset
         is_off = partition.config.remote_log_copy_disable
         self._stable.note(saved_to=saved_to, end=saved_to if is_off else partition.last_stable_offset, now=now)
         self._committed.note(saved_to=saved_to, end=saved_to if is_off else partition.high_watermark, now=now)
 
     def _waiting_bytes(self, offset: Offset) -> int:
+        """Estimate the bytes from `offset` to the last stable offset, which can be uploaded."""
         return max(0, self._tier.local_bytes_from(offset) - self._tier.local_bytes_from(self.partition.last_stable_offset))
 
     def _should_upload(self, offset: Offset, now: float) -> bool:
+        """Return whether the records from `offset` on fill an object, have waited for the interval, or are wanted at once."""
         config = self._shared.config
         if (since := self._stable.since(offset)) is None:
             return False
@@ -174,11 +199,13 @@ class LedLog(PartitionTask):
         return is_time or self._waiting_bytes(offset) >= config.remote_object_bytes
 
     def _retained_from(self, manifest: Manifest | None) -> Offset:
+        """Return the log start offset that retention requires now."""
         return self._tier.retained_from(manifest, limit=self.partition.kept_from, wall_ms=self._clock.wall_ms())
 
     # --- the work
 
     async def work(self) -> None:
+        """Apply retention, and upload the records that are due. After a failure, the partition pauses with a backoff."""
         shared, self._is_working = self._shared, True
         try:
             await shared.bucket.share_loop()
@@ -198,7 +225,10 @@ class LedLog(PartitionTask):
         self._replicas.effects.perform(self.partition)
 
     async def _trim(self) -> None:
-        """One call passes at most a page. After a whole one, the next is not delayed."""
+        """Have the controller record a new log start, if retention requires one.
+
+        One call advances by at most one page of the manifest. After a whole page, the next call does not wait for the interval.
+        """
         now, manifest, partition = self._clock.now(), self._catalog.current, self.partition
         if now >= self._trim_at and (offset := self._retained_from(manifest)) > self._tier.start_offset:
             await self._shared.request(TrimRemote(partition.topic_id, partition.tp.partition, self.leader_epoch, offset))
@@ -206,6 +236,7 @@ class LedLog(PartitionTask):
                 self._trim_at = now + self._shared.config.retention_check_interval_ms / 1000
 
     async def _upload(self) -> None:
+        """Upload the objects that are due, and commit a manifest that adds them and drops the expired ones."""
         if (old := self._catalog.current) is None:
             return
         moved_to = await self._move_stranded()
@@ -223,7 +254,11 @@ class LedLog(PartitionTask):
         await self._catalog.commit(old, new, expired)
 
     async def _move_stranded(self) -> Offset:
-        """Returns the end that a manifest must reach before it gives up these records, or 0. Raises ClusterError."""
+        """Copy the delayed records that wait only in the store back into the local log.
+
+        Return the end offset that a manifest must reach before it gives up their old entries, or 0 if there are none. Raises
+        ClusterError.
+        """
         if (start := self._tier.stranded_from) is None:
             self._rescue = None
             return 0
@@ -231,6 +266,7 @@ class LedLog(PartitionTask):
         return await self._rescue.run()
 
     async def _read_objects(self, offset: Offset) -> list[Packed]:
+        """Pack the local records from `offset` on into the next few objects, as far as their upload is due."""
         objects: list[Packed] = []
         is_careful = self._failures and not self._shared.bucket.is_stopping  # on a slow link, several could all time out
         count = 1 if is_careful else OBJECTS_AT_ONCE

@@ -16,9 +16,12 @@ from .shared import Shared
 
 
 class MaintenanceJob(ABC):
-    """One kind of work on one partition, for one leader epoch. The partition task of that partition owns it."""
+    """The base class of one kind of background work on one partition's objects, which runs in steps.
 
-    AT_ONCE: ClassVar[int]  # partitions of a node
+    A job lasts for one leader epoch, and is owned by the partition task.
+    """
+
+    AT_ONCE: ClassVar[int]  # a node runs this kind of job for at most so many partitions at a time
 
     def __init__(self, partition: Partition, shared: Shared) -> None:
         self.partition, self._shared, self._clock = partition, shared, shared.leading.clock
@@ -26,15 +29,18 @@ class MaintenanceJob(ABC):
 
     @abstractmethod
     def due_at(self) -> float:
-        """When it next has work, unless the partition changes."""
+        """Return the time at which the job next has work, unless the partition changes: 0 for now, or NEVER."""
 
     @abstractmethod
     async def step(self) -> None:
-        """Raises ObjectStoreError or ClusterError."""
+        """Do the next part of the job's work. Raises ObjectStoreError or ClusterError."""
 
 
 class MaintenanceScheduler:
-    """Owned by the node's tiering. Each kind has its own queue, so that a long check delays no merge."""
+    """The scheduler that runs the steps of a node's maintenance jobs, a limited number of each kind at a time.
+
+    The node's tiering owns it. Each kind has its own queue, so that a long check delays no merge.
+    """
 
     def __init__(self, shared: Shared) -> None:
         self._shared, self._now = shared, shared.leading.clock.now
@@ -42,7 +48,10 @@ class MaintenanceScheduler:
         self._running: dict[type[MaintenanceJob], dict[MaintenanceJob, asyncio.Task[None]]] = defaultdict(dict)
 
     def offer(self, job: MaintenanceJob) -> float:
-        """Queue the job if it is due. Returns when to offer it again; the end of a step counts as a change."""
+        """Queue the job if it is due, and return the time at which to offer it again.
+
+        The result is NEVER for a queued or running job, because the end of a step counts as a change of its partition.
+        """
         kind, bucket = type(job), self._shared.bucket
         if job in self._waiting[kind] or job in self._running[kind]:
             return NEVER
@@ -55,6 +64,7 @@ class MaintenanceScheduler:
         return NEVER
 
     def end(self, job: MaintenanceJob) -> None:
+        """Remove a job for good, and cancel its step if one is running."""
         job.paused_until = NEVER
         self._shared.health.on_end(job)
         self._waiting[type(job)].pop(job, None)
@@ -62,6 +72,7 @@ class MaintenanceScheduler:
             task.cancel()
 
     def _begin(self, kind: type[MaintenanceJob]) -> None:
+        """Start waiting jobs of this kind, up to its limit."""
         waiting, running = self._waiting[kind], self._running[kind]
         while waiting and len(running) < kind.AT_ONCE:
             del waiting[job := next(iter(waiting))]
@@ -69,6 +80,7 @@ class MaintenanceScheduler:
             running[job].add_done_callback(partial(self._on_stepped, job))
 
     async def _step(self, job: MaintenanceJob) -> None:
+        """Run one step of a job. After a failure, pause the job with a backoff."""
         try:
             if self._shared.bucket.is_ours:
                 await job.step()
@@ -82,6 +94,7 @@ class MaintenanceScheduler:
             self._shared.health.on_end(job)
 
     def _on_stepped(self, job: MaintenanceJob, task: asyncio.Task[None]) -> None:
+        """Queue a job again after its step if it is still due, and start the next one of its kind."""
         del self._running[type(job)][job]
         self._shared.changes.note(job.partition)
         if not task.cancelled() and task.exception() is None:

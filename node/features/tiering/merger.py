@@ -28,6 +28,8 @@ SPARE = 32  # entries; a group that is not merged has fewer beyond the minimum, 
 
 
 class Merger(MaintenanceJob):
+    """The maintenance job that merges a partition's small objects into larger ones."""
+
     AT_ONCE = 4
 
     def __init__(self, catalog: Catalog, scrub: Scrub, shared: Shared) -> None:
@@ -36,7 +38,7 @@ class Merger(MaintenanceJob):
         self._count_min = shared.config.remote_merge_objects
         self._merged_to = 0  # the groups below are complete, and merged
         self._finished = NO_STAMP  # a manifest that has nothing to merge
-        self._borders: set[Offset] = set()  # that unclean elections have left
+        self._borders: set[Offset] = set()  # offsets that no merge may cross, because an unclean election has lost a marker there
 
     def due_at(self) -> float:
         manifest = self._catalog.current
@@ -45,6 +47,7 @@ class Merger(MaintenanceJob):
         return 0.0 if manifest.pages or len(manifest.segments) >= self._count_min else NEVER
 
     async def step(self) -> None:
+        """Examine the next entries of the manifest, and perform one merge if they need one."""
         catalog, manifest = self._catalog, self._catalog.required()
         segments = await catalog.segments_after(manifest, self._merged_to)
         while segments and len(segments) < self._count_min + SPARE and segments[-1].end_offset < manifest.end_offset:
@@ -58,13 +61,18 @@ class Merger(MaintenanceJob):
             self._merged_to = grouped[-1][0].base_offset if len(grouped) > 1 else segments[-1].end_offset
 
     def _groups(self, manifest: Manifest, segments: Sequence[RemoteSegment]) -> list[list[RemoteSegment]]:
-        """An object with deleted records stays alone, because a merge would keep them for longer."""
+        """Split the segments into the groups that can be merged.
+
+        No group includes lost offsets or crosses a border. An object with deleted records is left out, because a merge would keep
+        them for longer.
+        """
         start, lost = max(manifest.start_offset, self.partition.log_start_offset), self._scrub.lost
         limits = Limits.of(self.partition.config, self._shared.config.remote_object_bytes)
         retained = (one for one in segments if one.base_offset >= start)
         return list(groups(retained, limits, lambda at: at in self._borders or (bool(lost) and (at in lost or at - 1 in lost))))
 
     async def _merge(self, segments: Sequence[RemoteSegment]) -> None:
+        """Download these objects and replace them with one. If neighbours disagree about a transaction, note a border instead."""
         parts = await each(self._read, segments, READ_AT_ONCE)
         if borders := {after.segment.base_offset for before, after in pairwise(parts) if not after.continues(before)}:
             self._borders |= borders
@@ -75,6 +83,7 @@ class Merger(MaintenanceJob):
         self._shared.merged_objects += len(segments)
 
     async def _read(self, segment: RemoteSegment) -> Part:
+        """Download and verify an object for a merge. If it is missing or damaged, notify the scrubber and raise Outdated."""
         try:
             return Part.of(segment, await self._shared.bucket.store.get(self._catalog.directory + segment.name))
         except (NoSuchObject, CorruptObject) as error:

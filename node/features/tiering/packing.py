@@ -19,7 +19,11 @@ from .shared import Shared
 async def pack_local(
     shared: Shared, partition: Partition, start: Offset, end: Offset, *, stamp: Stamp, bytes_max: int
 ) -> Packed | None:
-    """Reads as a consumer of committed transactions does, which checks each batch. It may end early. Raises ClusterError."""
+    """Build a segment object from the local batches from `start` to below `end`.
+
+    Return None if nothing was read. It reads as a `read_committed` consumer does, which checks each batch. The object ends early
+    at `bytes_max`, or if the disk is slow. Raises ClusterError.
+    """
     buffers: list[Buffer] = []
     aborted: dict[AbortedTransaction, None] = {}
     view = View.STABLE_STORED if shared.leading.cluster.image.level >= DISASTER_RECOVERY else View.STABLE
@@ -35,4 +39,5 @@ async def pack_local(
 
 
 def _below(buffers: Sequence[Buffer], end: Offset) -> list[Buffer]:
+    """Return the buffers without the batches that begin at or above `end`."""
     return [batches_between(buffer, 0, end) for buffer in buffers]

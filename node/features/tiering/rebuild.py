@@ -34,12 +34,14 @@ ADDED_AT_ONCE = 100
 
 
 class Rebuild(MaintenanceJob):
+    """The maintenance job that reconstructs a partition's manifest when it or one of its pages is missing or damaged."""
+
     AT_ONCE = 1
 
     def __init__(self, catalog: Catalog, scrub: Scrub, shared: Shared) -> None:
         super().__init__(catalog.partition, shared)
         self._catalog, self._scrub, self._store = catalog, scrub, shared.bucket.store
-        self._known: dict[str, Packed] = {}  # of earlier attempts
+        self._known: dict[str, Packed] = {}  # the objects that earlier attempts have read, by name
         self._patient_until, self._begun_at = NEVER, 0.0
 
     def due_at(self) -> float:
@@ -52,6 +54,7 @@ class Rebuild(MaintenanceJob):
         self._catalog.is_unreadable, self._known, self._patient_until = False, {}, NEVER
 
     async def _rebuild(self) -> None:
+        """Replace the lost pages, or adopt a successor of the lost manifest, or else write a new one from the objects."""
         catalog = self._catalog
         with suppress(Unreadable):
             await catalog.load()
@@ -76,7 +79,10 @@ class Rebuild(MaintenanceJob):
         logger.warning("%s: its manifest could not be read, and was written again", self.partition.tp)
 
     async def _successor(self, recorded: Stamp) -> Manifest | None:
-        """The metadata may have lost its last entries. The manifest that replaced the recorded one counts if the log agrees."""
+        """Return a former leader's manifest that is newer than the recorded one, if there is one and the local log agrees.
+
+        Such a manifest exists if the metadata has lost its last entries.
+        """
         catalog = self._catalog
         keys = [found.key for found in await self._store.list(catalog.directory + MANIFESTS)]
         stamp = max(newest_manifests(keys).values(), default=NO_STAMP)
@@ -95,6 +101,7 @@ class Rebuild(MaintenanceJob):
         return None
 
     async def _with_sound_pages(self, old: Manifest) -> Manifest:
+        """Return the manifest with each missing or damaged page replaced by new pages, which are made from the objects."""
         new = replace(old, pages=(), paged_size=0, segments=())
         for page in old.pages:
             try:
@@ -107,13 +114,20 @@ class Rebuild(MaintenanceJob):
         return replace(old, pages=new.pages, paged_size=new.paged_size)
 
     def _is_of_log(self, found: Packed) -> bool:
-        """False for the upload of a former leader whose records an unclean election has dropped, if that can be seen."""
+        """Return whether an object belongs to the present log, as far as its last leader epoch shows.
+
+        The upload of a former leader whose records an unclean election has dropped does not.
+        """
         if (last := found.segment.end_offset - 1) >= self.partition.tier.local_from:
             return found.epochs[-1][0] == self.partition.reader.epoch_at(last)
         return fits_record(self._catalog.recorded, found)
 
     async def _salvaged(self, new: Manifest, bases: range, lost: Stamp, is_genuine: Callable[[Packed], bool]) -> Manifest:
-        """Continue a manifest to the end of `bases`, in place of the one that was `lost`."""
+        """Extend the manifest `new` to the end of `bases` with the intact objects that begin in that range.
+
+        Only objects older than `lost`, the stamp of the lost manifest or page, count. `_filled_to` covers the offsets between
+        them.
+        """
         if new.end_offset >= bases.stop:
             return new
         found = await salvage(
@@ -133,6 +147,10 @@ class Rebuild(MaintenanceJob):
         return await self._filled_to(new, bases.stop, self._clock.wall_ms())
 
     async def _filled_to(self, new: Manifest, end: Offset, newest_ms: int) -> Manifest:
+        """Extend the manifest `new` to `end` where no object was found: upload local records again, and add a gap for the rest.
+
+        Raises ObjectStoreError instead of adding a gap until `PATIENCE_INTERVALS` have passed.
+        """
         if new.end_offset < (lost_to := min(end, self.partition.tier.local_from)):
             patience_s = PATIENCE_INTERVALS * self._shared.config.remote_check_interval_ms / 1000
             self._patient_until = min(self._patient_until, self._begun_at + patience_s)
@@ -153,6 +171,6 @@ class Rebuild(MaintenanceJob):
         return new
 
     async def _add(self, new: Manifest, packed: Packed) -> Manifest:
-        """The first object may begin below the log start."""
+        """Append an object to the manifest, and upload a page if one is full. The first object may begin below the log start."""
         new = extended(replace(new, end_offset=packed.segment.base_offset), packed)
         return await self._catalog.paged(new, count_min=self._shared.config.remote_page_objects)

@@ -22,7 +22,10 @@ from .shared import Shared
 
 
 async def repair(catalog: Catalog, shared: Shared, segment: RemoteSegment) -> list[tuple[Offset, Offset]]:
-    """Returns the ranges of offsets that stay lost. Raises ObjectStoreError or ClusterError."""
+    """Replace a missing or damaged object from the cache, the local log or other objects, as far as these have its records.
+
+    Return the ranges of offsets that stay lost. Raises ObjectStoreError or ClusterError.
+    """
     partition = catalog.partition
     start = max(segment.base_offset, partition.log_start_offset)
     if start > max(segment.base_offset, catalog.required().start_offset):  # the manifest must drop the deleted records first
@@ -53,7 +56,11 @@ async def repair(catalog: Catalog, shared: Shared, segment: RemoteSegment) -> li
 
 
 async def _fitted(catalog: Catalog, shared: Shared, lost: RemoteSegment, start: Offset, found: Packed) -> Packed:
-    """A copy of its lost records: an inventory may have taken the object for an orphan already. None does that within a gap."""
+    """Return a new object with those records of a substitute that the `lost` segment needs.
+
+    It is a copy, because an inventory may have taken the substitute for an orphan already. No inventory does that within a gap,
+    so there a substitute that fits exactly is returned itself.
+    """
     own = found.segment
     needed = max(start, own.base_offset), min(lost.end_offset, own.end_offset)
     if lost.is_gap and needed == span(own):
@@ -62,6 +69,7 @@ async def _fitted(catalog: Catalog, shared: Shared, lost: RemoteSegment, start: 
 
 
 def _with_gaps(found: Sequence[Packed], lost: RemoteSegment, offset: Offset) -> list[Packed]:
+    """Return the objects with gap entries around them, so that they cover all from `offset` to the end of `lost`."""
     entries = []
     for packed in found:
         if offset < packed.segment.base_offset:

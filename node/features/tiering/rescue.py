@@ -14,14 +14,20 @@ COMMIT_TIMEOUT_S, CHECK_S = 5.0, 0.01
 
 
 class Rescue:
-    """Owned by the `LedLog`, which uploads nothing until it has ended."""
+    """The task that copies waiting delayed records from the bucket back into a leader's local log.
+
+    The `LedLog` owns it, and uploads nothing until it has ended.
+    """
 
     def __init__(self, partition: Partition, start: Offset, leading: Leading) -> None:
         self._partition, self._leading, self._stranded = partition, leading, Stranded(partition, start)
         self._end: Offset | None = None
 
     async def run(self) -> Offset:
-        """Returns an offset below which the local log has all waiting records. After a ClusterError, a call continues."""
+        """Move all stranded records, and return an offset below which the local log has every waiting record.
+
+        After a ClusterError, the next call continues the work.
+        """
         partition, leading, stranded = self._partition, self._leading, self._stranded
         while self._end is None:
             await leading.scans.repeat(partition, stranded.replay_next)
@@ -36,6 +42,7 @@ class Rescue:
         return self._end
 
     async def _committed(self, end: Offset) -> None:
+        """Wait until the high watermark reaches `end`. Raises ClusterError after `COMMIT_TIMEOUT_S`."""
         deadline = self._leading.clock.now() + COMMIT_TIMEOUT_S
         while self._partition.high_watermark < end:
             if self._leading.clock.now() > deadline:

@@ -1,4 +1,4 @@
-"""Finds the sound objects of a partition without its manifest, by reading them. Leaders and restores use it."""
+"""Finds the intact objects of a partition without its manifest, by reading them. Leaders and restores use it."""
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -30,15 +30,18 @@ async def salvage(
     bases: range | None = None,
     known: dict[str, Packed] | None = None,
 ) -> list[Packed]:
-    """The objects with offsets from `start` to below `end`, without their data. There can be gaps between them.
+    """Find a partition's intact objects for the offsets from `start` to below `end`, by listing and reading them.
 
-    As after a repair, an entry can list only the first batches of its object.
+    Return their descriptions in order, without their data. There can be gaps between them. As after a repair, an entry can list
+    only the first batches of its object.
+
     `is_candidate` gets the first offset and the stamp of an object before it is read, and `is_genuine` its description. `bases`
     limits the first offsets. `known` keeps what was read for the next attempt. Raises ObjectStoreError.
     """
     wanted, described = bases or range(end), {} if known is None else known
 
     async def read(listed: ObjectInfo) -> Packed | None:
+        """Download and describe a listed object. Return None if it is no candidate, or is missing or damaged."""
         key = parse_key(listed.key)
         if key is None or (base := key.base_offset) is None or base not in wanted or not is_candidate(base, key.stamp):
             return None
@@ -50,6 +53,7 @@ async def salvage(
         return described.get(key.name)
 
     async def measured(chosen: Packed) -> Packed | None:
+        """Return a selected entry with exact sizes and times. That needs another read if it is only a prefix of its object."""
         own = chosen.segment
         if own == described[own.name].segment:
             return chosen
@@ -74,9 +78,10 @@ async def salvage(
 async def substitutes(
     store: ObjectStore, directory: str, manifest: Manifest, lost: RemoteSegment, *, end: Offset, run: Run
 ) -> list[Packed]:
-    """The objects that have records of a gap, or of a missing or damaged object, with their offsets below `end`.
+    """Find the objects that have records of the segment `lost`, and describe their offsets below `end`.
 
-    A gap has the stamp of the object of which it is a part. That object can begin before it.
+    `lost` is a gap, or a missing or damaged object. A gap has the stamp of the object of which it is a part. That object can
+    begin before it.
     """
     lowest = 0 if lost.base_offset <= manifest.start_offset else lost.base_offset
 

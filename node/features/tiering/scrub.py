@@ -1,7 +1,7 @@
 """Reads the objects of a led partition to find damaged ones, and lets `repair.py` replace them.
 
 It reads first what readers, merges and listings suspect; then everything if an operator has requested that; and otherwise the
-objects that have their turn.
+objects whose periodic check is due.
 """
 
 import logging
@@ -33,23 +33,25 @@ REQUEST_LASTS_MS = 86_400_000  # below level 4, where a new leader cannot know w
 
 @dataclass(slots=True)
 class Pass:
-    """Reads the `wanted` objects from `offset` to `end`."""
+    """The progress of one scan of the scrubber, which reads the `wanted` objects from `offset` to `end`."""
 
     offset: Offset
     end: Offset
     wanted: Callable[[RemoteSegment], bool] = lambda _: True
-    request: int = 0
+    request: int = 0  # the operator's request that it fulfils, or 0
     read_bytes: int = 0
 
 
 class Scrub(MaintenanceJob):
+    """The maintenance job that verifies a tiered partition's objects, repairs damaged ones, and tracks the lost offsets."""
+
     AT_ONCE = 1  # it rests after each step, which limits the node's rate
 
     def __init__(self, catalog: Catalog, shared: Shared) -> None:
         super().__init__(catalog.partition, shared)
         self._catalog, self._store = catalog, shared.bucket.store
         self._round_ms = shared.config.remote_orphan_check_interval_ms
-        self._stored: Findings | None = None  # None until those of the previous leader are read
+        self._stored: Findings | None = None  # as last read or stored; None until those of the previous leader are read
         self._request_met, self._lost, self.suspected = 0, Ranges(), Ranges()
         self._pass: Pass | None = None
         self._next_at = self._clock.now() + self._round_ms / 1000
@@ -61,16 +63,17 @@ class Scrub(MaintenanceJob):
 
     @property
     def lost(self) -> Ranges:
-        """The retained offsets that have no sound copy."""
+        """The retained offsets that have no intact copy."""
         return self._lost and self._lost.minus(0, self.partition.log_start_offset)
 
     @property
     def is_requested(self) -> bool:
+        """Whether an operator has requested a full check (`quorumlog.scrub.request`) that is not complete yet."""
         return self.partition.config.quorumlog_scrub_request not in (0, self._request_met) and self._catalog.recorded.has_records
 
     @property
     def left_bytes(self) -> int:
-        """Of an operator's request."""
+        """The bytes that remain to be read for an operator's request; 0 without one."""
         read_bytes = self._pass.read_bytes if self._pass and self._pass.request else 0
         return max(0, self._catalog.recorded.size - read_bytes) if self.is_requested else 0
 
@@ -78,18 +81,22 @@ class Scrub(MaintenanceJob):
 
     @property
     def has_begun(self) -> bool:
+        """Whether the findings of the previous leader have been read."""
         return self._stored is not None
 
     @property
     def suspect_ranges(self) -> Ranges:
+        """The offsets whose objects are suspected of damage, or known to be lost."""
         return self.suspected.plus(*self.lost)
 
     def suspect(self, *spans: tuple[Offset, Offset]) -> None:
+        """Queue these ranges of offsets for an immediate check, unless they are known to be lost."""
         if new := [(start, end) for start, end in spans if end - 1 not in self._lost]:
             self.suspected = self.suspected.plus(*new)
             self._shared.changes.note(self.partition)
 
     def on_sound(self, segment: RemoteSegment) -> None:
+        """Note that an object was read intact, so that its offsets no longer count as lost."""
         if self._lost:
             self._lost = self._lost.minus(*span(segment))
             self._shared.changes.note(self.partition)
@@ -100,6 +107,7 @@ class Scrub(MaintenanceJob):
         return 0.0 if self.suspected or self._pass or self.is_requested or self._stored != self._findings else self._next_at
 
     async def step(self) -> None:
+        """Do the most urgent work: read the previous findings, check suspects, continue a pass, or store the findings."""
         if self._stored is None:
             await self._read_findings()
         elif self.suspected:
@@ -112,6 +120,7 @@ class Scrub(MaintenanceJob):
             await self._store_findings()
 
     async def _continue_pass(self) -> None:
+        """Advance the periodic or requested pass over the log, or begin one. At its end, store the findings."""
         request = self.partition.config.quorumlog_scrub_request if self.is_requested else 0
         if self._pass is None or self._pass.request != request:
             self._pass = self._new_pass(request)
@@ -123,7 +132,10 @@ class Scrub(MaintenanceJob):
             await self._store_findings()
 
     def _new_pass(self, request: int) -> Pass:
-        """A lost object is read in each pass, because an operator may have put it back."""
+        """Plan a pass over all objects for an operator's `request`, or over those that are due if it is 0.
+
+        A lost object is read in each pass, because an operator may have put it back.
+        """
         end, from_ms, to_ms = self._catalog.recorded.end_offset, self._turns_from_ms, self._clock.wall_ms()
         self._next_at, self._turns_from_ms = self._clock.now() + self._round_ms / 1000, to_ms
         if request:
@@ -135,7 +147,7 @@ class Scrub(MaintenanceJob):
         return Pass(0, end, lambda one: is_due(one.crc) or one.end_offset - 1 in self._lost)
 
     async def _advance(self, current: Pass) -> None:
-        """Check the next few objects of one page."""
+        """Check the next few objects of a pass, within one page, and repair the damaged ones."""
         start = max(current.offset, self.partition.log_start_offset)
         page = [
             one for one in await self._catalog.segments_after(self._catalog.required(), start) if one.base_offset < current.end
@@ -154,6 +166,7 @@ class Scrub(MaintenanceJob):
         await self._shared.rest_after_scrubbing(objects=1 + len(chosen), size=size_of(chosen))
 
     async def _damage_of(self, segment: RemoteSegment) -> str | None:
+        """Download and verify an object. Return why it needs a repair, or None if it needs none."""
         key = self._catalog.directory + segment.name
         try:
             await self._shared.thread.run(partial(unpack, data := await self._store.get(key), segment))
@@ -163,6 +176,7 @@ class Scrub(MaintenanceJob):
         return None if batches_size(data) == segment.size else f"{key} is back, and overlaps its repair"
 
     async def _on_damaged(self, segment: RemoteSegment, cause: str) -> None:
+        """Repair an object, log the outcome, and update the lost offsets."""
         lost = await repair(self._catalog, self._shared, segment)
         self.damaged += 1
         if not lost:
@@ -180,6 +194,7 @@ class Scrub(MaintenanceJob):
         return Findings(self._request_met, self.lost)
 
     async def _read_findings(self) -> None:
+        """Load the findings of the previous leader, and queue its lost offsets for another check."""
         found, request = Findings(), self.partition.config.quorumlog_scrub_request
         if self._shared.leading.cluster.image.level < DISASTER_RECOVERY:
             found = Findings(request if self._clock.wall_ms() - request > REQUEST_LASTS_MS else 0)
@@ -190,12 +205,14 @@ class Scrub(MaintenanceJob):
         self.suspected = self.suspected.plus(*found.lost)
 
     async def _store_findings(self) -> None:
+        """Upload the findings for the next leader, if they have changed and the cluster has level 4."""
         if (findings := self._findings) != self._stored and self._shared.leading.cluster.image.level >= DISASTER_RECOVERY:
             await self._catalog.put(f"{CHECKS}{self._catalog.new_stamp()}", findings.encode())
         self._stored = findings
 
 
 def _first(segments: Iterable[RemoteSegment], bytes_max: int) -> list[RemoteSegment]:
+    """Return the first segments, until they reach `bytes_max` or their number reaches `REQUESTS_AT_ONCE`."""
     chosen: list[RemoteSegment] = []
     for segment in segments:
         chosen.append(segment)

@@ -24,7 +24,7 @@ REQUEST_COST_BYTES = 16 << 10  # for the rate of the scrubber
 
 @dataclass(slots=True, kw_only=True)
 class Shared:
-    """Owned by the node's tiering."""
+    """The services and counters that all tiered partitions of a node use. The node's tiering owns it."""
 
     config: NodeConfig
     leading: Leading
@@ -35,7 +35,7 @@ class Shared:
     cache: Cache
     health: Health
     thread: ColdReads
-    loads: asyncio.Semaphore
+    loads: asyncio.Semaphore  # limits the concurrent loads of manifests and pages
     sequences: Iterator[int]  # for stamps. A leader epoch belongs to one process.
     uploaded_bytes: int = 0
     scrubbed_bytes: int = 0
@@ -43,13 +43,15 @@ class Shared:
     repaired_objects: int = 0
 
     def backoff_s(self, failures: int) -> float:
+        """Return the pause before the next attempt, after so many failures in a row."""
         interval_s = self.config.remote_check_interval_ms / 1000
         return pause_after(failures, first_pause_s=interval_s, longest_pause_s=PAUSE_INTERVALS_MAX * interval_s)
 
     async def request(self, request: Request) -> None:
-        """Raises ClusterError."""
+        """Send a request to the controller, and wait for its result. Raises ClusterError."""
         await self.controller.request(request, timeout_s=self.bucket.controller_timeout_s)
 
     async def rest_after_scrubbing(self, *, objects: int, size: int) -> None:
+        """Count the scrubbed bytes, and sleep for as long as the rate limit `scrub_mb_per_s` requires."""
         self.scrubbed_bytes += size
         await sleep((size + objects * REQUEST_COST_BYTES) / (self.config.scrub_mb_per_s * 1e6))

@@ -23,7 +23,10 @@ PREFETCH_BYTES, PREFETCH_OBJECTS = 32 << 20, 16
 
 
 class RemoteSource:
-    """Implements the `Source` of a tier. The `LedLog` owns it."""
+    """The loader of one led partition's manifest, pages and objects for its readers.
+
+    It implements the `Source` of a tier, which describes the methods. The `LedLog` owns it.
+    """
 
     def __init__(self, catalog: Catalog, scrub: Scrub, shared: Shared) -> None:
         self._catalog, self._scrub, self._shared, self._tier = catalog, scrub, shared, catalog.partition.tier
@@ -62,11 +65,13 @@ class RemoteSource:
         self._shared.leading.replicas.reads.wake(self._catalog.partition.tp)
 
     def _load(self, key: str, load: Callable[[], Awaitable[None]]) -> CacheMiss:
+        """Begin `load` in a task, unless one with this key is running, and return the `CacheMiss` to wait for."""
         if key not in self._loads:
             self._loads[key] = self._shared.tasks.spawn(self._run(key, load), f"load of {key}"), asyncio.Event()
         return CacheMiss.arriving(key, self._loads[key][1].wait)
 
     async def _run(self, key: str, load: Callable[[], Awaitable[None]]) -> None:
+        """Perform a load and then wake the readers. After a failure, pause first, so that they do not retry at once."""
         health = self._shared.health
         try:
             async with self._shared.loads:
@@ -81,6 +86,7 @@ class RemoteSource:
         self._wake_readers()
 
     async def _read_pages(self, pages: Sequence[Page]) -> None:
+        """Download and cache the first page, and learn the greatest timestamps of the others."""
         held = self._tier.pages
         needed = [pages[0], *(page for page in pages[1:] if held.max_timestamp(page) is None)]
         found = await each(self._catalog.read_page, needed, len(needed))

@@ -25,7 +25,10 @@ INTERVALS_BETWEEN = 5  # at least, between two sweeps
 
 
 class Sweeper:
-    """Owned by the node's tiering, which runs it."""
+    """The active controller's task that deletes the objects of deleted topics, and of partitions without a manifest.
+
+    The node's tiering owns and runs it.
+    """
 
     def __init__(self, bucket: Bucket, parts: Parts, health: Health) -> None:
         self._bucket, self._cluster, self._health = bucket, parts.leading.cluster, health
@@ -33,11 +36,13 @@ class Sweeper:
         self._is_due = True
 
     def on_image(self, old: Image, _image: Image, records: tuple[Record, ...] | None) -> None:
+        """Request a sweep if a change of the metadata has removed a tiered topic or a partition's remote log."""
         for record in records or ():
             is_removed = isinstance(record, RemoveTopic) and record.topic_id in old.remotes
             self._is_due |= is_removed or (isinstance(record, RemoteRecord) and record.remote is None)
 
     async def run(self, *, check_interval_s: float, sweep_interval_s: float) -> None:
+        """Sweep on request and every `sweep_interval_s`, while this node is the active controller. Runs until cancelled."""
         now = asyncio.get_running_loop().time
         swept_at = now()
         while True:
@@ -57,6 +62,7 @@ class Sweeper:
                     self._is_due = True
 
     async def _sweep(self) -> None:
+        """Go through the topics in the bucket once, and delete the objects that belong to no log."""
         store = self._bucket.store
         topic_ids = [UUID(hex=name) for name in await store.folders(TOPICS) if re.fullmatch("[0-9a-f]{32}", name)]
         if not topic_ids or not await self._is_image_current():
@@ -67,7 +73,10 @@ class Sweeper:
                     logger.info("deleted %d objects in %s, which belong to no log", count, folder)
 
     async def _delete_abandoned(self, folder: str) -> int:
-        """A listing has the manifests of a partition before its other objects."""
+        """Delete the objects in a folder that belong to no log, and return their number.
+
+        A listing has the manifests of a partition before its segments, so these are deleted first.
+        """
         count = 0
         async for listed in self._bucket.store.list_pages(folder):
             parts = InParts((one.key for one in listed), PARSED_AT_ONCE)
@@ -77,13 +86,16 @@ class Sweeper:
         return count
 
     async def _is_image_current(self) -> bool:
-        """Whether the image has all that was committed before this call. An older one may lack a new topic."""
+        """Return whether this node has all metadata that was committed before this call. Older metadata may lack a new topic."""
         index = await self._bucket.barrier()
         self._is_due |= self._cluster.image.index < index
         return self._cluster.image.index >= index and self._bucket.is_ours
 
     async def _folders_to_list(self, topic_id: UUID) -> list[str]:
-        """The leader of a partition that has a manifest deletes its orphans itself."""
+        """Return the folders of a topic to sweep: the whole of a deleted topic, or else its partitions without a manifest.
+
+        The leader of a partition that has a manifest deletes its orphans itself.
+        """
         image = self._cluster.image
         topic = image.topic(image.topic_names.get(topic_id, ""))
         if topic is None:

@@ -38,7 +38,10 @@ LOADS_MAX = 16  # of manifests
 
 
 class Tiering:
-    """Owned by the feature if the node has an object store. At intervals, it checks the partitions that are due."""
+    """The coordinator of tiered storage on a node: it owns all parts, and schedules the uploads and maintenance jobs.
+
+    The feature creates it if the node has an object store. At intervals, it checks the partitions that are due.
+    """
 
     def __init__(self, parts: Parts, store: ObjectStore) -> None:
         config, host, leading, controller = parts.config, parts.host, parts.leading, parts.controller
@@ -92,6 +95,7 @@ class Tiering:
         self._tasks.spawn(self._watermarks.run(), "upload watermarks")
 
     async def prepare_stop(self) -> None:
+        """Upload what is committed before the node stops, within `shutdown_timeout_ms`."""
         self.bucket.is_stopping = True
         if self.bucket.is_ours and self._config.shutdown_timeout_ms:
             await self.flushes.before_stop(self._config.shutdown_timeout_ms / 1000)
@@ -108,48 +112,57 @@ class Tiering:
 
     @property
     def state(self) -> str:
+        """The state of tiered storage for reports: "refused", "failing", "ok" or "starting"."""
         if self.bucket.is_refused:
             return "refused"
         return "failing" if self.error is not None else "ok" if self.bucket.is_ours else "starting"
 
     @property
     def error(self) -> str | None:
+        """The message of the oldest ongoing failure, or else of a loss of records; None if there is neither."""
         return self.health.error or next(iter(self.losses), None)
 
     @property
     def failing_s(self) -> float:
+        """The duration of the oldest ongoing failure or loss of records; 0 if there is none."""
         return max([self.health.failing_s, *(self._clock.now() - log.lost_since for log in self.led)])
 
     @property
     def losses(self) -> list[str]:
+        """A message for each led partition with retained records that have no intact copy."""
         return [loss for log in self.led if (loss := log.loss) is not None]
 
     @property
     def remote_bytes(self) -> int:
+        """The bytes of batches in the object store, for the tiered partitions that this node leads."""
         return sum(recorded.size for log in self.led if (recorded := log.partition.tier.recorded) is not None)
 
     @property
     def lag_bytes(self) -> int:
+        """The estimated bytes of committed records that the bucket lacks, for the partitions that this node leads."""
         return sum(one.lag_bytes for one in self._all_led)
 
     @property
     def lag_s(self) -> float:
+        """The longest time for which a committed record, or the metadata, has been waiting for its upload."""
         now = self._clock.now()
         return max([self._backups.lag_s, *(one.lag_s(now) for one in self._all_led)])
 
     @property
     def _all_led(self) -> list[LedLog | LedBackup]:
+        """The tasks of all tiered and compacted partitions that this node leads."""
         return [*self.led, *self._backups.led]
 
     # --- the partitions
 
     def _uploads(self) -> list[Upload]:
-        """Without the partitions that have yet to apply a new leader epoch of the image."""
+        """Return the upload tasks of the led partitions, without those that have yet to apply a new leader epoch of the image."""
         image, uploads = self._cluster.image, list[Upload](self._all_led)
         states = ((one, image.partition(*one.partition.tp)) for one in uploads)
         return [one for one, state in states if state is not None and state.leader_epoch == one.partition.leader_epoch]
 
     def _begin_wanted(self) -> None:
+        """Begin the uploads that a flush waits for, without waiting for the next interval."""
         for log in self.led:
             if log.is_wanted:
                 self._check(log)
@@ -159,6 +172,7 @@ class Tiering:
         return BackupScrub(self._backups.led.take(partition), self.shared, self._maintenance.end)
 
     def _on_downloaded(self, key: str, segment: RemoteSegment, is_sound: bool) -> None:
+        """Notify the partition's scrubber that the cache has found an object intact, or missing or damaged."""
         parsed = parse_key(key)
         if parsed and (log := self.led.get(self._replicas.by_id.get((parsed.topic_id, parsed.partition)))):
             if is_sound:
@@ -167,6 +181,7 @@ class Tiering:
                 log.scrub.suspect(span(segment))
 
     def _on_end(self, log: LedLog) -> None:
+        """Cancel the upload and the maintenance jobs of a partition whose task has ended."""
         self._due.pop(log, None)
         for job in log.maintenance_jobs:
             self._maintenance.end(job)
@@ -174,6 +189,7 @@ class Tiering:
             self._working[log][0].cancel()
 
     async def _run(self, interval_s: float) -> None:
+        """Check the partitions that are due at each interval, and begin their work. Runs until cancelled."""
         while True:
             await sleep(interval_s)
             self.cache.forget_old_failure()
@@ -186,6 +202,7 @@ class Tiering:
                 self._begin_work()
 
     def _visit(self, partition: Partition) -> None:
+        """Queue the upload and the maintenance jobs of a partition if they are due, and postpone its next check if it is idle."""
         now, maintenance_jobs = self._clock.now(), list[MaintenanceJob]()
         until_ms: float | None = NEVER
         if (log := self.led.get(partition)) is not None:
@@ -200,7 +217,7 @@ class Tiering:
             self._schedule.postpone(partition, min(until_ms, self._clock.wall_ms() + 1000 * (due_at - now)))
 
     def _on_image(self, _old: Image, _image: Image, records: tuple[Record, ...] | None) -> None:
-        """A remote log can change without the local one."""
+        """Schedule a check of each partition whose remote log has changed in the metadata. Its local log may be unchanged."""
         if records is None:  # a snapshot
             self._schedule.review_all()
         for one in records or ():
@@ -208,10 +225,12 @@ class Tiering:
                 self._changes.note(partition)
 
     def _check(self, log: LedLog) -> None:
+        """Queue a partition for `LedLog.work` if it is due."""
         if self.led.get(log.partition) is log and log.is_due(self._clock.now()) and log not in self._working:
             self._due[log] = None
 
     def _begin_work(self) -> None:
+        """Start the work of queued partitions, as far as the limits on their number and on memory allow."""
         while self._due and len(self._working) < WORKING_MAX:
             log = next(iter(self._due))
             size = min(log.lag_bytes, OBJECTS_AT_ONCE * self._config.remote_object_bytes)
@@ -223,6 +242,7 @@ class Tiering:
             self._working[log] = task, size
 
     def _on_worked(self, log: LedLog, offset_before: int, _task: asyncio.Task[None]) -> None:
+        """Release the slot of a partition whose work has ended, check it again if it made progress, and start the next."""
         del self._working[log]
         self._changes.note(log.partition)
         if log.partition.tier.upload_offset > offset_before:  # a backlog does not wait for the next interval

@@ -1,6 +1,14 @@
 """Records the upload watermarks of this node's partitions in the bucket (docs/architecture/restore.md#the-cut).
 
 read the others' objects -> add what this node knows to be decided -> a goal for each partition ... reached -> put, delete
+
+Example, for the partition orders-0 and two shards of `__transaction_state`:
+
+  1. The high watermarks of the shards are (40, 17), and the upload watermark of orders-0 is (31, 17). It needs a goal.
+  2. The node confirms that it still leads. So its log has all records of the transactions that were decided below (40, 17).
+  3. The high watermark of orders-0 is 900, but a transaction is open from offset 880 on: a marker may still be on its way.
+  4. The marker is committed at offset 905. At the next check the high watermark is 906, which becomes the end of the goal.
+  5. The uploads reach 906. The next round stores (40, 17) for orders-0, with the time of step 2.
 """
 
 import asyncio
@@ -26,21 +34,26 @@ INTERVAL_MIN_S = 1.0
 
 
 class WatermarkWriter:
-    """Owned by the node's tiering, which runs it. It writes only after transactions, flushes, promotions and restores."""
+    """The task that advances the upload watermarks of the partitions that this node leads, and stores them in the bucket.
+
+    The node's tiering owns and runs it. It writes only after transactions, flushes, promotions and restores.
+    """
 
     def __init__(self, bucket: Bucket, parts: Parts, health: Health, uploads: Callable[[], Sequence[Upload]]) -> None:
         self._bucket, self._health, self._uploads = bucket, health, uploads
         self._clock = parts.leading.clock
         self._cluster, self._replicas, self._new_uuid = parts.leading.cluster, parts.leading.replicas, parts.host.new_uuid
         self._interval_s = max(parts.config.remote_upload_interval_ms / 1000, INTERVAL_MIN_S)
-        self._known = UploadWatermarks()
-        self._stored: dict[str, UploadWatermarks] = {}  # by key
-        self._goals: dict[Upload, tuple[Goal, Decisions, int]] = {}  # each with its upload watermark and time
+        self._known = UploadWatermarks()  # the stored watermarks, merged with what this node has learned since
+        self._stored: dict[str, UploadWatermarks] = {}  # the objects in the bucket, by key
+        # Each with the upload watermark and the time that count when it is reached.
+        self._goals: dict[Upload, tuple[Goal, Decisions, int]] = {}
         self._outdated: set[Upload] = set()  # their upload watermarks need a new time, even without a new decision
-        self._mirrored: set[str] = set()
+        self._mirrored: set[str] = set()  # the topics that were mirrored at the last round
         self._turn = asyncio.Lock()
 
     async def run(self) -> None:
+        """Save the upload watermarks at each interval. Runs until cancelled."""
         while True:
             await sleep(self._interval_s)
             try:
@@ -52,9 +65,10 @@ class WatermarkWriter:
                 pass
 
     async def save(self, *, is_flush: bool = False) -> None:
-        """Only a time covers the commits of another cluster, so a flush and the end of a mirror renew all times.
+        """Read the stored upload watermarks, advance those of the led partitions, and store the result if it has changed.
 
-        Raises ObjectStoreError or ClusterError.
+        Only a time covers the commits of another cluster, so a flush and the end of a mirror renew all times. Raises
+        ObjectStoreError or ClusterError.
         """
         image = self._cluster.image
         may_have_commits = TRANSACTIONS_TOPIC in image.topics or image.lineages or image.mirrored or self._mirrored
@@ -74,19 +88,24 @@ class WatermarkWriter:
                 await self._replace_stored()
 
     async def _read(self, key: str) -> UploadWatermarks:
-        """Empty if the object is gone or damaged. The leaders then record their upload watermarks again."""
+        """Return the upload watermarks in one object, or empty ones if it is missing or damaged.
+
+        In that case the leaders record their upload watermarks again.
+        """
         try:
             return self._stored.get(key) or decode_watermarks(await self._bucket.store.get(key))
         except (NoSuchObject, CorruptObject):
             return UploadWatermarks()
 
     def _decided(self) -> Decisions:
+        """Return the high watermark of each shard of `__transaction_state`; 0 where this node has no replica."""
         if (topic := self._cluster.image.topics.get(TRANSACTIONS_TOPIC)) is None:
             return ()
         shards = (self._replicas.find((topic.topic_id, number)) for number in range(len(topic.partitions)))
         return tuple(0 if shard is None else shard.high_watermark for shard in shards)
 
     async def _advance(self) -> None:
+        """Raise the upload watermarks whose goals are reached, and set new goals for the partitions that are behind."""
         self._collect()
         decided = self._known.decided
         behind = [one for one in self._uploads() if one not in self._goals and self._needs_goal(one)]
@@ -100,19 +119,27 @@ class WatermarkWriter:
             self._collect()
 
     def _needs_goal(self, upload: Upload) -> bool:
+        """Return whether a partition's upload watermark is behind the known decisions, or needs a new time."""
         known, place = self._known, _place(upload)
         needs_time = upload.partition.mirror is None and (upload in self._outdated or not known.times_ms.get(place))
         return needs_time or known.reached.get(place) != known.decided
 
     def _switched_off(self, decided: Decisions) -> list[TopicIdPartition]:
-        """Their watermarks advance without uploads. When these resume, an old watermark would put old transactions in doubt."""
+        """Return the partitions whose uploads are switched off, and whose upload watermarks are behind `decided`.
+
+        These watermarks advance without uploads. Otherwise old transactions would be in doubt when the uploads resume.
+        """
         image, older = self._cluster.image, [place for place, watermark in self._known.reached.items() if watermark != decided]
         names = {topic_id: image.topic_names[topic_id] for topic_id, _ in older if topic_id in image.topic_names}
         off = {topic_id for topic_id, name in names.items() if not is_uploaded(image, name, self._replicas.broker_defaults)}
         return [place for place in older if place[0] in off]
 
     def _collect(self) -> None:
-        """After an error during a stop, the last manifest may not be recorded, and a shorter one can replace it."""
+        """Raise the upload watermarks of the partitions that have reached their goals, and drop these goals.
+
+        An upload with an error does not count during a stop: its last manifest may not be recorded, and a shorter one can replace
+        it.
+        """
         goals = {one: self._goals[one] for one in self._uploads() if one in self._goals}
         recorded = (one for one in goals if one.error is None or not self._bucket.is_stopping)
         reached = {_place(one): goals[one][1] for one in recorded if goals[one][0].is_reached()}
@@ -121,6 +148,7 @@ class WatermarkWriter:
         self._known = self._known.merged(UploadWatermarks((), reached, times_ms))
 
     async def _replace_stored(self) -> None:
+        """Upload all known watermarks as one new object, and delete the objects that were merged into it."""
         key = WATERMARKS_FOLDER + self._new_uuid().hex
         await self._bucket.store.put_verified(key, self._known.encode())
         merged, self._stored = list(self._stored), {key: self._known}
@@ -128,4 +156,5 @@ class WatermarkWriter:
 
 
 def _place(upload: Upload) -> TopicIdPartition:
+    """Return the topic id and the partition number of an upload."""
     return upload.partition.topic_id, upload.partition.tp.partition
