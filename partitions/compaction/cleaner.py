@@ -5,6 +5,17 @@ second read copies all segments up to that point without obsolete records, and m
 `swap.py` puts each finished file in place.
 
 The work is a generator, so that its caller can throttle it. In production the caller is `node/compaction/child.py`.
+
+Example, with one record in each batch, and segments that together fit into one:
+
+                 clean       dirty                         active
+    offset     | 0    1    | 2    3    4         | 5     | 6
+    before     | a=1  b=1  | a=2  c=1  b=(null)  | c=2   | a=3
+    the map                  a: 2, b: 4, c: 5                      from the dirty part only
+    after      |             a=2       b=(null)    c=2   | a=3     one new segment replaces three
+
+a=2 stays, because the active segment is not read. The deletion of b gets a delete horizon, and a pass after that time removes it.
+Of offset 0 an empty batch stays, because it begins a leader epoch (`record_filter.py`).
 """
 
 from collections.abc import Iterator, Sequence
@@ -31,23 +42,23 @@ Step = int | CleanedGroup | CleanedLog  # bytes that were worked on, a new segme
 
 
 class Files(Protocol):
-    """What a compaction does with files: it reads those that are there, and makes others."""
+    """The file operations that a compaction needs: it reads existing segments, and creates new ones."""
 
     def open(self, path: str) -> DiskFile:
-        """An existing file. Raises StorageError if it is gone: never makes one."""
+        """Open an existing file, and never create one. Raises StorageError if it is gone."""
         ...
 
     def create(self, path: str) -> DiskFile:
-        """A new file, in the place of a leftover of that name."""
+        """Create an empty file, replacing any leftover of that name."""
         ...
 
     def sync_directory(self, path: str) -> None:
-        """Make the names in it durable."""
+        """Make the names of the files in a directory durable."""
         ...
 
 
 class FilesOfDisk:
-    """Implements `Files` on a node's own disk."""
+    """The implementation of `Files` on a node's own disk."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
@@ -66,24 +77,31 @@ class FilesOfDisk:
 
 
 def clean(job: CleaningJob, files: Files) -> Iterator[Step]:
-    """Compact. A CleanedGroup for each new segment, at last a CleanedLog. Raises DamagedBatch, BatchError, StorageError."""
+    """Run one pass of compaction in steps, and write the new segments beside the old ones.
+
+    Yields the bytes processed in each step, a `CleanedGroup` for each new segment, and finally a `CleanedLog`. Raises
+    DamagedBatch, BatchError or StorageError.
+    """
     work = _Cleaning(job, files)
     yield from work.map_keys()
     yield from work.copy()
 
 
 class _Cleaning:
+    """The state of one pass of compaction over its two reads: `map_keys`, and then `copy`."""
+
     def __init__(self, job: CleaningJob, files: Files) -> None:
         self.job = job
         self.files = files
         self.seen = OffsetMap(bytes_max=job.map_bytes, load_max=job.map_load)
-        self.end_offset = job.first_dirty  # up to here all keys are in the map
+        self.end_offset = job.first_dirty  # all keys of the dirty part below this offset are in the map
         self.bytes_read = 0
         self.bytes_kept = 0
 
-    # --- the first pass
+    # --- the first read
 
     def map_keys(self) -> Iterator[int]:
+        """Store the last offset of each key of the dirty part in the map, until it is full. Yields the bytes of each step."""
         transactions = CleanedTransactions(self.job.aborted)
         for source in self.job.sources:
             if source.next_offset <= self.job.first_dirty:
@@ -101,13 +119,13 @@ class _Cleaning:
             yield worked
 
     def _map_batch(self, header: BatchHeader, batch: memoryview, transactions: CleanedTransactions) -> bool:
-        """Note the keys of a batch; False if they do not fit any more."""
+        """Store the keys of a batch in the map, with their offsets. Return False if they do not all fit."""
         if not header.record_count:
             return True
         try:
             data = bytes(decompress(header.compression, batch[HEADER_SIZE:], bytes_max=self.job.decompressed_bytes_max))
             slices = list(record_slices(data, header))
-        except BatchError:  # the second pass keeps it: none of its keys may make an earlier record go
+        except BatchError:  # the second read keeps it, and none of its keys may replace an earlier record
             transactions.on_unreadable(header)
             return True
         if header.is_control:
@@ -126,9 +144,13 @@ class _Cleaning:
                 self.seen.widen()
         return True
 
-    # --- the second
+    # --- the second read
 
     def copy(self) -> Iterator[Step]:
+        """Rewrite the segments up to `end_offset` without obsolete records.
+
+        Yields the bytes of each step, each new segment, and finally the totals.
+        """
         job = self.job
         keep = RecordFilter(job, self.seen, end_offset=self.end_offset)
         for group in grouped(job.sources, end_offset=self.end_offset, segment_bytes=job.segment_bytes):
@@ -144,6 +166,7 @@ class _Cleaning:
         )
 
     def _copy_group(self, group: Sequence[Source], keep: RecordFilter) -> Iterator[Step]:
+        """Write the remaining records of consecutive segments to one new segment. Yields progress, and then that segment."""
         writer = _Writer(self.job, group, self.files)
         try:
             worked = 0
@@ -169,6 +192,7 @@ class _Cleaning:
         yield cleaned
 
     def _batches(self, source: Source) -> Iterator[tuple[BatchHeader, memoryview]]:
+        """Yield each batch of a source segment with its header."""
         segment = Segment(self.files, self.job.directory, source.base_offset, created_ms=0, has_gaps=self.job.has_gaps)
         segment.size = source.size
         try:
@@ -178,7 +202,7 @@ class _Cleaning:
 
 
 class _Writer:
-    """Writes one new segment, with its index. Owned by the group that it replaces."""
+    """The writer of one compacted segment and its index, which replaces a group of source segments."""
 
     def __init__(self, job: CleaningJob, group: Sequence[Source], files: Files) -> None:
         self.is_changed = len(group) > 1
@@ -197,6 +221,7 @@ class _Writer:
         self._bytes_since_entry = 0
 
     def add(self, batch: Buffer) -> None:
+        """Append a batch to the new segment, and index it if the index interval has passed."""
         header = BatchHeader._make(HEADER.unpack_from(batch))
         if self._size > 0 and self._bytes_since_entry >= self._interval_bytes:
             self._entries.append(IndexEntry(header.base_offset, self._size, self._max_timestamp))
@@ -210,7 +235,10 @@ class _Writer:
             self._write()
 
     def finish(self) -> CleanedGroup:
-        """All of it durable, its name too: what is said of it in the store soon must be true after a power cut."""
+        """Sync the new segment and its directory, and return its description.
+
+        The store will soon refer to the file, and that must still be true after a power failure.
+        """
         self._write()
         self._file.sync()
         self._files.sync_directory(self._directory)
@@ -230,6 +258,7 @@ class _Writer:
         self._file.close()
 
     def _write(self) -> None:
+        """Write the buffered batches to the file, and sync it after each `SYNC_BYTES`."""
         self._file.append(self._pending)
         self._unsynced_bytes += self._pending_bytes
         self._pending, self._pending_bytes = [], 0

@@ -21,31 +21,34 @@ from ..settings import PartitionSettings
 from ..status import Status
 from .job import CleanedGroup, CleanedLog, CleaningJob, Dirt, ProducerEnd, Source, dirt_of
 
-REQUESTED = 3.0  # more urgent than any share of dirt
+REQUESTED = 3.0  # the urgency of an operator's request: higher than that of any dirty ratio
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Cleaning:
-    """A job, and what must still be so when it is done."""
+    """A running pass of compaction: its job, and the state of the log that must be unchanged for its results to count."""
 
     job: CleaningJob
     segments: tuple[Segment, ...]  # those of the job's sources
-    truncations: int
-    request: int  # that is met when it is done
+    truncations: int  # the log's count of truncations when the pass began
+    request: int  # the operator's request that is fulfilled when the pass is complete
 
 
 class Compaction:
-    """Owned by its partition."""
+    """The compaction of one replica: it decides when a pass is due, plans the pass, and applies its results to the log.
+
+    The partition owns it.
+    """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings) -> None:
         self._status, self._log, self._replica, self._settings = status, log, replica, settings
-        self._request = 0  # the last one that the active segment was closed for
-        self._request_end = 0  # the requested records end there
-        self._begun_to = 0
+        self._request = 0  # the last request for which the active segment was rolled
+        self._request_end = 0  # the log end offset at that time: the request concerns the records below it
+        self._begun_to = 0  # the greatest end offset of a pass that this process has begun
 
     @property
     def last_run_ms(self) -> int:
-        """When the last pass ended; -1 if there was none."""
+        """The time at which the last pass ended; -1 if there was none."""
         return self._log.compaction.last_run_ms
 
     @property
@@ -55,20 +58,27 @@ class Compaction:
 
     @property
     def touched_to(self) -> Offset:
-        """The records below may have replaced earlier ones, also in a pass that has not ended."""
+        """The offset up to which compaction may have read, also in a pass that has not ended.
+
+        The records below it may have replaced earlier ones.
+        """
         return max(self.cleaned_to, self._begun_to)
 
     @property
     def request_met(self) -> int:
+        """The last value of `quorumlog.compaction.request` for which a compaction was completed."""
         return self._log.compaction.request_met
 
     def dirt(self, wall_ms: int) -> Dirt:
-        """How much of the log waits to be compacted."""
+        """Measure how much of the log is clean, and how much can be compacted now."""
         cleaned_to, limit = self._log.compaction.cleaned_to, min(self._limit, self._recent_from(wall_ms))
         return dirt_of(self._log.segments, self._log.config, cleaned_to=cleaned_to, limit=limit, wall_ms=wall_ms)
 
     def urgency(self, wall_ms: int) -> float:
-        """0 if this log is not due; the log with the highest value comes first. The active segment may be closed for it."""
+        """Return the priority of this log for compaction: 0 if it is not due, and the highest value comes first.
+
+        After an operator's request, the call may roll the active segment.
+        """
         config = self._log.config
         if self._status.role is Role.OFFLINE or not self._is_possible or not config.is_compacted:
             return 0.0
@@ -79,7 +89,7 @@ class Compaction:
         return dirt.ratio + dirt.is_overdue if dirt.is_due(config) else 0.0
 
     def next_check_ms(self, wall_ms: int) -> float:
-        """Of a log that is not due: the earliest time at which it can be, unless its segments or its settings change."""
+        """Return the earliest time at which a log that is not due can become due, unless its segments or settings change."""
         log = self._log
         if self._is_requested or not self._is_possible or self.dirt(wall_ms).end_offset < log.active.base_offset:
             return wall_ms  # closed segments may be too young, or not committed
@@ -88,10 +98,11 @@ class Compaction:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether an operator's request for a compaction is not met yet."""
+        """Whether an operator has requested a compaction that is possible, and not complete yet."""
         return self._is_possible and self._is_requested
 
     def begin(self, wall_ms: int, *, map_bytes: int, map_load: float) -> Cleaning:
+        """Plan a pass: select the segments, and collect all that the cleaner needs to know about the log."""
         log, config, limit = self._log, self._log.config, self._limit
         dirt = self.dirt(wall_ms)
         segments = tuple(segment for segment in log.segments[:-1] if segment.next_offset <= dirt.end_offset)
@@ -117,9 +128,10 @@ class Compaction:
         return Cleaning(job, segments, log.truncations, request)
 
     def swap_in(self, cleaning: Cleaning, cleaned: CleanedGroup) -> Callable[[], None] | None:
-        """Take over a compacted segment. Returns the work left for it, to be done in another thread before the next take-over.
+        """Replace the source segments of a compacted segment with it, and return the remaining file work as a function.
 
-        None if the log has changed since: nothing else of this job counts.
+        The caller runs that function in another thread, before the next swap. Return None if the log has changed since the pass
+        began: then no further result of this pass counts.
         """
         log = self._log
         old = [segment for segment in cleaning.segments if cleaned.base_offset <= segment.base_offset < cleaned.next_offset]
@@ -130,14 +142,17 @@ class Compaction:
         return log.swap_in(old, cleaned).finish
 
     def met_damage(self, cleaning: Cleaning, bad: DamagedBatch) -> bool:
-        """A batch was not sound; False if the log has changed since, so that this proves nothing."""
+        """Mark the replica as damaged because a pass has found an invalid batch, and return True.
+
+        Return False instead if the log has changed since the pass began, so that the finding proves nothing.
+        """
         if self._status.is_closed or not self._is_current(cleaning, bad.segment.base_offset):
             return False
         self._status.note_damage(bad)
         return True
 
     def end(self, cleaning: Cleaning, cleaned: CleanedLog, wall_ms: int) -> None:
-        """Remember how far the pass came."""
+        """Finish a pass: store how far the log is clean and which request is fulfilled, and delete leftover files."""
         if self._status.is_closed:
             return
         log = self._log
@@ -153,7 +168,10 @@ class Compaction:
         remove_cleaned(log.disk, log.directory)
 
     def abandon(self) -> None:
-        """No pass over this log is under way any more, and nothing more will come of the last one."""
+        """Clean up after a pass that has failed or was cancelled: finish a pending swap, and delete leftover files.
+
+        No pass over this log may still be running.
+        """
         if not self._status.is_closed:
             self._log.settle_swap()
             remove_cleaned(self._log.disk, self._log.directory)
@@ -161,14 +179,17 @@ class Compaction:
     # --- inside
 
     def _recent_from(self, wall_ms: int) -> Offset:
-        """A restore may remove the last transactions, and then needs the values that they have replaced."""
+        """Return the offset from which segments are too recent to compact, because uploads may lag behind them.
+
+        A restore may remove the last transactions, and then needs the values that they have replaced.
+        """
         log = self._log
         lag_ms = 0 if self._is_requested else min(self._settings.upload_lag_ms, log.config.max_compaction_lag_ms)
         recent = (one.base_offset for one in log.segments if 0 <= wall_ms - one.written_ms < lag_ms)
         return max(self.cleaned_to, next(recent, log.end_offset)) if lag_ms else log.end_offset
 
     def _is_current(self, cleaning: Cleaning, base_offset: Offset) -> bool:
-        """Whether the segment that begins there is still the one that the job is about."""
+        """Return whether the segment that begins at `base_offset` is still the one that the pass has read."""
         if self._log.truncations != cleaning.truncations:
             return False
         held = [segment for segment in self._log.segments if segment.base_offset == base_offset]
@@ -176,12 +197,16 @@ class Compaction:
 
     @property
     def _limit(self) -> int:
-        """Records above it may be uncommitted, not durable here, of an open transaction, or delayed."""
+        """The offset below which compaction may work.
+
+        Records from there on may be uncommitted, not durable here, part of an open transaction, or delayed.
+        """
         committed = min(self._replica.high_watermark, self._replica.flushed_offset)
         return min(self._log.last_stable_offset(self._replica.high_watermark), self._log.derived.entries.kept_from(committed))
 
     @property
     def _is_possible(self) -> bool:
+        """Whether the replica can be compacted: it is neither closed nor damaged."""
         return not self._status.is_closed and self._status.damage is None
 
     @property
@@ -190,7 +215,7 @@ class Compaction:
         return request > 0 and request != self.request_met
 
     def _close_active(self, wall_ms: int) -> None:
-        """What was written before the request is to be compacted, so it may not lie in the active segment."""
+        """Roll the active segment once for each request, so that all records from before the request can be compacted."""
         request = self._log.config.quorumlog_compaction_request
         if self._request == request:
             return
@@ -200,6 +225,7 @@ class Compaction:
 
 
 def _last_batches(log: Log) -> list[ProducerEnd]:
+    """Return the epoch and the last offset of each producer that the log knows."""
     return [
         ProducerEnd(producer_id, state.epoch, state.batches[-1].last_offset if state.batches else -1)
         for producer_id, state in log.producers.known()
@@ -207,7 +233,7 @@ def _last_batches(log: Log) -> list[ProducerEnd]:
 
 
 def _is_run(segments: Sequence[Segment], old: Sequence[Segment]) -> bool:
-    """Whether these are still there, one behind the other."""
+    """Return whether the `old` segments are still consecutive members of `segments`, and none is the active one."""
     if not old or old[0] not in segments:
         return False
     at = segments.index(old[0])

@@ -16,7 +16,7 @@ from ..producers.aborted import AbortedTransaction
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """A segment that is compacted."""
+    """The description of an existing segment that a pass of compaction reads."""
 
     base_offset: Offset
     next_offset: Offset
@@ -26,36 +26,36 @@ class Source:
 
 @dataclass(frozen=True, slots=True)
 class ProducerEnd:
-    """The last batch of a producer that is known: its end, or -1 where there is only the mark of a transaction in this epoch."""
+    """The position of a known producer's last batch, whose header compaction must keep."""
 
     producer_id: int
     epoch: int
-    last_offset: Offset
+    last_offset: Offset  # -1 if the producer has only a transaction marker in this epoch
 
 
 @dataclass(frozen=True, slots=True)
 class CleaningJob:
-    """All that a pass over a log needs to know; it may be done in another process."""
+    """The complete input of one pass of compaction, so that another process can run it."""
 
     directory: str
     sources: tuple[Source, ...]
-    first_dirty: int  # below, each key is there once
+    first_dirty: int  # below this offset, each key occurs once
     has_gaps: bool  # batches may be missing between others
     now_ms: int
     delete_retention_ms: int
     segment_bytes: int
     index_interval_bytes: int
     decompressed_bytes_max: int
-    map_bytes: int
-    map_load: float
-    epoch_starts: tuple[int, ...] = ()
+    map_bytes: int  # the size limit of the `OffsetMap`
+    map_load: float  # the greatest share of its slots that may be used
+    epoch_starts: tuple[int, ...] = ()  # the first offset of each leader epoch
     producers: tuple[ProducerEnd, ...] = ()
     aborted: tuple[AbortedTransaction, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class CleanedGroup:
-    """One new segment, durable beside those whose place it is to take."""
+    """The description of one compacted segment, which is synced to disk beside the segments that it will replace."""
 
     base_offset: Offset
     next_offset: Offset
@@ -63,44 +63,52 @@ class CleanedGroup:
     max_timestamp: int
     created_ms: int
     index_blocks: tuple[tuple[int, bytes], ...]  # (first offset, block) as the store has them
-    markers_gone: tuple[int, ...]  # offsets of marks of transactions that are not there any more
-    is_changed: bool  # False: it is what was there
+    markers_gone: tuple[int, ...]  # the offsets of the transaction markers that were removed
+    is_changed: bool  # False if it is equal to its only source
 
 
 @dataclass(frozen=True, slots=True)
 class CleanedLog:
-    """A pass is over: each key is there once up to `end_offset`, or, if not all fitted into the map, less far than was wanted."""
+    """The result of a finished pass of compaction: the offset up to which each key occurs once, and the totals.
+
+    `end_offset` is lower than planned if not all keys fitted into the map.
+    """
 
     end_offset: Offset
     records_read: int
     records_kept: int
     bytes_read: int
     bytes_kept: int
-    unreadable: int = 0  # batches that were kept as they are, for their records cannot be read
+    unreadable: int = 0  # batches that were kept unchanged, because their records cannot be read
     first_unreadable: int = -1  # the offset of the first one
 
 
 @dataclass(frozen=True, slots=True)
 class Dirt:
-    """How a log stands."""
+    """The sizes and bounds of a log's clean part, and of the dirty part that can be compacted now."""
 
     first_dirty: int
     end_offset: Offset  # of what may be compacted
     clean_bytes: int
     dirty_bytes: int
-    is_overdue: bool  # something waits for longer than `max.compaction.lag.ms`
+    is_overdue: bool  # a dirty segment is older than `max.compaction.lag.ms`
 
     @property
     def ratio(self) -> float:
+        """The dirty bytes as a share of the clean and dirty bytes together."""
         total = self.clean_bytes + self.dirty_bytes
         return self.dirty_bytes / total if total else 0.0
 
     def is_due(self, config: TopicConfig) -> bool:
+        """Return whether the log needs a compaction: it is overdue, or exceeds `min.cleanable.dirty.ratio`."""
         return self.dirty_bytes > 0 and (self.is_overdue or self.ratio > config.min_cleanable_dirty_ratio)
 
 
 def dirt_of(segments: Sequence[Segment], config: TopicConfig, *, cleaned_to: int, limit: int, wall_ms: int) -> Dirt:
-    """`limit`: nothing above may be touched, for it is not committed, or a transaction may still be open there."""
+    """Measure the clean part of a log, and the dirty part that can be compacted now.
+
+    Nothing from `limit` on counts, because it is not committed, or a transaction may still be open there.
+    """
     clean = [segment for segment in segments[:-1] if segment.next_offset <= min(cleaned_to, limit)]
     dirty = []
     for segment in segments[len(clean) : -1]:
@@ -119,7 +127,10 @@ def dirt_of(segments: Sequence[Segment], config: TopicConfig, *, cleaned_to: int
 
 
 def grouped(sources: Sequence[Source], *, end_offset: Offset, segment_bytes: int) -> Iterator[tuple[Source, ...]]:
-    """Neighbours that fit into one segment together, up to the one that holds `end_offset`."""
+    """Yield groups of consecutive segments that fit into one new segment.
+
+    Those that begin at `end_offset` or later are left out.
+    """
     group: list[Source] = []
     size = 0
     for source in sources:
@@ -138,4 +149,5 @@ def grouped(sources: Sequence[Source], *, end_offset: Offset, segment_bytes: int
 
 
 def _is_young(segment: Segment, config: TopicConfig, wall_ms: int) -> bool:
+    """Return whether a segment has a record that is newer than `min.compaction.lag.ms`."""
     return config.min_compaction_lag_ms > 0 and segment.newest_ms > wall_ms - config.min_compaction_lag_ms

@@ -1,7 +1,8 @@
-"""Where each key was seen last: a table of fixed size, whatever the keys are.
+"""The map from each key to its last offset, with which a compaction recognizes obsolete records.
 
-An entry is 24 bytes: 16 of the key's hash (BLAKE2, so that nobody can send two keys that share one), 8 of an offset. The table
-grows by itself up to its bound; then it is full, and a compaction goes on with what it has: later passes do the rest.
+An entry has 24 bytes, whatever the key's size: 16 of the key's hash, and 8 of an offset. The hash is BLAKE2, so that a client
+cannot construct two keys that collide. The table grows up to its limit. When it is full, the pass compacts the part of the log
+that it covers, and later passes do the rest.
 """
 
 import struct
@@ -13,12 +14,15 @@ from quorumlog.wire.ids import Offset
 ENTRY_BYTES = 24
 HASH_BYTES = 16
 SLOTS_FIRST = 1 << 12
-GROWTH = 8  # so much that the table before, which lives until all is moved, hardly counts
+GROWTH = 8  # so large that the old table, which exists until all entries are moved, adds little memory
 _HALVES = struct.Struct(">QQ")
 
 
 class OffsetMap:
-    """Owned by one compaction. Open addressing with double hashing; an empty slot has offset 0, so offsets are kept plus 1."""
+    """A hash table of limited size from record keys to their last offsets, for one pass of compaction.
+
+    It uses open addressing with double hashing. An empty slot has the value 0, so offsets are stored plus 1.
+    """
 
     def __init__(self, *, bytes_max: int, load_max: float) -> None:
         self._load_max = load_max
@@ -30,7 +34,7 @@ class OffsetMap:
         return self._count
 
     def put(self, key: bytes, offset: Offset) -> bool:
-        """Note that the key was seen there. False if the key is new and there is no room."""
+        """Store `offset` as the last offset of the key. Return False if the key is new and the map is full."""
         first, second = _HALVES.unpack(blake2b(key, digest_size=HASH_BYTES).digest())
         slot = self._find(first, second)
         if not self._offsets[slot]:
@@ -45,16 +49,16 @@ class OffsetMap:
         return True
 
     def get(self, key: bytes) -> int:
-        """Where it was seen last; -1 if nowhere."""
+        """Return the last offset of the key, or -1 if it is not in the map."""
         first, second = _HALVES.unpack(blake2b(key, digest_size=HASH_BYTES).digest())
         return self._offsets[self._find(first, second)] - 1
 
     def widen(self) -> None:
-        """Take more than was allowed, for one batch that would not fit otherwise: without it nothing would ever go on."""
+        """Double the size limit, for a first batch whose keys do not fit. Otherwise compaction could make no progress."""
         self._slots_max *= 2
 
     def _find(self, first: int, second: int) -> int:
-        """The slot of this key, or the empty one where it would be."""
+        """Return the slot of the hash with these two halves, or the empty slot in which it belongs."""
         firsts, seconds, offsets, slots = self._firsts, self._seconds, self._offsets, self._slots
         slot = first % slots
         if not offsets[slot] or (firsts[slot] == first and seconds[slot] == second):
@@ -66,11 +70,13 @@ class OffsetMap:
                 return slot
 
     def _make(self, slots: int) -> None:
+        """Allocate an empty table with at least so many slots."""
         self._slots = _prime_from(slots)  # any step then visits every slot
         self._count_max = max(1, min(self._slots - 1, int(self._slots * self._load_max)))
         self._firsts, self._seconds, self._offsets = (array("Q", bytes(8)) * self._slots for _ in range(3))
 
     def _grow(self) -> None:
+        """Move all entries to a larger table."""
         firsts, seconds, offsets = self._firsts, self._seconds, self._offsets
         self._make(min(self._slots * GROWTH, self._slots_max))
         for first, second, offset in zip(firsts, seconds, offsets, strict=True):
@@ -80,6 +86,7 @@ class OffsetMap:
 
 
 def _prime_from(number: int) -> int:
+    """Return the smallest prime that is at least `number`."""
     while any(number % divisor == 0 for divisor in range(2, int(number**0.5) + 1)):
         number += 1
     return number

@@ -32,22 +32,25 @@ from .transactions import CleanedTransactions
 
 
 class RecordFilter:
-    """Owned by one pass over a log; batches come in order."""
+    """The filter that removes obsolete records from each batch in one pass of compaction. It must get the batches in order."""
 
     def __init__(self, job: CleaningJob, seen: OffsetMap, *, end_offset: Offset) -> None:
         self._job = job
         self._seen = seen
-        self._end_offset = end_offset  # the map knows what is before
+        self._end_offset = end_offset  # the map covers only the records below this offset
         self.transactions = CleanedTransactions(job.aborted)
         self._epoch_starts = frozenset(job.epoch_starts)
         self._producers = {one.producer_id: one for one in job.producers}
         self.records_read = 0
         self.records_kept = 0
-        self.unreadable = 0  # batches that stay because nobody can read them
+        self.unreadable = 0  # batches that are kept because their records cannot be read
         self.first_unreadable = -1  # the offset of the first one
 
     def left_of(self, header: BatchHeader, batch: Buffer, *, is_last: bool) -> Buffer | None:
-        """The batch as it is to be from now on, None if it goes. `is_last`: before the end of its new segment."""
+        """Return what compaction keeps of a batch: the same object if it is unchanged, a rewritten batch, or None.
+
+        `is_last` says that the batch ends its new segment, so that at least its header stays.
+        """
         if is_reset(header):
             return batch
         if is_entry(header):
@@ -82,13 +85,14 @@ class RecordFilter:
         )
 
     def _payload(self, header: BatchHeader, batch: Buffer) -> Buffer:
+        """Return the decompressed records of a batch."""
         payload = memoryview(batch)[HEADER_SIZE : header.size]
         if not header.record_count:  # an emptied batch has no payload, compressed or not
             return payload
         return decompress(header.compression, payload, bytes_max=self._job.decompressed_bytes_max)
 
     def _kept(self, header: BatchHeader, slices: list[Slice]) -> tuple[list[Slice], bool]:
-        """The records that stay, and whether they are the mark of a transaction that has none left."""
+        """Return the records of a batch that stay, and whether it is the marker of a transaction without remaining records."""
         is_over = NO_TIMESTAMP < header.delete_horizon_ms <= self._job.now_ms
         if header.is_control:
             is_idle = self.transactions.is_idle(header, slices[0][1] if slices else None)
@@ -105,6 +109,7 @@ class RecordFilter:
         return kept, False
 
     def _is_needed(self, header: BatchHeader) -> bool:
+        """Return whether a batch must stay even without records: it begins a leader epoch, or is a known producer's last one."""
         if header.base_offset in self._epoch_starts:
             return True
         producer = self._producers.get(header.producer_id)
@@ -116,7 +121,10 @@ class RecordFilter:
 
 
 def _with_horizon(header: BatchHeader, data: bytes, kept: Sequence[Slice], horizon_ms: int) -> bytes:
-    """The horizon takes the place of the base timestamp: all others are counted from it instead."""
+    """Rebuild a batch from the `kept` records, with a delete horizon in its header (KIP-534).
+
+    The horizon replaces the base timestamp, so the timestamp delta of each record is adjusted.
+    """
     shift = header.base_timestamp - horizon_ms
     records = [with_timestamp_delta(data, start, end, timestamp_delta(data, start)[0] + shift) for _, _, _, start, end in kept]
     newest = _newest(header, data, kept)
@@ -125,4 +133,5 @@ def _with_horizon(header: BatchHeader, data: bytes, kept: Sequence[Slice], horiz
 
 
 def _newest(header: BatchHeader, data: bytes, kept: Sequence[Slice]) -> int:
+    """Return the greatest timestamp for a batch that has only the `kept` records."""
     return newest_timestamp(header, data, (start for _, _, _, start, _ in kept))

@@ -14,20 +14,24 @@ from quorumlog.wire.batches import BatchHeader
 from ..producers.aborted import AbortedTransaction
 
 ABORT = 0
-_MARK = struct.Struct(">hh")  # version, type: the key of a mark
+_MARK = struct.Struct(">hh")  # version, type: the key of a marker
 
 
 class CleanedTransactions:
-    """Owned by one pass over a log. Batches come in their order."""
+    """The tracker of transactions during one read of a compaction, which finds aborted batches and obsolete markers.
+
+    It must get the batches in the order of the log.
+    """
 
     def __init__(self, aborted: Sequence[AbortedTransaction]) -> None:
+        # Aborted transactions that the read has not reached.
         self._coming = deque(sorted(aborted, key=lambda one: (one.first_offset, one.producer_id)))
-        self._open: dict[int, AbortedTransaction] = {}  # aborted ones that we are in the middle of, by producer
-        self._seen: dict[int, None] = {}  # producers of these whose records are still there
-        self._committed: dict[int, None] = {}  # producers with records that no mark was met of yet
+        self._open: dict[int, AbortedTransaction] = {}  # aborted transactions that the read is within, by producer id
+        self._seen: dict[int, None] = {}  # the producers of these of which a batch was read
+        self._committed: dict[int, None] = {}  # producers with a batch of a committed transaction whose marker is not read yet
 
     def is_aborted(self, header: BatchHeader) -> bool:
-        """Whether a batch of records belongs to an aborted transaction."""
+        """Return whether a batch of records belongs to an aborted transaction, and remember that its transaction has a batch."""
         self._advance(header)
         if not header.is_transactional:
             return False
@@ -38,7 +42,10 @@ class CleanedTransactions:
         return False
 
     def is_idle(self, header: BatchHeader, key: bytes | None) -> bool:
-        """Whether a mark ends a transaction of which no record is left."""
+        """Process a transaction marker, and return whether no batch of its transaction is left in the log.
+
+        `key` is the key of the marker's record.
+        """
         self._advance(header)
         producer_id = header.producer_id
         if key is None or len(key) < _MARK.size:  # emptied by another broker: Kafka does that, we do not
@@ -50,14 +57,18 @@ class CleanedTransactions:
         return not is_known or self._seen.pop(producer_id, False) is False
 
     def on_unreadable(self, header: BatchHeader) -> None:
-        """The batch stays as it is, and so must the mark behind it. What such a mark itself says is unknown."""
+        """Account for a batch whose records cannot be read: it is kept, so the marker of its transaction must be kept, too.
+
+        If the batch is itself a marker, its outcome is unknown.
+        """
         if header.is_control:
             self._advance(header)
         else:
             self.is_aborted(header)
 
     def _advance(self, header: BatchHeader) -> None:
+        """Open the aborted transactions that begin at or before the end of this batch."""
         while self._coming and self._coming[0].first_offset <= header.last_offset:
             aborted = self._coming.popleft()
-            if aborted.last_offset >= header.base_offset:  # not over before a pass over the dirty part alone began
+            if aborted.last_offset >= header.base_offset:  # otherwise it ended before the dirty part, where the first read begins
                 self._open[aborted.producer_id] = aborted
