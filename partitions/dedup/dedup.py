@@ -6,7 +6,7 @@ the snapshot, and the batches after it are read again. A truncation removes its 
 record would make the leader drop every retry of that event.
 
     key    d + offset int64: above all offsets in the chunk
-    value  version uint8, mark count uint32, id count uint32, for each mark (see event_ids.py) first offset int64, begun ms int64,
+    value  version uint8, count of `Mark`s uint32, id count uint32, for each `Mark` first offset int64, begun ms int64,
            last ms int64; then the hashes of the ids, 16 bytes each; then the offsets of their records, int64 each
 
 Records of transactions are not remembered, because an aborted record must not prevent its retry.
@@ -36,16 +36,20 @@ _KIND = b"d"
 
 
 class Events(Value, frozen=True):
-    """The records of a batch, without compression."""
+    """The decompressed records of a batch, with the hashes of their event ids."""
 
     data: bytes
-    marked: list[Marked]  # empty if no record can have an event id
+    # For each record: offset delta, event id, start and end in `data`. Empty if no record can have an event id.
+    marked: list[Marked]
     ids: list[bytes | None]  # the hash of each one's event id, with its scope
     unscoped: dict[bytes, bytes]  # for those of `ids` that have a scope: the hash without it
 
 
 class Dedup:
-    """A part of the derived data. Recovery calls `load`."""
+    """The deduplication state of one log: it learns event ids from appended batches, and saves them in the store.
+
+    It is a part of the log's derived data. Recovery calls `load`.
+    """
 
     def __init__(self, store: KVStore, keys: Keys, *, window_ms: int, ids_max: int, decompressed_bytes_max: int) -> None:
         self._store = store
@@ -53,31 +57,39 @@ class Dedup:
         self.ids = EventIds(window_ms=window_ms, ids_max=ids_max)
         self.decompressed_bytes_max = decompressed_bytes_max
         self.dropped = 0  # duplicates that this leader has dropped
-        self._chunks = deque(keys.number_of(key) for key, _ in store.scan(*_range(keys)))  # by offset
-        self._saved_to = 0  # what was learned below is in the chunks
+        # The offsets of the stored chunks, in rising order.
+        self._chunks = deque(keys.number_of(key) for key, _ in store.scan(*_range(keys)))
+        self._saved_to = 0  # the ids of the records below this offset are in the chunks
         self._forgotten_reported = 0
 
     def load(self, offset: Offset, wall_ms: int) -> None:
-        """Take back what was known of the records before `offset`, where there is a snapshot of the producers."""
+        """Load the stored event ids of the records below `offset`, which is the offset of a snapshot of the producers."""
         for _, value in self._store.scan(self._keys.event_ids(0), self._keys.event_ids(offset + 1)):
             self.ids.restore(*_decoded(value))
         self._saved_to = offset
         self.ids.expire(wall_ms)
 
     def learn(self, stored: StoredBatch, batch: WriteBatch) -> None:
+        """Remember the event ids of the next batch of the log."""
         pairs = self._ids_in(stored) if stored.event_ids is None else stored.event_ids
         if pairs:
             self.ids.learn(pairs, stored.wall_ms)
 
     def _ids_in(self, stored: StoredBatch) -> list[Pair]:
-        """A batch that cannot be read has no ids: the leader refuses such a batch when it reads them."""
+        """Read the event ids of a stored batch, with their offsets.
+
+        A batch that cannot be read has none: the leader refuses such a batch when it reads its ids.
+        """
         try:
             return ids_in(stored.read(), stored.header, self.decompressed_bytes_max) if may_have_ids(stored.header) else []
         except BatchError:
             return []
 
     def put(self, batch: WriteBatch, offset: Offset) -> None:
-        """Save what was learned since the last time; all of it is of records before `offset`."""
+        """Add to `batch` a chunk with the event ids learned since the last call, and the deletion of expired chunks.
+
+        All these ids belong to records below `offset`.
+        """
         marks, pairs = self.ids.since(self._saved_to)
         if pairs:
             batch.put(self._keys.event_ids(offset), _encoded(marks, pairs))
@@ -87,12 +99,18 @@ class Dedup:
             batch.delete(self._keys.event_ids(self._chunks.popleft()))
 
     def exported(self, start: Offset, end: Offset) -> bytes | None:
-        """A chunk for a backup that may lack the records from `start` to below `end`. None if they have no known ids."""
+        """Encode the event ids of the offsets from `start` to below `end` as a chunk for a backup.
+
+        Return None if there are none.
+        """
         pairs = [pair for pair in self.ids.since(start)[1] if pair[1] < end] if max(start, self.ids.floor) < end else []
         return _encoded((), pairs) if pairs else None
 
     def add_exported(self, chunks: Sequence[bytes], end: Offset, wall_ms: int) -> None:
-        """For a restored log that ends at `end`. The next snapshot saves all ids again."""
+        """Add the event ids from the chunks of a backup to a restored log that ends at `end`.
+
+        The next snapshot saves all ids again.
+        """
         pairs = {pair for chunk in chunks for pair in _decoded(chunk)[1] if pair[1] < end}
         if pairs:
             ordered = sorted(pairs.union(self.ids.since(0)[1]), key=lambda pair: pair[1])
@@ -102,12 +120,16 @@ class Dedup:
             self.ids.learn(ordered, wall_ms)
 
     def forgotten_since_report(self) -> int:
-        """How many ids were forgotten early since the last call."""
+        """Return how many ids were evicted before the end of their window since the last call."""
         reported, self._forgotten_reported = self._forgotten_reported, self.ids.forgotten_early
         return self._forgotten_reported - reported
 
     def forget_from(self, cut: Cut, batch: WriteBatch) -> None:
-        """Chunks that reach beyond the cut go, ids of records from `replayed_from` on: those in between are saved again."""
+        """Forget the event ids of truncated records, in memory and in the store.
+
+        The ids from `cut.replayed_from` on are dropped from memory, and chunks that reach beyond `cut.offset` are deleted. The
+        next snapshot saves again what remains of these.
+        """
         offset = cut.offset
         self.ids.forget_from(cut.replayed_from)
         if self._chunks and self._chunks[-1] > offset:
@@ -117,16 +139,20 @@ class Dedup:
         self._saved_to = min(self._saved_to, self._chunks[-1] if self._chunks else 0)
 
     def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
-        """An id is remembered for its window, also if its record is deleted."""
+        """Do nothing when the log start rises: an id is remembered for its window, even if its record is deleted."""
 
     def is_known_from(self, offset: Offset) -> bool:
+        """Return whether a stored chunk reaches beyond `offset`."""
         return bool(self._chunks) and self._chunks[-1] > offset
 
 
 def adapted(
     held: Dedup | None, tp: TopicPartition, store: KVStore, keys: Keys, config: TopicConfig, *, decompressed_bytes_max: int
 ) -> Dedup | None:
-    """Apply new settings. If they turn deduplication on, only later records are remembered."""
+    """Return the deduplication state for new topic settings: `held` with new limits, a new one, or None if it is off.
+
+    Switching it off deletes the stored ids. After it is switched on, only later records are remembered.
+    """
     window_ms, ids_max = config.quorumlog_dedup_window_ms, config.quorumlog_dedup_ids_max
     if window_ms <= 0 or is_internal(tp.topic):
         if held is not None:
@@ -139,7 +165,10 @@ def adapted(
 
 
 def forget_saved(store: KVStore, keys: Keys) -> None:
-    """Deleting an empty range would still slow down later reads of the store."""
+    """Delete all of a partition's event ids from the store.
+
+    It checks first that there are any, because deleting an empty range would still slow down later reads of the store.
+    """
     if next(iter(store.scan(*_range(keys))), None) is not None:
         batch = WriteBatch()
         batch.delete_range(*_range(keys))
@@ -147,11 +176,12 @@ def forget_saved(store: KVStore, keys: Keys) -> None:
 
 
 def may_have_ids(header: BatchHeader) -> bool:
+    """Return whether deduplication applies to a batch: it has records, and is neither transactional nor a control batch."""
     return not header.attributes & (TRANSACTIONAL | CONTROL) and header.record_count > 0
 
 
 def events_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> Events:
-    """Read the records of a batch. It may run in any thread. Raises BatchError."""
+    """Decompress a batch, and hash the event id of each record. Safe to call from any thread. Raises BatchError."""
     if header.record_count > RECORDS_MAX:
         raise BatchError(f"{header.record_count} records in a batch; at most {RECORDS_MAX} are read")
     data = bytes(decompress(header.compression, memoryview(batch)[HEADER_SIZE : header.size], bytes_max=bytes_max))
@@ -166,16 +196,18 @@ def events_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> Events:
 
 
 def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int) -> list[Pair]:
-    """The event ids of a stored batch, with their offsets. Raises BatchError."""
+    """Return the hashed event ids of a stored batch, with their offsets. Raises BatchError."""
     events = events_of(batch, header, bytes_max)
     return [(one, header.base_offset + record[0]) for record, one in zip(events.marked, events.ids, strict=True) if one]
 
 
 def _range(keys: Keys) -> tuple[bytes, bytes]:
+    """Return the range of keys of a partition's chunks in the store."""
     return keys.event_ids(0), keys.end_of(_KIND)
 
 
 def _encoded(marks: Sequence[Mark], pairs: Sequence[Pair]) -> bytes:
+    """Serialize a chunk of event ids."""
     parts = [_HEAD.pack(VERSION, len(marks), len(pairs))]
     parts += (_MARK.pack(mark.first_offset, mark.begun_ms, mark.last_ms) for mark in marks)
     parts += (one for one, _ in pairs)
@@ -184,6 +216,7 @@ def _encoded(marks: Sequence[Mark], pairs: Sequence[Pair]) -> bytes:
 
 
 def _decoded(value: bytes) -> tuple[list[Mark], list[Pair]]:
+    """Parse a chunk of event ids."""
     _, mark_count, id_count = _HEAD.unpack_from(value)
     position = _HEAD.size + mark_count * _MARK.size
     marks = [Mark(*fields) for fields in _MARK.iter_unpack(value[_HEAD.size : position])]

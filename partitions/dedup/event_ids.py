@@ -1,12 +1,13 @@
-"""Which events a partition has seen within its window, by the hash of each event's id, and at which offset.
+"""The event ids that a partition has seen within its window: the hash of each id, with the offset of its record.
 
     oldest [ generation | generation | ... | generation ] newest        each id is in the newest that learned it
-           ^ floor: what is below has left the window
+           ^ floor: the ids of lower offsets have left the window
 
-Ids are kept in generations, each an eighth of the window or of the room, so that forgetting costs nothing an id: what has left
-the window goes a generation at a time. In between, *marks* say when the records behind an offset were learned, to
-a sixty-fourth of the window. Time never falls here, whatever the clock does; so an id stays for the window at least, and a
-sixty-fourth longer at most. Only where there is no more room is it forgotten early, and that is counted.
+Ids are kept in generations, each for an eighth of the window or of the capacity. A generation is dropped as a whole, so expiry
+needs no work for each id. Within generations, each `Mark` says when a range of offsets was learned, to a 64th of the window.
+
+Time never goes backward here, whatever the clock does. So an id stays for at least the window, and at most a 64th longer. It is
+forgotten early only if the capacity is exceeded, and that is counted.
 """
 
 from bisect import bisect_left
@@ -19,7 +20,7 @@ from itertools import takewhile
 from quorumlog.host.ports import NEVER
 from quorumlog.wire.ids import Offset
 
-ID_BYTES = 16  # of the hash: two events of one hash would be one event, so it must not happen
+ID_BYTES = 16  # of the hash. A collision would drop a record as a duplicate, so it must not happen
 GENERATIONS = 8
 MARKS = 64
 
@@ -32,12 +33,13 @@ def hashed(event_id: bytes) -> bytes:
 
 
 def scoped(hashed_id: bytes, scope: bytes) -> bytes:
+    """Return the hash that identifies an event id within a scope, from the hash of the id alone."""
     return blake2b(scope, digest_size=ID_BYTES, key=hashed_id).digest()
 
 
 @dataclass(slots=True)
 class Mark:
-    """Records from this offset to the next mark were learned between these times."""
+    """The period in which the event ids of a range of offsets were learned. The range ends where the next `Mark` begins."""
 
     first_offset: Offset
     begun_ms: int
@@ -46,35 +48,40 @@ class Mark:
 
 @dataclass(slots=True)
 class _Generation:
+    """The event ids of consecutive records, which are forgotten together."""
+
     begun_ms: int
     last_offset: Offset
     ids: dict[bytes, int]  # in the order of their offsets
 
 
 class EventIds:
-    """Owned by what saves it (`Dedup`). Offsets that are learned rise."""
+    """The in-memory map from the hashes of recent event ids to their offsets, limited by a time window and a capacity.
+
+    `Dedup` owns and saves it. Ids must be learned in the order of their offsets.
+    """
 
     def __init__(self, *, window_ms: int, ids_max: int) -> None:
         self._window_ms = window_ms
         self._ids_max = ids_max
         self._generations: deque[_Generation] = deque()  # oldest first, none of them empty
         self._marks: deque[Mark] = deque()
-        self.now_ms = 0  # the latest that was seen
-        self._end = 0  # behind the last record that was learned
-        self.floor = 0  # nothing is known of what is below
-        self.forgotten_early = 0
+        self.now_ms = 0  # the latest time that it was given; it never falls
+        self._end = 0  # the offset after the last record that was learned
+        self.floor = 0  # the ids of lower offsets count as forgotten, even if a generation still has them
+        self.forgotten_early = 0  # ids that were evicted within their window, for lack of capacity
 
     def __len__(self) -> int:
         return sum(len(generation.ids) for generation in self._generations)
 
     def resize(self, *, window_ms: int, ids_max: int) -> None:
-        """What is known stays, as far as it fits."""
+        """Change the window and the capacity, and forget the ids that exceed them."""
         self._window_ms, self._ids_max = window_ms, ids_max
         self.expire(self.now_ms)
         self._make_room()
 
     def known(self, ids: Sequence[bytes], wall_ms: int) -> dict[bytes, int]:
-        """The offsets of those that were seen within the window."""
+        """Return the offset of each of these hashed ids that was seen within the window."""
         self.expire(wall_ms)
         found: dict[bytes, int] = {}
         for generation in self._generations:
@@ -85,7 +92,7 @@ class EventIds:
         return found
 
     def learn(self, pairs: Sequence[Pair], wall_ms: int) -> None:
-        """These records are in the log now."""
+        """Remember the hashed ids and the offsets of records that were just appended to the log."""
         assert pairs[0][1] >= self._end, (pairs[0], self._end)
         self.expire(wall_ms)
         newest = self._marks[-1] if self._marks else None
@@ -96,7 +103,10 @@ class EventIds:
         self._add(pairs, self.now_ms)
 
     def forget_from(self, offset: Offset) -> None:
-        """The log was cut there: a record that came again would be taken for one that is gone."""
+        """Forget the ids of the records from `offset` on, after a truncation.
+
+        Otherwise a resent record would be dropped as the duplicate of one that is gone.
+        """
         generations, marks = self._generations, self._marks
         while generations and generations[-1].last_offset >= offset:
             ids = generations[-1].ids
@@ -113,7 +123,7 @@ class EventIds:
         self.floor = min(self.floor, offset)
 
     def expire(self, wall_ms: int) -> None:
-        """Forget what has left the window."""
+        """Forget the ids that are older than the window."""
         self.now_ms = max(self.now_ms, wall_ms)
         marks, oldest_ms = self._marks, self.now_ms - self._window_ms
         while marks and marks[0].last_ms < oldest_ms:
@@ -122,13 +132,13 @@ class EventIds:
 
     @property
     def next_expiry_ms(self) -> float:
-        """`expire` forgets no id before this time."""
+        """The earliest time at which `expire` can forget an id."""
         return self._marks[0].last_ms + self._window_ms if self._marks else NEVER
 
-    # --- to be saved, and back
+    # --- saving and loading
 
     def since(self, offset: Offset) -> tuple[list[Mark], list[Pair]]:
-        """What is known of the records from there on: when they were learned, and their ids."""
+        """Return the remembered ids of the records from `offset` on, for saving: when they were learned, and the ids."""
         offset = max(offset, self.floor)
         pairs: list[Pair] = []
         for generation in reversed(self._generations):
@@ -145,9 +155,9 @@ class EventIds:
         return marks, pairs
 
     def restore(self, marks: Sequence[Mark], pairs: Sequence[Pair]) -> None:
-        """Take back what `since` gave; several such in their order."""
+        """Load ids that `since` has returned. Several such results must be loaded in their order."""
         while self._marks and self._marks[-1].first_offset >= marks[0].first_offset:
-            self._marks.pop()  # the same, as it was before more was learned
+            self._marks.pop()  # an older copy of the same period
         self._marks.extend(marks)
         self.now_ms = max(self.now_ms, marks[-1].last_ms)
         start = 0
@@ -160,6 +170,7 @@ class EventIds:
     # --- inside
 
     def _add(self, pairs: Sequence[Pair], now_ms: int) -> None:
+        """Insert ids into the newest generation, and begin a new one whenever that is full or too old."""
         room, lasts_ms = max(1, self._ids_max // GENERATIONS), self._window_ms // GENERATIONS
         for start in range(0, len(pairs), room):
             piece = pairs[start : start + room]
@@ -167,7 +178,7 @@ class EventIds:
             if newest is None or now_ms - newest.begun_ms > lasts_ms or len(newest.ids) + len(piece) > room:
                 newest = _Generation(now_ms, piece[-1][1], {})
                 self._generations.append(newest)
-            for one, _ in piece:  # or it would keep its old place among the others
+            for one, _ in piece:  # otherwise it would keep its old position in the dictionary's order
                 newest.ids.pop(one, None)
             newest.ids.update(piece)
             newest.last_offset = piece[-1][1]
@@ -175,6 +186,7 @@ class EventIds:
         self._make_room()
 
     def _make_room(self) -> None:
+        """Drop the oldest generations until the ids fit the capacity."""
         while len(self) > self._ids_max:
             oldest = self._generations[0]
             self.forgotten_early += len(oldest.ids)
@@ -183,6 +195,7 @@ class EventIds:
                 self._marks.popleft()
 
     def _raise_floor(self, offset: Offset) -> None:
+        """Forget the ids below `offset`, and drop the generations that have no others."""
         self.floor = max(self.floor, offset)
         while self._generations and self._generations[0].last_offset < self.floor:
             self._generations.popleft()

@@ -13,7 +13,10 @@ FetchedIds = dict[int, list[Pair]]  # by the position of the batch
 
 
 def fetched_ids_at_once(data: memoryview, bytes_max: int) -> FetchedIds | None:
-    """None if a batch expands too much, or is damaged: `fetched_ids` must read them."""
+    """Read the event ids of the compressed batches in `data`, if that is cheap enough for the event loop.
+
+    Return None if a batch expands too much, or is damaged: then `fetched_ids` must read them.
+    """
     try:
         return {
             position: ids_in(data[position:], header, min(bytes_max, AT_ONCE_EXPANSION_MAX * header.size))
@@ -25,7 +28,10 @@ def fetched_ids_at_once(data: memoryview, bytes_max: int) -> FetchedIds | None:
 
 
 def fetched_ids(data: memoryview, bytes_max: int) -> FetchedIds:
-    """It may run in any thread. A batch that cannot be read has no ids, as in `Dedup.learn`."""
+    """Read the event ids of the compressed batches in `data`, by the position of each batch.
+
+    Safe to call from any thread. A batch that cannot be read has no ids, as in `Dedup.learn`.
+    """
     found: FetchedIds = {}
     with suppress(BatchError):  # the append refuses what is no batch
         for position, header in iterate_headers(data):

@@ -27,7 +27,7 @@ class Originals(Value, frozen=True):
 
 
 class Sifted(Value, frozen=True):
-    """The part of a batch that remains to be appended."""
+    """The part of a batch that remains to be appended after its duplicate records are removed."""
 
     records: Buffer
     header: BatchHeader
@@ -38,7 +38,10 @@ class Sifted(Value, frozen=True):
 def sift(
     batch: Buffer, header: BatchHeader, events: Events, dedup: Dedup, config: TopicConfig, *, end_offset: Offset, wall_ms: int
 ) -> Sifted:
-    """The batch, to be appended at `end_offset`, without records that came before."""
+    """Remove the duplicate records from a batch that will be appended at `end_offset`, and count them.
+
+    A record is a duplicate if its event id was seen within the window, or earlier in the same batch.
+    """
     marked, ids = events.marked, events.ids
     if not any(ids):
         return Sifted(batch, header, [])
@@ -66,7 +69,10 @@ def sift(
 
 
 def originals_of_repeat(events: Events, dedup: Dedup, known: ProducerBatch, wall_ms: int) -> Originals:
-    """The offsets for the response to a resent batch: those of `known`, or of the originals if it had only duplicates."""
+    """Return the offsets with which to acknowledge a batch that an idempotent producer has resent.
+
+    They are those of `known`, its first copy, or those of the originals if it had only duplicates.
+    """
     place = Originals(known.first_offset, known.last_offset)
     ids = [one for one in events.ids if one is not None]
     originals = _known(events, dedup, wall_ms)
@@ -77,7 +83,10 @@ def originals_of_repeat(events: Events, dedup: Dedup, known: ProducerBatch, wall
 
 
 def _known(events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, int]:
-    """The offsets of the originals. An original without a scope counts for each scope: an older gateway may have sent it."""
+    """Return the offset of the original for each event id of the batch that was seen before.
+
+    An original without a scope counts for each scope, because an older gateway may have sent it.
+    """
     known = dedup.ids.known([one for one in events.ids if one is not None], wall_ms)
     if not events.unscoped:
         return known
@@ -86,7 +95,7 @@ def _known(events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, int]:
 
 
 def _without(header: BatchHeader, data: bytes, kept: list[Marked], config: TopicConfig) -> bytes:
-    """The batch with only the `kept` records."""
+    """Rebuild a batch with only the `kept` records."""
     wanted = wanted_compression(config)
     return rebuilt(
         header,
