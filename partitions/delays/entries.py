@@ -13,7 +13,7 @@ An entry is a control batch without a producer, with one record. Its key is vers
     target      partition int32, origin int64, due ms int64. From level 4 on, the body of a transaction's cancellation can have
                 targets: the records that its commit cancels in any partition
 
-The *origin* of a record is the offset with which its producer was answered. PARKED and DELIVERED are *paired*: the leader appends
+The *origin* of a record is the offset in the response to its producer. PARKED and DELIVERED are *paired*: the leader appends
 a batch of records directly after them. They count only if the next offset has the same leader epoch, because a failover can
 separate the two. A mirror marks the pairs that count at its source as *copied*, by the base sequence 0 in the entry's header.
 Its next leader copies the missing batch, so such an entry counts unless the end of the mirror, a control batch, follows it.
@@ -33,7 +33,7 @@ from quorumlog.wire.records.rewriting import with_header
 from ..producers.reset import is_reset
 
 VERSION = 0
-CANCELLATION = -1  # in the place of a due time
+CANCELLATION = -1  # as the due time of an item: it cancels records
 NO_TRANSACTION = -1
 FLOOR_BYTES_MAX = HEADER_SIZE + 24
 ITEMS_BYTES_MAX = 1 << 31  # the leader has limited them
@@ -43,7 +43,7 @@ _TARGET = struct.Struct(">iqq")
 
 
 class Kind(IntEnum):
-    """Far from Kafka's types of control records, which count from 0."""
+    """The type of an entry of delayed records. The numbers are far from Kafka's types of control records, which count from 0."""
 
     PARKED = 0x5100
     MOVED = 0x5101
@@ -57,7 +57,7 @@ PAIRED = frozenset({Kind.PARKED, Kind.DELIVERED})
 
 
 class Item(NamedTuple):
-    """A delayed record, or the cancellation of those with an id."""
+    """One element of a PARKED or MOVED entry: a delayed record, or the cancellation of the records with an id."""
 
     origin: Offset
     due_ms: int
@@ -66,7 +66,10 @@ class Item(NamedTuple):
 
 
 class Target(NamedTuple):
-    """A waiting record of the same topic. With the due time, it names no other record if its offset is used again."""
+    """A reference to a waiting record in any partition of the topic, which a cancellation removes.
+
+    It includes the due time, so that it matches no other record if its offset is used again.
+    """
 
     partition: int
     origin: Offset
@@ -74,34 +77,42 @@ class Target(NamedTuple):
 
 
 class Entry(NamedTuple):
+    """A decoded control batch that changes the state of a partition's delayed records."""
+
     kind: Kind
-    items: Sequence[Item] = ()
-    offsets: Sequence[Offset] = ()  # origins, or the floor
-    outcomes: Sequence[tuple[Offset, bool]] = ()
-    producer_id: int = NO_TRANSACTION
+    items: Sequence[Item] = ()  # of PARKED and MOVED
+    offsets: Sequence[Offset] = ()  # the origins of DELIVERED and CANCELLED, or the floor of FLOOR
+    outcomes: Sequence[tuple[Offset, bool]] = ()  # of SETTLED: the offset of a PARKED entry, and whether it was committed
+    producer_id: int = NO_TRANSACTION  # of a PARKED entry in a transaction
 
 
 def is_entry(header: BatchHeader) -> bool:
+    """Return whether a batch is an entry of delayed records."""
     return header.is_own_control and header.record_count > 0 and not is_reset(header)
 
 
 def is_copied(header: BatchHeader) -> bool:
+    """Return whether a mirror has flagged this paired entry as one that counts at its source."""
     return header.base_sequence == 0
 
 
 def as_copied(batch: Buffer, header: BatchHeader) -> bytes:
+    """Return a paired entry with the flag by which a mirror shows that it counts at its source."""
     return with_header(batch, header._replace(base_sequence=0))
 
 
 def is_completed(entry: BatchHeader, following: BatchHeader) -> bool:
-    """Whether a paired entry counts, by the next batch of its log. Compaction keeps the first batch of each leader epoch."""
+    """Return whether a PARKED or DELIVERED entry takes effect, judging by the batch that follows it in the log.
+
+    A gap between the two shows no failover, because compaction keeps the first batch of each leader epoch.
+    """
     if following.leader_epoch == entry.leader_epoch or following.base_offset > entry.next_offset:
         return True
     return is_copied(entry) and not following.is_control
 
 
 def kind_of(batch: Buffer, header: BatchHeader) -> Kind:
-    """Quicker than `read_entry`. Raises BatchError."""
+    """Return the kind of an entry, without decoding its value as `read_entry` does. Raises BatchError."""
     try:
         ((key, _),) = keys_and_values(batch, header, decompressed_bytes_max=header.size)
         return Kind(_KEY.unpack(key or b"")[1])
@@ -110,6 +121,7 @@ def kind_of(batch: Buffer, header: BatchHeader) -> Kind:
 
 
 def build_entry(entry: Entry, wall_ms: int, compression: Compression = Compression.NONE) -> bytes:
+    """Encode an entry as a control batch."""
     if entry.kind in (Kind.PARKED, Kind.MOVED):
         value = _HEAD.pack(entry.producer_id, compression) + compress(compression, _packed(entry.items))
     else:
@@ -118,7 +130,7 @@ def build_entry(entry: Entry, wall_ms: int, compression: Compression = Compressi
 
 
 def read_entry(batch: Buffer) -> Entry:
-    """Raises BatchError."""
+    """Verify the CRC of a control batch, and decode it as an entry of delayed records. Raises BatchError."""
     header = read_header(batch)
     check_crc(memoryview(batch)[: header.size], header)
     try:
@@ -136,7 +148,7 @@ def read_entry(batch: Buffer) -> Entry:
 
 
 def floor_in(batch: Buffer) -> Offset | None:
-    """The offset in a FLOOR entry; None for any other entry."""
+    """Return the offset that a FLOOR entry states, or None for any other entry or an unreadable one."""
     try:
         entry = read_entry(batch) if len(batch) <= FLOOR_BYTES_MAX else None
     except BatchError:
@@ -153,10 +165,12 @@ def decode_targets(data: bytes) -> list[Target]:
 
 
 def _packed(items: Iterable[Item]) -> bytes:
+    """Serialize the items of an entry, without compression."""
     return b"".join([_ITEM.pack(origin, due_ms, len(name), len(body)) + name + body for origin, due_ms, name, body in items])
 
 
 def _unpacked(data: bytes) -> list[Item]:
+    """Parse the decompressed items of an entry."""
     items, position = [], 0
     while position < len(data):
         origin, due_ms, id_size, body_size = _ITEM.unpack_from(data, position)

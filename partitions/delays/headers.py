@@ -1,7 +1,7 @@
 """Finds the delayed records and the cancellations in a producer's batch, and separates them from the other records.
 
 The others keep their offsets and sequences: readers see a gap where a delayed record was. If none remains, the batch stays
-without records, so that the producer's sequence and transaction continue. It may run in any thread.
+without records, so that the producer's sequence and transaction continue. The functions are safe to call from any thread.
 """
 
 import math
@@ -40,11 +40,11 @@ _UNTIL_KEY = signed_varint(len(_UNTIL)) + _UNTIL
 
 
 class Request(NamedTuple):
-    """A delayed record or a cancellation, before it has an offset."""
+    """A producer's record that asks for a delay or a cancellation, parsed from its headers, before it has an offset."""
 
     offset_delta: int
-    at_ms: int  # 0 with a delay; CANCELLATION
-    after_ms: int
+    at_ms: int  # the due time; 0 if `after_ms` applies; CANCELLATION for a cancellation
+    after_ms: int  # the delay from the append on
     id: bytes
     body: bytes
     key: bytes = b""  # of a cancellation, if it can find records by it
@@ -52,21 +52,27 @@ class Request(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Split:
+    """A producer's batch, separated into its delayed records and cancellations, and the batch of the remaining records."""
+
     requests: list[Request]
     rest: bytes  # the batch without them
     targets: Sequence[Target] | None = None  # of the cancellations with a key, if all partitions were searched
 
     @property
     def delayed_count(self) -> int:
+        """The number of delayed records, without the cancellations."""
         return sum(request.at_ms != CANCELLATION for request in self.requests)
 
     @property
     def cancellations(self) -> frozenset[int]:
-        """Their indexes in the batch."""
+        """The indexes, in the original batch, of the records that are cancellations."""
         return frozenset(request.offset_delta for request in self.requests if request.at_ms == CANCELLATION)
 
     def items(self, base_offset: Offset, now_ms: int) -> list[Item]:
-        """The requests, if the rest gets this offset now. A time in the past becomes the present."""
+        """Convert the requests into the items of a PARKED entry, for a batch that is appended at `base_offset` at `now_ms`.
+
+        A due time in the past becomes the present.
+        """
         return [
             Item(base_offset + delta, at_ms if at_ms == CANCELLATION else max(at_ms, now_ms + after_ms), name, body)
             for delta, at_ms, after_ms, name, body, _ in self.requests
@@ -74,11 +80,15 @@ class Split:
 
     @property
     def keyed(self) -> list[tuple[bytes, bytes]]:
-        """The id and the key of each cancellation that has a key."""
+        """The distinct pairs of id and record key of the cancellations that have a key."""
         return list(dict.fromkeys((one.id, one.key) for one in self.requests if one.key))
 
     def with_targets(self, targets: Sequence[Target], *, are_cancelled: bool) -> "Split":
-        """The search has resolved the offsets. One of them could name a record with another key here, so they are dropped."""
+        """Return a copy with the records that a search of all partitions has found for its cancellations.
+
+        Unless they `are_cancelled` already, the first cancellation with a key stores them. Ids that are offsets are blanked: the
+        search has resolved them, and here they could name a record with another key.
+        """
         requests = [one._replace(id=_OFFSET_ID) if one.key and is_offset(one.id) else one for one in self.requests]
         if not are_cancelled:
             first = next(index for index, one in enumerate(requests) if one.key)
@@ -86,7 +96,11 @@ class Split:
         return replace(self, requests=requests, targets=targets)
 
     def only_cancellations(self) -> "Split":
-        """For a batch without a producer. One with the id or the key of a delayed record is left out: that may replace it."""
+        """Return a copy that has only the cancellations, in an empty batch without a producer id.
+
+        A cancellation with the id or the key of a delayed record of the batch is left out, because that record may be the
+        replacement of what it cancels.
+        """
         delayed = [one for one in self.requests if one.at_ms != CANCELLATION]
         ids, keys = {one.id for one in delayed}, {key_of(one) or None for one in delayed}
         kept = [one for one in self.requests if one.id not in ids and one.key not in keys]
@@ -95,15 +109,21 @@ class Split:
 
 
 def is_offset(name: bytes) -> bool:
+    """Return whether the id in a cancellation names a record by its offset, instead of by its `deliver-id`."""
     return name.startswith(_OFFSET_ID)
 
 
 def may_have_requests(data: bytes) -> bool:
+    """Return whether decompressed records can have a delay header. It is a quick test with false positives."""
     return _PREFIX in data.lower()
 
 
 def split(tp: TopicPartition, data: bytes, header: BatchHeader, config: TopicConfig, wall_ms: int) -> Split | None:
-    """None if no record of the decompressed payload is delayed or cancels. Raises BatchError and ClusterError."""
+    """Separate the delayed records and cancellations of a batch from its other records.
+
+    Return None if it has neither. `data` is the decompressed payload. Raises BatchError, and ClusterError for invalid headers or
+    too many delayed records.
+    """
     requests, kept, errors = list[Request](), list[tuple[int, int]](), list[RecordError]()
     for delta, _, start, end in marked_records(data, header):
         try:
@@ -126,7 +146,7 @@ def split(tp: TopicPartition, data: bytes, header: BatchHeader, config: TopicCon
 
 
 def delivered_batch(items: Sequence[Item], config: TopicConfig, wall_ms: int) -> bytes:
-    """The records as consumers get them: with the present time, and the header `delayed-until`."""
+    """Build the batch that delivers due records to consumers, with the present time and the header `delayed-until`."""
     pieces: list[bytes] = []
     for delta, item in enumerate(items):
         until = b"%d" % item.due_ms
@@ -142,11 +162,13 @@ def delivered_batch(items: Sequence[Item], config: TopicConfig, wall_ms: int) ->
 
 
 def key_of(item: Item | Request) -> bytes | None:
+    """Return the record key of a delayed record, or None if it has none."""
     size, position = varint(item.body, 0)
     return None if size < 0 else item.body[position : position + size]
 
 
 def _rest(data: bytes, header: BatchHeader, kept: list[tuple[int, int]], config: TopicConfig) -> bytes:
+    """Rebuild a batch with only the records at the byte ranges in `kept`. Its range of offsets is unchanged."""
     if not kept:
         return emptied(header)
     newest = newest_timestamp(header, data, (start for start, _ in kept))
@@ -158,7 +180,10 @@ def _rest(data: bytes, header: BatchHeader, kept: list[tuple[int, int]], config:
 
 
 def _request(data: bytes, start: int, delta: int, delay_max_ms: int, wall_ms: int) -> Request | None:
-    """Of the sound record at `start`. Raises ValueError with a sentence for its producer."""
+    """Parse the delay headers of the well-formed record at byte `start`.
+
+    Return None for an ordinary record. Raises ValueError with a message for the producer if the headers are invalid.
+    """
     body_at = varint(data, varint(data, varint(data, start)[1] + 1)[1])[1]  # after length, attributes, time and offset
     headers_at = _skip(data, _skip(data, body_at))
     count, position = varint(data, headers_at)
@@ -193,17 +218,20 @@ def _request(data: bytes, start: int, delta: int, delay_max_ms: int, wall_ms: in
 
 
 def _skip(data: bytes, position: int) -> int:
+    """Return the position after the length-prefixed field at `position`."""
     size, position = varint(data, position)
     return position + max(0, size)
 
 
 def _delay(value: bytes) -> int:
+    """Parse the value of the header `deliver-after-ms` as milliseconds. Raises ValueError."""
     if not _NUMBER.fullmatch(value.strip()):
         raise ValueError(f"The header {DELIVER_AFTER} is {_shown(value)}; it must be milliseconds in decimal digits, as 60000.")
     return int(value)
 
 
 def _time(value: bytes) -> int:
+    """Parse the value of the header `deliver-at`, Unix milliseconds or ISO 8601 with a zone, as Unix ms. Raises ValueError."""
     if _NUMBER.fullmatch(value.strip()):
         if int(value) in SECONDS:
             raise ValueError(f"The header {DELIVER_AT} is {_shown(value)}, which looks like seconds; it must be milliseconds.")
@@ -221,6 +249,7 @@ def _time(value: bytes) -> int:
 
 
 def _id(name: str, value: bytes) -> bytes:
+    """Validate and return the id in the header `name`. Raises ValueError."""
     if not 0 < len(value) <= ID_BYTES_MAX:
         raise ValueError(f"The header {name} has {len(value)} bytes; it must have 1 to {ID_BYTES_MAX}.")
     if value.startswith(_OFFSET_ID) and (name == DELIVER_ID or not _NUMBER.fullmatch(value[1:])):
@@ -231,4 +260,5 @@ def _id(name: str, value: bytes) -> bytes:
 
 
 def _shown(value: bytes) -> str:
+    """Quote a header's value for an error message, and shorten it if it is long."""
     return repr(value[:SHOWN_BYTES])[1:] + ("..." if len(value) > SHOWN_BYTES else "")

@@ -1,4 +1,4 @@
-"""Where a log has entries of delayed records, and how much of the log they need.
+"""The index of the entries of delayed records in a log, which also says how much of the log they still need.
 
 Every replica derives this from its batches, whatever the topic's settings say.
 
@@ -22,30 +22,36 @@ OFFSET_MAX = 1 << 62
 
 
 class EntryIndex:
-    """A part of the derived data."""
+    """The stored index of the offsets at which a log has entries of delayed records, and of the floors that they state.
+
+    It is a part of the log's derived data.
+    """
 
     def __init__(self, store: KVStore, keys: Keys, *, is_blank: bool = False) -> None:
         self._store, self._keys = store, keys
         self.newest = NOTHING if is_blank else self._find_newest(OFFSET_MAX)
         """The offset of the last entry, or -1. For a log without entries, nothing else is ever read."""
-        self.floors_learned = 0
+        self.floors_learned = 0  # counts the FLOOR entries since the start, so that a schedule notices a new one
 
     # --- reading
 
     def offsets(self, start: Offset, end: Offset = OFFSET_MAX) -> Iterator[Offset]:
-        """Of the entries from `start` to below `end`, without FLOOR entries."""
+        """Yield the offsets of the entries from `start` to below `end`, without FLOOR entries."""
         if start <= self.newest:
             for key, is_floor in self._store.scan(self._keys.entry(start), self._keys.entry(end)):
                 if not is_floor:
                     yield self._keys.number_of(key)
 
     def floor(self, end: Offset) -> Offset:
-        """No entry below this offset has a waiting record, according to the log below `end`."""
+        """Return the floor that the last FLOOR entry below `end` states, or 0. No entry below the floor has a waiting record."""
         found = self._store.floor(self._keys.floor(end - 1), self._keys.floor(0)) if end > 0 else None
         return 0 if found is None else int.from_bytes(found[1], "big")
 
     def kept_from(self, committed_end: Offset) -> Offset:
-        """Retention, compaction and deletion must not remove anything from this offset on. It is at most `committed_end`."""
+        """Return the offset of the first entry that may still have a waiting record, or else `committed_end`.
+
+        Retention, compaction and deletion must not remove anything from this offset on.
+        """
         if self.newest == NOTHING:
             return committed_end
         return next(self.offsets(self.floor(committed_end), committed_end), committed_end)
@@ -53,6 +59,7 @@ class EntryIndex:
     # --- learning and forgetting
 
     def learn(self, stored: StoredBatch, batch: WriteBatch) -> None:
+        """Index the next batch of the log if it is an entry of delayed records."""
         if not stored.header.attributes & CONTROL or not is_entry(stored.header):
             return
         offset = stored.header.base_offset
@@ -64,16 +71,19 @@ class EntryIndex:
         self.newest = max(self.newest, offset)
 
     def forget_from(self, cut: Cut, batch: WriteBatch) -> None:
+        """Remove the entries from the index that are truncated, or will be read again."""
         if self.newest >= (offset := cut.replayed_from):
             self._delete(offset, OFFSET_MAX, batch)
             self.newest = self._find_newest(offset)
 
     def drop_below(self, start_offset: Offset, first_base: Offset, batch: WriteBatch) -> None:
+        """Remove the entries below the new log start from the index."""
         if self.newest != NOTHING:
             self._delete(0, start_offset, batch)
             self.newest = self.newest if self.newest >= start_offset else NOTHING
 
     def is_known_from(self, offset: Offset) -> bool:
+        """Return whether the index has an entry at or above `offset`."""
         return self.newest >= offset
 
     def _delete(self, start: Offset, end: Offset, batch: WriteBatch) -> None:
@@ -81,12 +91,13 @@ class EntryIndex:
         batch.delete_range(self._keys.floor(start), self._keys.floor(end))
 
     def _find_newest(self, below: Offset) -> Offset:
+        """Return the offset of the last entry before the offset `below`, or -1."""
         found = self._store.floor(self._keys.entry(below - 1), self._keys.entry(0)) if below > 0 else None
         return NOTHING if found is None else self._keys.number_of(found[0])
 
 
 def without_entries(buffers: Sequence[Buffer]) -> list[Buffer]:
-    """Whole batches for a consumer: each entry is replaced with an ordinary batch without records."""
+    """Return the batches as a consumer gets them: each entry of delayed records is replaced with an empty ordinary batch."""
     shown: list[Buffer] = []
     for buffer in buffers:
         view, start = memoryview(buffer), 0

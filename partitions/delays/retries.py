@@ -19,15 +19,18 @@ AWAITED_MAX = 100_000
 
 
 class Awaited(NamedTuple):
-    turn: int
+    """A refused cancellation whose retry is expected."""
+
+    turn: int  # rises in the order of the refusals
     timestamp: int  # the newest one in the refused batch
-    until: float
+    until: float  # when the retry is no longer expected
 
 
 class Retries:
-    """Of all partitions that a node leads. It gets only the batches without a producer id.
+    """The refused cancellations whose retries are expected, so that later records with the same id can be held back.
 
-    A retry is recognized by its ids and its timestamps, because a client may batch the records differently.
+    One instance serves all partitions that a node leads. It gets only the batches without a producer id. A retry is recognized by
+    its ids and its timestamps, because a client may batch the records differently.
     """
 
     def __init__(self) -> None:
@@ -35,7 +38,10 @@ class Retries:
         self._turns = count()
 
     def must_wait(self, tp: TopicPartition, header: BatchHeader, split: Split, now: float) -> bool:
-        """A retry waits only for those that were refused before it, so two producers cannot block each other."""
+        """Return whether a batch must be refused, because it uses the id of a cancellation whose retry is still expected.
+
+        A batch that is itself a retry waits only for those that were refused before it, so two producers cannot block each other.
+        """
         self._forget(now)
         if not self._awaited:
             return False
@@ -44,6 +50,7 @@ class Retries:
         return bool(turns) and all(min(turns) < one.turn for one in self._retried(tp, header, split).values())
 
     def expect(self, tp: TopicPartition, header: BatchHeader, split: Split, now: float) -> None:
+        """Note that the cancellations of this batch were refused, so that their retry is expected for `AWAITED_S`."""
         for name, one in self._retried(tp, header, split).items():
             self._awaited[tp, name] = one._replace(until=now + AWAITED_S)
             self._awaited.move_to_end((tp, name))
@@ -54,28 +61,36 @@ class Retries:
         self._forget(now)
 
     def end(self, tp: TopicPartition, header: BatchHeader, split: Split) -> None:
+        """Stop expecting the cancellations that this batch retries, because it was appended or refused for good."""
         for name in self._retried(tp, header, split):
             del self._awaited[tp, name]
 
     def _retried(self, tp: TopicPartition, header: BatchHeader, split: Split) -> dict[bytes, Awaited]:
+        """Return the expected cancellations of which this batch is a retry, by id."""
         found = ((name, self._awaited.get((tp, name))) for name, _ in split.keyed)
         return {name: one for name, one in found if one is not None and header.base_timestamp <= one.timestamp}
 
     def _forget(self, now: float) -> None:
+        """Drop the expected retries that have timed out, and the oldest ones beyond `AWAITED_MAX`."""
         while self._awaited and (len(self._awaited) > AWAITED_MAX or next(iter(self._awaited.values())).until <= now):
             self._awaited.popitem(last=False)
 
 
 class FirstAttempts:
-    """When refused batches first arrived. Only an identical batch counts as a retry: a new cancellation must miss nothing."""
+    """The times at which refused batches first arrived, so that a retry cancels only the records from before then.
+
+    Only an identical batch counts as a retry, because a new cancellation must miss nothing.
+    """
 
     def __init__(self) -> None:
         self._times = OrderedDict[tuple[TopicPartition, BatchHeader], tuple[float, float]]()  # of the first and the last attempt
 
     def take(self, tp: TopicPartition, header: BatchHeader, now: float) -> float:
+        """Remove and return the time of the first attempt of this batch. Return `now` if it is not a known retry."""
         while self._times and (len(self._times) > AWAITED_MAX or next(iter(self._times.values()))[1] + AWAITED_S <= now):
             self._times.popitem(last=False)
         return self._times.pop((tp, header), (now, now))[0]
 
     def keep(self, tp: TopicPartition, header: BatchHeader, *, first_at: float, now: float) -> None:
+        """Remember that a refused batch first arrived at `first_at`, for its next retry."""
         self._times[tp, header] = first_at, now

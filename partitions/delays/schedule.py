@@ -2,6 +2,22 @@
 
 A leader replays its whole log, committed or not, before each decision. That is safe because the decision is appended to the same
 log: it cannot be committed unless all that it depends on is. A follower replays what is committed, so that it is ready to lead.
+
+Example: a producer sends the batch a, b, c, d, in which b is due at time 100 and d at time 50.
+
+    time   offset   the log                        decided by     origins in the table
+       0   0        PARKED b (origin 2), d (4)     the append
+           1 to 4   the batch: a at 1, c at 3                     2, 4
+      50   5        DELIVERED 4                    decide
+           6        d                                             2
+      70            an operator requests the deletion of all records below offset 7
+           7        MOVED b (origin 2)             tidy           2, now located at offset 7
+           8        FLOOR 7                        tidy           2; the deletion can proceed
+     100   9        DELIVERED 2                    decide
+           10       b                                             none
+
+If a failover kept offset 5 and lost offset 6, the next leader's first batch would have another leader epoch. That DELIVERED entry
+would not count, and d would be delivered by a new one.
 """
 
 from collections.abc import Callable, Iterable
@@ -29,15 +45,20 @@ MOVED_BYTES_PER_MS = 100  # the rate at which waiting records are moved for a ti
 
 
 class Decision(NamedTuple):
+    """The entry that a leader has decided to append next, with the records that it delivers if it is a DELIVERED entry."""
+
     entry: Entry
     delivered: list[Item] | None = None
 
 
 class Schedule:
-    """Lives for one leader epoch of a replica."""
+    """The state machine of one replica's delayed records: it replays the log's entries, and decides the leader's next one.
+
+    It exists for one leader epoch.
+    """
 
     def __init__(self, partition: Partition, table: Table | None = None) -> None:
-        """`table` is that of the previous epoch, which knows where its deleted keys end."""
+        """Create the schedule. It reuses the `table` of the previous epoch, if given, which knows where its deleted keys end."""
         log, self._status, self._appender = partition.log, partition.status, partition.appender
         self._log, self._entries = log, log.derived.entries
         self.table = table or Table(log.store, log.keys.prefix)
@@ -53,7 +74,11 @@ class Schedule:
     # --- replaying
 
     def replay_next(self, end: Offset, prefetched: Prefetched) -> bool | CacheMiss:
-        """Apply the next entry below `end`; False if there is none. Raises ClusterError if the log is damaged."""
+        """Apply the next entry below `end` to the table.
+
+        Return True after progress, False if nothing is left to apply, or the `CacheMiss` to wait for. Raises ClusterError if the
+        log is damaged.
+        """
         self._check_table()
         log, table = self._log, self.table
         if not self._coming:
@@ -81,7 +106,7 @@ class Schedule:
         return True
 
     def _counts(self, offset: Offset, prefetched: Prefetched) -> bool | CacheMiss:
-        """Whether the paired entry at this offset is followed by its batch."""
+        """Return whether the paired entry at `offset` takes effect, because its batch follows it."""
         if self._log.epochs.epoch_at(offset + 1) == self._log.epochs.epoch_at(offset):
             return True
         if isinstance(entry := self._read(offset, prefetched, read_header), CacheMiss):
@@ -92,6 +117,7 @@ class Schedule:
         return following if isinstance(following, CacheMiss) else is_completed(entry, following)
 
     def _read(self, offset: Offset, prefetched: Prefetched, parse: Callable[[Buffer], T]) -> T | CacheMiss:
+        """Read the batch at `offset`, and return the result of `parse`. If it is invalid, mark the log as damaged and raise."""
         try:
             read = self._log.read(offset, limit=offset + 1, max_bytes=1, prefetched=prefetched)
             if read.miss is not None and not read.size:
@@ -104,7 +130,7 @@ class Schedule:
             raise self._status.note_damage(Damage(offset, reason)) from error
 
     def _check_table(self) -> None:
-        """Begin again if the log has lost what the table was made from, or if all of that is obsolete."""
+        """Reset the table for a new replay if the log has lost the entries that it was made from, or all of them are obsolete."""
         log, table = self._log, self.table
         state = log.truncations, log.start_offset, self._entries.floors_learned
         if state == self._checked:
@@ -117,7 +143,10 @@ class Schedule:
             table.reset(self._position(floor))
 
     def _drop_missed(self) -> bool:
-        """A replica that has copied a compacted log may know a record, and not its delivery. True if it begins again."""
+        """Reset the table for a new replay if it has a record from below the floor.
+
+        Return whether it was reset. A replica that has copied a compacted log may know a record, and not its delivery.
+        """
         oldest = self.table.oldest()
         if oldest is None or oldest >= self._floor:
             return False
@@ -126,12 +155,16 @@ class Schedule:
         return True
 
     def _position(self, offset: Offset) -> Position:
+        """Return the table's position after the log was replayed up to below `offset`."""
         return Position(offset, offset - 1, self._log.epochs.epoch_at(offset - 1))
 
     # --- deciding, on a leader that has replayed its whole log
 
     def decide(self, due_by_ms: int) -> Decision | None:
-        """What transactions and time require. Transactions come first, because they may cancel what is due."""
+        """Return the next entry that ended transactions or records due by `due_by_ms` require, or None.
+
+        Transactions come first, because they may cancel what is due.
+        """
         if (entry := self._settlement()) is not None:
             return Decision(entry)
         due_ms = self.table.next_due_ms()
@@ -146,13 +179,18 @@ class Schedule:
 
     @property
     def owed(self) -> dict[Offset, list[Target]]:
-        """By location: the records that must be cancelled before an entry of a committed transaction is settled."""
+        """The records in any partition that committed transactions have yet to cancel, by the offset of their PARKED entry.
+
+        Such an entry is settled only after its targets are cancelled.
+        """
         return {location: targets for location, targets in self._targets.items() if targets}
 
     def on_targets_cancelled(self, location: Offset) -> None:
+        """Note that the targets of the PARKED entry at `location` are cancelled, so that it can be settled."""
         self._targets[location] = []
 
     def _waits_for_targets(self, location: Offset) -> bool:
+        """Return whether the committed entry at `location` has targets that are not cancelled yet, and add them to `owed`."""
         if location not in self._targets:
             self._targets[location] = self.table.targets_of(location)
         if not self._targets[location]:
@@ -160,6 +198,7 @@ class Schedule:
         return location in self._targets
 
     def _settlement(self) -> Entry | None:
+        """Return the next entry for transactions that have ended: CANCELLED for what a commit cancels, then SETTLED; or None."""
         log, outcomes, count = self._log, list[tuple[Offset, bool]](), 0
         first_offset = log.producers.transactions.first_offset
         if any(first_offset(producer_id) != opened for producer_id, opened in self._open.items()):
@@ -181,7 +220,10 @@ class Schedule:
         return Entry(Kind.SETTLED, outcomes=outcomes) if outcomes else None
 
     def tidy(self, wall_ms: int, *, is_compaction_requested: bool) -> Decision | None:
-        """What lets retention, compaction and deletion pass: move old records to the end, or state a higher floor."""
+        """Return a MOVED or FLOOR entry that frees the old part of the log for retention, compaction and deletion, or None.
+
+        MOVED copies old waiting records to the end of the log, and FLOOR then declares their old entries obsolete.
+        """
         log, table, end = self._log, self.table, self._log.end_offset
         kept, oldest = self._entries.kept_from(end), table.oldest()
         if kept == end:
@@ -196,10 +238,11 @@ class Schedule:
         return Decision(Entry(Kind.MOVED, items)) if items else None
 
     def _overdue_end(self, oldest: Offset, wall_ms: int) -> Offset:
+        """Return the end of the segment with the oldest waiting record if it is time to free that segment, and otherwise 0."""
         return self._log.segment_at(oldest).next_offset if wall_ms > self.next_move_ms() else 0
 
     def next_move_ms(self) -> float:
-        """After this time, it is worth the copy to free the segment with the oldest waiting record."""
+        """Return the time after which the oldest waiting records should be copied to the log's end, to free their segment."""
         log, config, size = self._log, self._log.config, self.table.size + RECORD_OVERHEAD * self.table.count
         if (oldest := self.table.oldest()) is None or (segment := log.segment_at(oldest)) is log.active:
             return NEVER
@@ -212,7 +255,7 @@ class Schedule:
 
 
 def _some(items: Iterable[Item], bytes_max: int) -> list[Item]:
-    """As many as one batch takes; at least one, if there is any."""
+    """Return the first items that fit into one batch of `bytes_max`; at least one, if there is any."""
     chosen, size = list[Item](), RECORD_OVERHEAD
     for item in islice(items, STEP_RECORDS_MAX):
         size += RECORD_OVERHEAD + len(item.id) + len(item.body)

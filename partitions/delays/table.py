@@ -33,7 +33,10 @@ _OFFSET_ID = OFFSET_ID.encode()
 
 
 class Position(NamedTuple):
-    """The entries below `offset` are applied. That holds for every log that has this leader epoch at the offset `seen`."""
+    """The point up to which a log's entries are applied to the table, with a leader epoch that detects a truncation.
+
+    The entries below `offset` are applied. The table is valid for every log that has `leader_epoch` at the offset `seen`.
+    """
 
     offset: Offset
     seen: Offset
@@ -41,7 +44,10 @@ class Position(NamedTuple):
 
 
 class Queue:
-    """Keys that are mostly deleted in their order. A scan from the beginning would step over all deleted ones."""
+    """A sorted range of keys in the store that is mostly consumed from the front.
+
+    It remembers its lowest key, because a scan from the beginning would step over all deleted ones.
+    """
 
     def __init__(self, store: KVStore, prefix: bytes) -> None:
         self._store, self._prefix, self._end = store, prefix, prefix + _LAST
@@ -49,27 +55,33 @@ class Queue:
         self._is_exact = False  # it is the first key, or the end
 
     def put(self, batch: WriteBatch, tail: bytes, value: bytes = b"") -> None:
+        """Add to `batch` the insertion of a key. `tail` is the key without the queue's prefix."""
         key = self._prefix + tail
         batch.put(key, value)
         self._lowest = min(self._lowest, key)
 
     def delete(self, batch: WriteBatch, tail: bytes) -> None:
+        """Add to `batch` the deletion of a key. `tail` is the key without the queue's prefix."""
         batch.delete(self._prefix + tail)
         self._is_exact = False
 
     def first(self) -> int | None:
-        """The first number of the first key."""
+        """Return the leading number of the lowest key, or None if the queue is empty."""
         if not self._is_exact:
             self._lowest, self._is_exact = next(self._store.scan(self._lowest, self._end), (self._end,))[0], True
         return None if self._lowest == self._end else int(_ONE.unpack_from(self._lowest, len(self._prefix))[0])
 
     def scan(self, start: bytes = b"", end: bytes = _LAST) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the keys from `start` to below `end`, without the queue's prefix, each with its value."""
         for key, value in self._store.scan(max(self._lowest, self._prefix + start), self._prefix + end):
             yield key[len(self._prefix) :], value
 
 
 class Table:
-    """Owned by the schedule of a partition. No I/O but that of the store."""
+    """The waiting delayed records of one partition in the key-value store, indexed by due time, by id and by location.
+
+    The partition's schedule owns it. It does no I/O but that of the store.
+    """
 
     def __init__(self, store: KVStore, prefix: bytes) -> None:
         self._store, self._prefix = store, prefix + b"y"
@@ -81,48 +93,62 @@ class Table:
     # --- reading
 
     def next_due_ms(self) -> int | None:
+        """Return the earliest due time of a record outside open transactions, or None if there is none."""
         return self._by_time.first()
 
     def oldest(self) -> Offset | None:
-        """The offset of the first entry that is still needed."""
+        """Return the offset of the first log entry that is still needed, or None if nothing waits."""
         return min((one for one in (self._by_location.first(), self._held.first()) if one is not None), default=None)
 
     def by_time(self, after: tuple[int, Offset] = (0, -1), until_ms: int = 1 << 62) -> Iterator[Item]:
-        """The records in the order of delivery, after this due time and origin, as far as they are due by `until_ms`."""
+        """Yield the records that are due by `until_ms`, in the order of delivery.
+
+        The iteration begins after `after`, which is a due time and an origin.
+        """
         for tail, _ in self._by_time.scan(_TWO.pack(after[0], after[1] + 1), _ONE.pack(until_ms + 1)):
             yield self._item(_TWO.unpack(tail)[1])
 
     def by_location(self, end: Offset) -> Iterator[Item]:
-        """The records of the entries below `end`, oldest first."""
+        """Iterate over the waiting records whose log entries are below the offset `end`, in the order of the log."""
         return (self._item(_TWO.unpack(tail)[1]) for tail, _ in self._by_location.scan(end=_ONE.pack(end)))
 
     def by_id(self, name: bytes, after: Offset = -1) -> Iterator[Item]:
+        """Iterate over the waiting records with the id `name` whose origins are above `after`."""
         return map(self._item, self._origins_of(name, after))
 
     def held(self, start: Offset = 0) -> Iterator[tuple[Offset, int]]:
-        """Location and producer id of the entries that wait for a transaction."""
+        """Yield the offset and the producer id of each PARKED entry from `start` on whose transaction is not settled."""
         if self._held.first() is not None:
             for tail, value in self._held.scan(_ONE.pack(start)):
                 yield _ONE.unpack(tail)[0], _ONE.unpack(value)[0]
 
     def count_at(self, location: Offset) -> int:
+        """Return the number of waiting records in the log entry at the offset `location`."""
         return len(self._origins_at(location))
 
     def victims_of(self, location: Offset) -> list[Offset]:
-        """Some of the records that the held entry cancels; none if none is left."""
+        """Return the origins of the waiting records that the transaction's entry at `location` cancels when it commits.
+
+        One call returns at most `CANCELLED_AT_ONCE_MAX`.
+        """
         start = self._prefix + b"c" + _ONE.pack(location)
         cancels = ((_ONE.unpack(key[len(start) :])[0], name) for key, name in self._store.scan(start, start + _LAST))
         return self._victims(cancels, CANCELLED_AT_ONCE_MAX)
 
     def targets_of(self, location: Offset) -> list[Target]:
+        """Return the records in any partition that the transaction's entry at `location` cancels when it commits."""
         return decode_targets(self._store.get(self._prefix + b"e" + _ONE.pack(location)) or b"")
 
     def has(self, target: Target) -> bool:
+        """Return whether the record with the origin and the due time of `target` still waits."""
         value = self._store.get(self._records + _ONE.pack(target.origin))
         return value is not None and _RECORD.unpack_from(value)[0] == target.due_ms
 
     def count_cancelled(self, items: Sequence[Item], most: int) -> int:
-        """How many records a PARKED entry would cancel, its own included. It stops counting at about `most`."""
+        """Return how many records a PARKED entry with these items would cancel, its own included.
+
+        It stops counting at about `most`.
+        """
         cancels = _cancels(items)
         earlier = self._victims(((origin, name) for name, origin in cancels.items()), most)
         return len(earlier) + sum(item.due_ms != CANCELLATION and _is_cancelled(item, cancels) for item in items)
@@ -130,7 +156,7 @@ class Table:
     # --- changing
 
     def reset(self, position: Position) -> None:
-        """Forget everything. The replay continues at this position."""
+        """Remove all records, and let the replay continue at `position`."""
         batch = WriteBatch()
         if self.count or self._held.first() is not None:  # each deleted range slows down later reads of the store
             batch.delete_range(self._prefix, self._prefix + _LAST)
@@ -139,10 +165,14 @@ class Table:
         self._save(batch, position)
 
     def skip(self, position: Position) -> None:
+        """Advance the replay to `position` without applying an entry."""
         self._save(WriteBatch(), position)
 
     def apply(self, offset: Offset, entry: Entry, after: Position) -> None:
-        """Apply the entry at `offset`. If it cancels very many records, the position stays, and it must be applied again."""
+        """Apply the log entry at `offset` to the table, and advance the position to `after`.
+
+        If the entry cancels very many records, the position stays, and the entry must be applied again.
+        """
         batch = WriteBatch()
         match entry.kind:
             case Kind.PARKED if entry.producer_id != NO_TRANSACTION:
@@ -165,7 +195,10 @@ class Table:
         self._save(batch, after)
 
     def _park(self, batch: WriteBatch, offset: Offset, entry: Entry) -> bool:
-        """False if only some of its cancellations are done."""
+        """Apply a PARKED entry outside a transaction: remove the records that it cancels, and add its own.
+
+        Return False, without adding any, if only some of its cancellations are done.
+        """
         cancels = _cancels(entry.items)
         victims = self._victims(((origin, name) for name, origin in cancels.items()), CANCELLED_AT_ONCE_MAX)
         self._remove(batch, victims)
@@ -177,6 +210,7 @@ class Table:
         return True
 
     def _hold(self, batch: WriteBatch, offset: Offset, entry: Entry) -> None:
+        """Store the records and cancellations of a transaction's PARKED entry, which take effect only when it is settled."""
         self._held.put(batch, _ONE.pack(offset), _ONE.pack(entry.producer_id))
         for item in entry.items:
             if item.due_ms == CANCELLATION:
@@ -187,7 +221,11 @@ class Table:
                 self._add(batch, item, offset, is_held=True)
 
     def _settle(self, batch: WriteBatch, location: Offset, *, is_commit: bool) -> None:
-        """The leader has logged what a committed entry cancels before, as CANCELLED: the entry itself may be deleted first."""
+        """Release the records of a transaction's entry for delivery if it was committed, and otherwise remove them.
+
+        Its cancellations are only dropped. The leader has logged their effect before, as CANCELLED, because the entry itself may
+        be deleted first.
+        """
         self._held.delete(batch, _ONE.pack(location))
         batch.delete(self._prefix + b"e" + _ONE.pack(location))
         start = self._prefix + b"c" + _ONE.pack(location)
@@ -201,6 +239,7 @@ class Table:
             self._remove(batch, origins)
 
     def _add(self, batch: WriteBatch, item: Item, location: Offset, *, is_held: bool = False) -> None:
+        """Insert a record and its index keys. A record that `is_held` by a transaction is not queued for delivery yet."""
         origin, due_ms, name, body = item
         value = _RECORD.pack(due_ms, location, len(name)) + name + body
         batch.put(self._records + _ONE.pack(origin), value)
@@ -212,7 +251,10 @@ class Table:
         self.count, self.size = self.count + 1, self.size + len(value)
 
     def _remove(self, batch: WriteBatch, origins: Iterable[Offset]) -> None:
-        """A record may be missing, if it was parked before the offset at which the replay began."""
+        """Delete the records with these origins, and their index keys.
+
+        A record may be missing, if it was parked before the offset at which the replay began.
+        """
         for origin in origins:
             key = self._records + _ONE.pack(origin)
             if (value := self._store.get(key)) is None:
@@ -226,6 +268,7 @@ class Table:
             self.count, self.size = self.count - 1, self.size - len(value)
 
     def _save(self, batch: WriteBatch, position: Position) -> None:
+        """Write `batch` to the store, together with the new position and the totals."""
         self.position = position
         batch.put(self._prefix + b"s", _STATE.pack(*position, self.begun_at, self.count, self.size))
         self._store.write(batch)
@@ -237,7 +280,10 @@ class Table:
         self._by_time, self._by_location, self._held = (Queue(self._store, self._prefix + kind) for kind in (b"q", b"o", b"t"))
 
     def _victims(self, cancels: Iterable[tuple[Offset, bytes]], most: int) -> list[Offset]:
-        """A cancellation concerns the records that were produced before it."""
+        """Return the origins of at most `most` waiting records that these (origin, id) cancellations remove.
+
+        A cancellation concerns only the records that were produced before it.
+        """
         found: dict[Offset, None] = {}
         for before, name in cancels:
             for origin in islice(self._origins_of(name), most):
@@ -248,6 +294,7 @@ class Table:
         return list(found)
 
     def _origins_of(self, name: bytes, after: Offset = -1) -> Iterator[Offset]:
+        """Yield the origins above `after` of the waiting records with this id, which may also name a record by its offset."""
         if name.startswith(_OFFSET_ID):
             origin = int(name[1:]) if name[1:].isdigit() and len(name) < 20 else -1
             if origin > after and self._store.get(self._records + _ONE.pack(origin)) is not None:
@@ -258,12 +305,15 @@ class Table:
             yield _ONE.unpack_from(key, len(start))[0]
 
     def _origins_at(self, location: Offset) -> list[Offset]:
+        """Return the origins of the waiting records in the log entry at `location`."""
         return [_TWO.unpack(tail)[1] for tail, _ in self._by_location.scan(_ONE.pack(location), _ONE.pack(location + 1))]
 
     def _named(self, name: bytes) -> bytes:
+        """Return the prefix of the index keys of the records with this id."""
         return b"%bn%c%b" % (self._prefix, len(name), name)
 
     def _item(self, origin: Offset) -> Item:
+        """Load the waiting record with this origin, which must exist."""
         value = self._store.get(self._records + _ONE.pack(origin))
         assert value is not None, origin
         due_ms, _, id_size = _RECORD.unpack_from(value)
@@ -272,9 +322,10 @@ class Table:
 
 
 def _cancels(items: Iterable[Item]) -> dict[bytes, Offset]:
-    """The origin of the last cancellation of each id."""
+    """Return the origin of the last cancellation of each id among the items."""
     return {item.id: item.origin for item in items if item.due_ms == CANCELLATION}
 
 
 def _is_cancelled(item: Item, cancels: dict[bytes, Offset]) -> bool:
+    """Return whether a later one of `cancels` names this record, by its id or by its offset."""
     return max(cancels.get(item.id, -1), cancels.get(b"%b%d" % (_OFFSET_ID, item.origin), -1)) > item.origin
