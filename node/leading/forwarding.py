@@ -20,7 +20,8 @@ from .leading import Leading
 
 METHOD = "AppendBatch"
 LEADER_TIMEOUT_S = 5.0
-COMMIT_TIMEOUT_S, CALL_TIMEOUT_S = 5.0, 8.0
+COMMIT_TIMEOUT_S = 5.0
+CALL_TIMEOUT_S = 8.0
 
 
 class Forwarder:
@@ -30,8 +31,11 @@ class Forwarder:
     """
 
     def __init__(self, node_id: NodeId, leading: Leading, peers: Peers) -> None:
-        self._node_id, self._leading, self._peers = node_id, leading, peers
-        self._cluster, self._replicas = leading.cluster, leading.replicas
+        self._node_id = node_id
+        self._leading = leading
+        self._peers = peers
+        self._cluster = leading.cluster
+        self._replicas = leading.replicas
         peers.serve_call(METHOD, self._on_call)
 
     async def append(self, tp: TopicPartition, batch: bytes, *, topic_id: UUID | None = None) -> Offset:
@@ -54,7 +58,7 @@ class Forwarder:
             return await self._append(message)
         outcome = parsed(pb.AppendOutcome, await self._peers.call(leader, METHOD, message.SerializeToString(), CALL_TIMEOUT_S))
         if outcome.error_code:
-            raise ClusterError(_code(outcome.error_code), outcome.message or f"node {leader} refuses a batch for {tp}")
+            raise ClusterError(_error_code(outcome.error_code), outcome.message or f"node {leader} refuses a batch for {tp}")
         return outcome.base_offset
 
     # --- on the leader
@@ -69,7 +73,8 @@ class Forwarder:
 
     async def _append(self, message: pb.ForwardedBatch) -> Offset:
         """Append the batch to a partition that this node leads, and return its base offset once it is committed."""
-        tp, batch = TopicPartition(message.topic, message.partition), message.batch
+        tp = TopicPartition(message.topic, message.partition)
+        batch = message.batch
         partition = self._replicas.get(tp, self._cluster.image)
         if message.topic_id and message.topic_id != partition.topic_id.bytes:
             raise ClusterError(ErrorCode.unknown_topic_id, f"{tp} belongs to another topic of that name")
@@ -91,7 +96,7 @@ class Forwarder:
         return appended.answered_offset
 
 
-def _code(number: int) -> ErrorCode:
+def _error_code(number: int) -> ErrorCode:
     """Convert a number from another node to an ErrorCode. Raises PeerGone if the number is unknown."""
     try:
         return ErrorCode(number)

@@ -32,7 +32,10 @@ class Leading:
         hand_over: Callable[[Partition], None],
     ) -> None:
         """Create the interfaces. `hand_over` requests another leader for a partition if this node's disk is full."""
-        self.replicas, self.cluster, self.clock, self.tasks = replicas, cluster, clock, tasks
+        self.replicas = replicas
+        self.cluster = cluster
+        self.clock = clock
+        self.tasks = tasks
         self.spare_space = SpareSpace(space)
         self.writes = Writes(replicas, clock, space, hand_over)
         self.scans = Scans(replicas.effects, clock, replicas.cold_reads)

@@ -51,20 +51,23 @@ class PartitionTasks(Generic[D]):
     def __init__(
         self, registry: "PartitionTaskRegistry", begin: Callable[[Partition], D], wanted: Wanted | None, on_followers: bool
     ) -> None:
-        self._registry, self._begin, self._wanted, self._on_followers = registry, begin, wanted, on_followers
+        self._registry = registry
+        self._begin = begin
+        self._wanted = wanted
+        self._on_followers = on_followers
         self._held: dict[Partition, tuple[D, Hashable, Role, LeaderEpoch]] = {}
         self._is_closed = False
 
     def __iter__(self) -> Iterator[D]:
         """Iterate over a snapshot of the tasks. Safe to call from another thread."""
-        return iter([held[0] for held in list(self._held.values())])
+        return iter([entry[0] for entry in list(self._held.values())])
 
     def __len__(self) -> int:
         return len(self._held)
 
     def get(self, partition: Partition | None) -> D | None:
-        held = self._held.get(partition) if partition is not None else None
-        return None if held is None else held[0]
+        entry = self._held.get(partition) if partition is not None else None
+        return None if entry is None else entry[0]
 
     def review(self, partition: Partition) -> None:
         """Create, replace or close the task of a partition, so that it matches the partition's role, epoch and settings.
@@ -74,8 +77,8 @@ class PartitionTasks(Generic[D]):
         is_served = partition.role is Role.LEADER or (self._on_followers and not partition.status.is_retired)
         wanted = self._wanted or self._held.__contains__
         purpose = is_served and not self._is_closed and wanted(partition)
-        if (held := self._held.get(partition)) is not None:
-            task, old_purpose, role, epoch = held
+        if (entry := self._held.get(partition)) is not None:
+            task, old_purpose, role, epoch = entry
             if (purpose, partition.role) == (old_purpose, role) and (partition.leader_epoch == epoch or task.outlasts_epoch()):
                 return
             self.end(partition)
@@ -133,8 +136,8 @@ class PartitionTaskRegistry(Listener):
         self._by_partition[task.partition] = (*self.of(task.partition), task)
 
     def remove(self, task: PartitionTask) -> None:
-        if others := tuple(one for one in self._by_partition.pop(task.partition) if one is not task):
-            self._by_partition[task.partition] = others
+        if remaining := tuple(registered for registered in self._by_partition.pop(task.partition) if registered is not task):
+            self._by_partition[task.partition] = remaining
 
     def on_role_changed(self, partition: Partition) -> None:
         for tasks in self._kinds:
@@ -144,4 +147,5 @@ class PartitionTaskRegistry(Listener):
         for task in self._by_partition.get(partition, ()):
             task.wake()
 
-    on_configured, on_follower_flushed = on_role_changed, on_watermarks
+    on_configured = on_role_changed
+    on_follower_flushed = on_watermarks

@@ -53,7 +53,8 @@ class Reporter:
         """
         self.report: Report[Any] = report
         self.read: Callable[[Question], Any] = read
-        self.kind, self.shortened = kind, shortened
+        self.kind = kind
+        self.shortened = shortened
 
 
 async def answers(
@@ -65,9 +66,9 @@ async def answers(
     """
     entries = []
     for reporter in reporters if names else ():
-        if reporter.kind is kind and (found := _requested(reporter.report, names)) is not None:
-            state = reporter.read(question._replace(argument=found[1] or "" if found.lastindex else ""))
-            entries += _entries(found[0], await state if isinstance(state, Awaitable) else state, reporter.shortened)
+        if reporter.kind is kind and (match := _match_report(reporter.report, names)) is not None:
+            state = reporter.read(question._replace(argument=match[1] or "" if match.lastindex else ""))
+            entries += _entries(match[0], await state if isinstance(state, Awaitable) else state, reporter.shortened)
     return entries
 
 
@@ -76,18 +77,20 @@ def portions(items: Iterable[Object], bytes_max: int) -> Iterator[list[Object]]:
 
     Yields at least one list, which may be empty. An item that exceeds the limit by itself gets a list of its own.
     """
-    portion, size = list[Object](), 0
+    portion = list[Object]()
+    size = 0
     for item in items:
         item_size = len(json.dumps(item)) + len(", ")  # JSON is written in ASCII
         if portion and size + item_size > bytes_max:
             yield portion
-            portion, size = [], 0
+            portion = []
+            size = 0
         portion.append(item)
         size += item_size
     yield portion
 
 
-def _requested(report: Report[Any], names: Sequence[str]) -> re.Match[str] | None:
+def _match_report(report: Report[Any], names: Sequence[str]) -> re.Match[str] | None:
     """Return the regex match of the first name that requests this report, with its argument as a group, or None."""
     pattern = re.compile(re.escape(report.name) + report.argument, re.DOTALL)
     return next(filter(None, map(pattern.fullmatch, names)), None)
@@ -98,13 +101,13 @@ def _entries(name: str, state: Any, shortened: Callable[[Object], Object]) -> li
     if state is None:
         return []
     if isinstance(state, list):
-        return [_entry(name, json.dumps(some)) for some in portions(map(_fields, state), TEXT_BYTES_MAX)]
-    whole = first = json.dumps(state := _fields(state))
-    while len(first) > TEXT_BYTES_MAX:
-        first = json.dumps(state := shortened(state))
-    starts = range(0, len(whole), TEXT_BYTES_MAX) if first != whole else ()
-    pieces = (_entry(f"{name}.part.{number}", whole[at : at + TEXT_BYTES_MAX]) for number, at in enumerate(starts))
-    return [_entry(name, first), *pieces]
+        return [_entry(name, json.dumps(portion)) for portion in portions(map(_fields, state), TEXT_BYTES_MAX)]
+    whole_text = short_text = json.dumps(state := _fields(state))
+    while len(short_text) > TEXT_BYTES_MAX:
+        short_text = json.dumps(state := shortened(state))
+    starts = range(0, len(whole_text), TEXT_BYTES_MAX) if short_text != whole_text else ()
+    pieces = (_entry(f"{name}.part.{number}", whole_text[start : start + TEXT_BYTES_MAX]) for number, start in enumerate(starts))
+    return [_entry(name, short_text), *pieces]
 
 
 def _fields(state: Any) -> Object:

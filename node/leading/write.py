@@ -85,8 +85,11 @@ class Writes(Listener):
     """
 
     def __init__(self, replicas: Replicas, clock: Clock, space: DiskSpace, hand_over: Callable[[Partition], None]) -> None:
-        self._replicas, self._effects = replicas, replicas.effects
-        self._clock, self._space, self._hand_over = clock, space, hand_over
+        self._replicas = replicas
+        self._effects = replicas.effects
+        self._clock = clock
+        self._space = space
+        self._hand_over = hand_over
         self._choices: list[Callable[[Partition], Step | None]] = []
         self._steps: dict[Partition, Sequence[Step]] = {}  # an ordinary topic has none
         self.traffic = Traffic()
@@ -132,12 +135,14 @@ class Writes(Listener):
 
         If the batch was appended before, return that result as a duplicate. Raises ClusterError.
         """
-        clock, steps = self._clock, self._steps.get(partition, ())
+        clock = self._clock
+        steps = self._steps.get(partition, ())
         if not (has_room := self._space.take(len(batch.records))):
             self._hand_over(partition)
         for step in steps:
             batch = step.admit(partition, batch)
-        now, wall_ms = clock.now(), clock.wall_ms()
+        now = clock.now()
+        wall_ms = clock.wall_ms()
         try:
             appended = partition.appender.append(
                 batch, acks=acks, now=now, wall_ms=wall_ms, guard=guard, has_room=has_room, is_pipelined=is_pipelined
@@ -147,7 +152,8 @@ class Writes(Listener):
                 step.on_refused(partition, batch)
             raise
         if not appended.duplicate:
-            topic, traffic = partition.tp.topic, self.traffic
+            topic = partition.tp.topic
+            traffic = self.traffic
             traffic.bytes_in[topic] += appended.size
             traffic.records_in[topic] += batch.header.last_offset_delta + 1
             for step in steps:

@@ -13,7 +13,9 @@ class Auditing(Feature):
     METRICS = (counter("audit.lost", "Bytes that are missing in the audit log, because it could not be written", BYTES),)
 
     def __init__(self, parts: Parts) -> None:
-        self._parts, config, host = parts, parts.config, parts.host
+        self._parts = parts
+        config = parts.config
+        host = parts.host
         self.topic = AuditTopic(config, host.clock, parts.leading.cluster, parts.first_uses, parts.forwarder)
         self.log = open_audit(config, host.clock, host.make_worker, self.topic)
 

@@ -84,13 +84,13 @@ class Audit:
 
     def denied(self, client: Client, operation: Operation, resource_type: ResourceType, name: str) -> None:
         """Record that the client was denied an operation on a resource."""
-        about = {"operation": operation.name, "resource": f"{resource_type.name}:{name[:TEXT_MAX]}"}
-        self._add("denied", client, about, is_repeatable=True)
+        details = {"operation": operation.name, "resource": f"{resource_type.name}:{name[:TEXT_MAX]}"}
+        self._add("denied", client, details, is_repeatable=True)
 
     def authenticated(self, client: Client, mechanism: str, user: str, error: str | None) -> None:
         """Record the client's attempt to authenticate as `user`. `error` is None if it succeeded."""
-        about = {"mechanism": mechanism, "user": user[:TEXT_MAX], "result": "ok" if error is None else error[:TEXT_MAX]}
-        self._add("authentication", client, about, is_repeatable=True)
+        details = {"mechanism": mechanism, "user": user[:TEXT_MAX], "result": "ok" if error is None else error[:TEXT_MAX]}
+        self._add("authentication", client, details, is_repeatable=True)
 
     def changed(
         self, client: Client, client_id: str | None, action: str, request: Any, response: Any, *, is_frequent: bool = False
@@ -102,24 +102,25 @@ class Audit:
         """
         if self.is_on:
             result = "unknown" if response is None else errors_in(response) or "ok"
-            about = {"client_id": client_id, "action": action, "request": shown(request, KNOWN_SETTINGS), "result": result}
-            self._add("change", client, about, kind=action if is_frequent else "")
+            details = {"client_id": client_id, "action": action, "request": shown(request, KNOWN_SETTINGS), "result": result}
+            self._add("change", client, details, kind=action if is_frequent else "")
 
     def first_use(self, client: Client, client_id: str | None, topic: str) -> None:
         """Record that the node requests the automatic creation of a missing topic that the client has named."""
-        about = {"client_id": client_id, "action": FIRST_USE, "request": topic, "result": "requested"}
-        self._add("change", client, about, kind=FIRST_USE)
+        details = {"client_id": client_id, "action": FIRST_USE, "request": topic, "result": "requested"}
+        self._add("change", client, details, kind=FIRST_USE)
 
     def changed_schemas(self, client: Client, request: str, error: str | None) -> None:
         """Record a request that changes the schema registry, such as `DELETE /subjects/orders-value`."""
         result = "ok" if error is None else error[:TEXT_MAX]
         self._add("change", client, {"action": "schemas", "request": request[: 4 * TEXT_MAX], "result": result})
 
-    def _add(self, event: str, client: Client, about: dict[str, Any], *, is_repeatable: bool = False, kind: str = "") -> None:
+    def _add(self, event: str, client: Client, details: dict[str, Any], *, is_repeatable: bool = False, kind: str = "") -> None:
         """Buffer an event with the client's identity and the given details, if auditing is on."""
         if self.is_on:
-            fields = {"principal": str(client.principal), "host": client.host, "listener": client.listener} | about
-            now, wall_ms = self._clock.now(), self._clock.wall_ms()
+            fields = {"principal": str(client.principal), "host": client.host, "listener": client.listener} | details
+            now = self._clock.now()
+            wall_ms = self._clock.wall_ms()
             self._trail.add(event, fields, now=now, wall_ms=wall_ms, is_repeatable=is_repeatable, kind=kind)
 
     # --- writing
@@ -153,7 +154,8 @@ class Audit:
 
         With `ends_round`, also write the counts of repeated events now, instead of at the end of their interval.
         """
-        file, lines = self._file, self._trail.take(inf if ends_round else self._clock.now(), self._clock.wall_ms())
+        file = self._file
+        lines = self._trail.take(inf if ends_round else self._clock.now(), self._clock.wall_ms())
         if not lines:
             return
         if self._copy is not None:

@@ -42,24 +42,26 @@ class AuditTopic:
         self, config: NodeConfig, clock: Clock, cluster: ClusterView, first_uses: FirstUses, forwarder: Forwarder
     ) -> None:
         self.lost_bytes = 0
-        self._topic, self._node_id = config.audit_topic, config.node_id
+        self._topic = config.audit_topic
+        self._node_id = config.node_id
         self._clock = clock
         self._cluster = cluster
         self._first_uses = first_uses
         self._forwarder = forwarder
         self._lines: deque[bytes] = deque()
-        self._held_bytes = 0
-        self._filled, self._emptied = asyncio.Event(), asyncio.Event()
+        self._queued_bytes = 0
+        self._filled = asyncio.Event()
+        self._emptied = asyncio.Event()
         self._emptied.set()
         self._logged_at = float("-inf")
 
     def add(self, lines: bytes) -> None:
         """Queue newline-terminated audit lines for the topic. If the queue is full, drop them and count them as lost."""
-        if self._held_bytes + len(lines) > HELD_BYTES_MAX:
-            self._lose(len(lines), f"{self._held_bytes} bytes wait already")
+        if self._queued_bytes + len(lines) > HELD_BYTES_MAX:
+            self._count_lost(len(lines), f"{self._queued_bytes} bytes wait already")
             return
         self._lines.extend(lines.splitlines())
-        self._held_bytes += len(lines)
+        self._queued_bytes += len(lines)
         self._filled.set()
         self._emptied.clear()
 
@@ -75,7 +77,7 @@ class AuditTopic:
                     self._log(f"the audit log waits for the topic {self._topic}: {error}")
                     await sleep(RETRY_S)
                     continue
-                self._lose(sum(map(len, lines)), str(error))
+                self._count_lost(sum(map(len, lines)), str(error))
             self._remove(len(lines))
 
     async def finish(self) -> None:
@@ -84,7 +86,8 @@ class AuditTopic:
 
     def _next(self) -> list[bytes]:
         """Return the oldest queued lines that fit into one batch, and at least one. They stay in the queue."""
-        chosen, size = list[bytes](), 0
+        chosen = list[bytes]()
+        size = 0
         for line in self._lines:
             size += len(line)
             if chosen and size > BATCH_BYTES_MAX:
@@ -95,12 +98,12 @@ class AuditTopic:
     def _remove(self, count: int) -> None:
         """Remove the oldest `count` lines from the queue."""
         for _ in range(count):
-            self._held_bytes -= len(self._lines.popleft()) + 1
+            self._queued_bytes -= len(self._lines.popleft()) + 1
         if not self._lines:
             self._filled.clear()
             self._emptied.set()
 
-    def _lose(self, size: int, reason: str) -> None:
+    def _count_lost(self, size: int, reason: str) -> None:
         """Count `size` bytes of audit events as lost, and log the reason."""
         self.lost_bytes += size
         self._log(f"the topic {self._topic} lacks {self.lost_bytes} bytes of the audit log: {reason}")
@@ -121,6 +124,7 @@ class AuditTopic:
             self._first_uses.create([NewTopic(self._topic, configs=(ConfigEntry(CLEANUP_POLICY, "delete"),))])  # keyless
         if not await self._cluster.wait_until(lambda image: self._topic in image.topics, CREATION_TIMEOUT_S):
             raise ClusterError(ErrorCode.unknown_topic_or_partition, "it does not exist")
-        count, wall_ms = len(self._cluster.image.topics[self._topic].partitions), self._clock.wall_ms()
-        batch = build_batch([Record(offset=place, timestamp=wall_ms, key=None, value=line) for place, line in enumerate(lines)])
-        await self._forwarder.append(TopicPartition(self._topic, self._node_id % max(1, count)), batch)
+        partition_count = len(self._cluster.image.topics[self._topic].partitions)
+        wall_ms = self._clock.wall_ms()
+        batch = build_batch([Record(offset=index, timestamp=wall_ms, key=None, value=line) for index, line in enumerate(lines)])
+        await self._forwarder.append(TopicPartition(self._topic, self._node_id % max(1, partition_count)), batch)

@@ -37,8 +37,10 @@ from ..feature import Feature, Parts
 from .lags import TopicLag
 from .remainders import Remainders
 
-READERS_MAX, PARTITIONS_MAX = 2_000, 20_000
-ITEM_PARTITIONS_MAX, ITEM_NAME_MAX = 500, 1_000  # so that an item of a report fits into one value
+READERS_MAX = 2_000
+PARTITIONS_MAX = 20_000
+ITEM_PARTITIONS_MAX = 500  # so that an item of a report fits into one value
+ITEM_NAME_MAX = 1_000
 REPORT_PAUSE_S = 0.5  # between two measurements for reports
 LABELS = ("group", "topic")
 
@@ -70,19 +72,23 @@ class Lag(Feature):
     )
 
     def __init__(self, parts: Parts) -> None:
-        self._groups, self._clock, self._is_fresh = parts.groups, parts.leading.clock, parts.is_fresh
+        self._groups = parts.groups
+        self._clock = parts.leading.clock
+        self._is_fresh = parts.is_fresh
         self._remainders = Remainders(parts)
         self._lags: list[TopicLag] = []
         self._omitted = 0
         self._losses: dict[tuple[str, str], Loss] = {}  # by group and topic
-        self._reporting, self._reported_at = asyncio.Lock(), float("-inf")
+        self._reporting = asyncio.Lock()
+        self._reported_at = float("-inf")
         self._reported: list[TopicLag] = []
 
     async def measure(self) -> None:
         """Measure the lag of the groups that this node coordinates, up to the limits, and keep it for the observers."""
         readers = self._readers()
         chosen = _within_limits(readers)
-        self._lags, self._omitted = await self._lags_of(chosen, counts=True), len(readers) - len(chosen)
+        self._lags = await self._lags_of(chosen, counts=True)
+        self._omitted = len(readers) - len(chosen)
 
     def _readers(self) -> list[Reader]:
         """Return a `Reader` for each pair of a group that this node coordinates and a topic that it reads.
@@ -90,9 +96,9 @@ class Lag(Feature):
         A node that may have been deposed returns none, because its successor reports them.
         """
         readers = list[Reader]()
-        for led in self._groups.served() if self._is_fresh() else ():
+        for led_shard in self._groups.served() if self._is_fresh() else ():
             with suppress(ClusterError):  # the shard is loading
-                readers += led.loaded().readers()
+                readers += led_shard.loaded().readers()
         return readers
 
     async def _lags_of(self, readers: Iterable[Reader], *, counts: bool) -> list[TopicLag]:
@@ -116,11 +122,13 @@ class Lag(Feature):
 
         A loss keeps the time at which it was first noticed, also while a leader does not respond.
         """
-        known = self._losses.get((lag.group_id, lag.topic))
-        if known is not None and (lag.deleted == known.offsets or (lag.unknown and lag.deleted < known.offsets)):
-            noticed_ms, offsets = known.noticed_ms, known.offsets
+        previous = self._losses.get((lag.group_id, lag.topic))
+        if previous is not None and (lag.deleted == previous.offsets or (lag.unknown and lag.deleted < previous.offsets)):
+            noticed_ms = previous.noticed_ms
+            offsets = previous.offsets
         else:
-            noticed_ms, offsets = lag.deleted_at_ms, lag.deleted
+            noticed_ms = lag.deleted_at_ms
+            offsets = lag.deleted
         return Loss(lag.group_id, lag.topic, offsets, noticed_ms, self._clock.wall_ms()) if offsets else None
 
     # --- for operators
@@ -139,13 +147,14 @@ class Lag(Feature):
         Concurrent requests share the next measurement. An earlier one could report 0 for a group whose records have arrived
         since.
         """
-        asked_at = self._clock.now()
+        requested_at = self._clock.now()
         async with self._reporting:
-            if self._reported_at <= asked_at:
+            if self._reported_at <= requested_at:
                 await sleep(max(0, self._reported_at + REPORT_PAUSE_S - self._clock.now()))
                 began_at = self._clock.now()
                 await self.measure()
-                self._reported, self._reported_at = self._lags, began_at
+                self._reported = self._lags
+                self._reported_at = began_at
         return _items(lag for lag in self._reported if _may_see_both(question, lag.group_id, lag.topic))
 
     async def _report_lags(self, question: Question) -> list[GroupLag]:
@@ -163,17 +172,21 @@ class Lag(Feature):
         if isinstance(outcome, ClusterError):
             raise outcome
         lags = [
-            TopicLag(one) for one in _within_limits(outcome["readers"]) if _may_see(question, ResourceType.TOPIC, one.topic.name)
+            TopicLag(reader)
+            for reader in _within_limits(outcome["readers"])
+            if _may_see(question, ResourceType.TOPIC, reader.topic.name)
         ]
-        remainders = await self._remainders.after((one for lag in lags for one in lag.cursors), counts=True, is_partial=True)
+        remainders = await self._remainders.after(
+            (cursor for lag in lags for cursor in lag.cursors), counts=True, is_partial=True
+        )
         for lag in lags:
             lag.take(remainders, self._clock.wall_ms())
         return lags
 
     async def _report_losses(self, question: Question) -> list[Loss]:
         """Report the offsets that were deleted before their share groups finished them, by group and topic."""
-        await self._lags_of(_within_limits(one for one in self._readers() if one.is_share), counts=False)
-        return [one for one in self._losses.values() if _may_see_both(question, one.group, one.topic)]
+        await self._lags_of(_within_limits(reader for reader in self._readers() if reader.is_share), counts=False)
+        return [loss for loss in self._losses.values() if _may_see_both(question, loss.group, loss.topic)]
 
     def observers(self) -> dict[str, Observe]:
         def of_lags(value_of: Callable[[TopicLag], float | None]) -> Observe:
@@ -184,7 +197,9 @@ class Lag(Feature):
             ]
 
         def of_losses(value_of: Callable[[Loss], float]) -> Observe:
-            return lambda: [Observation(value_of(one), {"group": one.group, "topic": one.topic}) for one in self._losses.values()]
+            return lambda: [
+                Observation(value_of(loss), {"group": loss.group, "topic": loss.topic}) for loss in self._losses.values()
+            ]
 
         return {
             "group.lag.records": of_lags(lambda lag: lag.records),
@@ -208,8 +223,8 @@ def _items(lags: Iterable[TopicLag]) -> list[GroupLag]:
     items = list[GroupLag]()
     for lag in lags:
         records = list(lag.by_partition.items()) if len(lag.group_id) <= ITEM_NAME_MAX else []
-        for at in range(0, len(records), ITEM_PARTITIONS_MAX):
-            items.append({"group": lag.group_id, "topic": lag.topic, "records": records[at : at + ITEM_PARTITIONS_MAX]})
+        for start in range(0, len(records), ITEM_PARTITIONS_MAX):
+            items.append({"group": lag.group_id, "topic": lag.topic, "records": records[start : start + ITEM_PARTITIONS_MAX]})
     return items
 
 
@@ -228,9 +243,12 @@ def _within_limits(readers: Iterable[Reader]) -> list[Reader]:
 
     Share groups come first, and then groups with members: a flood of groups usually consists of abandoned ones.
     """
-    chosen, room = list[Reader](), PARTITIONS_MAX
-    for reader in sorted(readers, key=lambda one: (not one.is_share, not one.has_members, one.group_id, one.topic.name)):
-        if len(chosen) < READERS_MAX and len(reader.topic.partitions) <= room:
+    chosen = list[Reader]()
+    partitions_left = PARTITIONS_MAX
+    for reader in sorted(
+        readers, key=lambda reader: (not reader.is_share, not reader.has_members, reader.group_id, reader.topic.name)
+    ):
+        if len(chosen) < READERS_MAX and len(reader.topic.partitions) <= partitions_left:
             chosen.append(reader)
-            room -= len(reader.topic.partitions)
+            partitions_left -= len(reader.topic.partitions)
     return chosen

@@ -16,18 +16,20 @@ class TopicLag:
     """
 
     def __init__(self, reader: Reader) -> None:
-        self.group_id, self.topic, self.is_share = reader.group_id, reader.topic.name, reader.is_share
+        self.group_id = reader.group_id
+        self.topic = reader.topic.name
+        self.is_share = reader.is_share
         self.by_partition: dict[int, int] = {}  # records
         self.retention_used = 0.0
         self.deleted = self.deleted_at_ms = 0
         self._ages_ms: list[int] = []
         topic_id = reader.topic.topic_id.bytes
-        self._questions = [_question(reader, topic_id, one) for one in reader.bookmarks()]
+        self._questions = [_question(reader, topic_id, bookmark) for bookmark in reader.bookmarks()]
 
     @property
     def cursors(self) -> list[Cursor]:
         """The log positions after which the leaders must count records: the oldest and the first unread one per partition."""
-        return [cursor for one in self._questions for cursor in (one.oldest, one.unread)]
+        return [cursor for question in self._questions for cursor in (question.oldest, question.unread)]
 
     @property
     def unknown(self) -> int:
@@ -47,12 +49,13 @@ class TopicLag:
     def take(self, remainders: Mapping[Cursor, Remainder], wall_ms: int) -> None:
         """Compute the lag, the age and the losses of each partition from the leaders' responses to `cursors`."""
         for bookmark, oldest_cursor, unread_cursor in self._questions:
-            oldest, unread = remainders.get(oldest_cursor), remainders.get(unread_cursor)
-            begun = self._count_losses(bookmark, 0 if unread is None else unread.log_start_offset, wall_ms)
+            oldest = remainders.get(oldest_cursor)
+            unread = remainders.get(unread_cursor)
+            unfinished = self._count_losses(bookmark, 0 if unread is None else unread.log_start_offset, wall_ms)
             if oldest is None or unread is None:
                 continue
-            self.by_partition[bookmark.partition] = begun + unread.records
-            first = oldest if begun else unread
+            self.by_partition[bookmark.partition] = unfinished + unread.records
+            first = oldest if unfinished else unread
             if first.HasField("age_ms"):
                 self._ages_ms.append(0 if bookmark.is_guess else first.age_ms)
             if first.retention_ms:
@@ -65,7 +68,8 @@ class TopicLag:
         """
         if (position := bookmark.position) is None:
             return 0
-        totals, lost = position.totals, 0
+        totals = position.totals
+        lost = 0
         if totals.start_offset < log_start_offset and (progress := position.progress()) is not None:
             lost = uncounted_losses(progress, log_start_offset, wall_ms)
         self.deleted += totals.deleted + lost

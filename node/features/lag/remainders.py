@@ -25,8 +25,10 @@ from .tally import Tally
 
 METHOD = "MeasureLag"
 CALL_TIMEOUT_S = 1.5  # besides the time for reading
-SEARCH_S, COUNT_S = 1.0, 0.2  # of one call: to find the first records, and to count further ones
-READ_BYTES, COUNTED_READS = 64 << 10, 8
+SEARCH_S = 1.0  # of one call: to find the first records, and to count further ones
+COUNT_S = 0.2
+READ_BYTES = 64 << 10
+COUNTED_READS = 8
 CURSORS_PER_TURN = 500
 PARTIAL_TALLIES_MAX = 20_000
 
@@ -59,8 +61,11 @@ class Remainders:
     """The client and the server of the call that counts the records after groups' offsets. `Lag` owns it."""
 
     def __init__(self, parts: Parts) -> None:
-        self._replicas, self._clock = parts.leading.replicas, parts.leading.clock
-        self._peers, self._is_fresh, self._scans = parts.peers, parts.is_fresh, parts.leading.scans.on(parts.cold_reads)
+        self._replicas = parts.leading.replicas
+        self._clock = parts.leading.clock
+        self._peers = parts.peers
+        self._is_fresh = parts.is_fresh
+        self._scans = parts.leading.scans.on(parts.cold_reads)
         self._tallies: dict[NodeId, dict[Hashable, Tally]] = {}  # of the last call of each coordinator
         self._partial_tallies: dict[Hashable, Tally] = {}  # of calls for single groups
         parts.peers.serve_call(METHOD, self._on_call)
@@ -76,24 +81,26 @@ class Remainders:
         for cursor in dict.fromkeys(cursors):
             by_leader[cursor.leader].append(cursor)
         by_leader.pop(NO_LEADER, None)
-        answers = await asyncio.gather(*(self._call(leader, led, counts, is_partial) for leader, led in by_leader.items()))
+        answers = await asyncio.gather(
+            *(self._call(leader, leader_cursors, counts, is_partial) for leader, leader_cursors in by_leader.items())
+        )
         return {
             cursor: remainder
-            for led, answer in zip(by_leader.values(), answers, strict=True)
-            for cursor, remainder in zip(led, answer.remainders, strict=False)
+            for leader_cursors, answer in zip(by_leader.values(), answers, strict=True)
+            for cursor, remainder in zip(leader_cursors, answer.remainders, strict=False)
             if remainder.is_leader
         }
 
     async def _call(self, leader: NodeId, cursors: Iterable[Cursor], counts: bool, is_partial: bool) -> pb.Remainders:
         """Send cursors to their leader, which may be this node, and return its response. It is empty if the call fails."""
         request = pb.Cursors(counts=counts, is_partial=is_partial)
-        for one in cursors:
+        for cursor in cursors:
             request.cursors.add(
-                topic_id=one.topic_id,
-                partition=one.partition,
-                offset=one.offset,
-                is_committed=one.is_committed,
-                counts_open=one.counts_open,
+                topic_id=cursor.topic_id,
+                partition=cursor.partition,
+                offset=cursor.offset,
+                is_committed=cursor.is_committed,
+                counts_open=cursor.counts_open,
             )
         if leader == self._replicas.node_id:
             return await self._answer(leader, request)
@@ -110,8 +117,10 @@ class Remainders:
 
     async def _answer(self, source: NodeId, request: pb.Cursors) -> pb.Remainders:
         """Count the records after each cursor of a coordinator's request, and reuse the tallies of its previous request."""
-        answer, counts = pb.Remainders(), list[Count]()
-        known, tallies = self._partial_tallies if request.is_partial else self._tallies.get(source, {}), dict[Hashable, Tally]()
+        answer = pb.Remainders()
+        counts = list[Count]()
+        previous = self._partial_tallies if request.is_partial else self._tallies.get(source, {})
+        tallies = dict[Hashable, Tally]()
         for number, cursor in enumerate(request.cursors if self._is_fresh() else ()):
             if number % CURSORS_PER_TURN == 0:
                 await sleep(0)
@@ -120,15 +129,15 @@ class Remainders:
                 answer.remainders.add()
                 continue
             remainder = answer.remainders.add(is_leader=True, log_start_offset=partition.log_start_offset, age_ms=0)
-            for view, start, end in _stretches(partition, cursor):
+            for view, start, end in _ranges_after(partition, cursor):
                 key = cursor.topic_id, cursor.partition, partition.leader_epoch, partition.compaction.last_run_ms, view, start
-                tally = tallies.setdefault(key, known.get(key) or Tally(start))
-                counts.append(Count(partition, view, end, tally, key not in known, remainder))
+                tally = tallies.setdefault(key, previous.get(key) or Tally(start))
+                counts.append(Count(partition, view, end, tally, key not in previous, remainder))
         if request.counts:
             if not request.is_partial:
                 self._tallies[source] = tallies
-            elif len(known) < PARTIAL_TALLIES_MAX:
-                known.update(tallies)
+            elif len(previous) < PARTIAL_TALLIES_MAX:
+                previous.update(tallies)
             else:
                 self._partial_tallies = tallies
             await self._count(counts)
@@ -140,7 +149,7 @@ class Remainders:
         The first pass finds the first record of each range, and the second counts further ones. The time may not suffice for all.
         So groups that have not advanced come first, and ranges in the object store come last.
         """
-        by_urgency = sorted(counts, key=lambda one: (one.tally.offset < one.partition.local_start_offset, one.is_new))
+        by_urgency = sorted(counts, key=lambda count: (count.tally.offset < count.partition.local_start_offset, count.is_new))
         await self._read_all(by_urgency, reads=1, timeout_s=SEARCH_S)
         await self._read_all(by_urgency, reads=COUNTED_READS, timeout_s=COUNT_S)
         wall_ms = self._clock.wall_ms()
@@ -157,9 +166,9 @@ class Remainders:
         """Advance the tallies in order, each to at most `reads` reads, until the timeout."""
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
-                for one in counts:
-                    if one.tally.reads < reads and one.tally.offset < one.end:
-                        await self._read(one, reads)
+                for count in counts:
+                    if count.tally.reads < reads and count.tally.offset < count.end:
+                        await self._read(count, reads)
                         await sleep(0)
 
     async def _read(self, count: Count, reads: int) -> None:
@@ -171,7 +180,7 @@ class Remainders:
                     return
 
 
-def _stretches(partition: Partition, cursor: pb.Cursors.Cursor) -> list[tuple[View, Offset, Offset]]:
+def _ranges_after(partition: Partition, cursor: pb.Cursors.Cursor) -> list[tuple[View, Offset, Offset]]:
     """Return the ranges of offsets to count after a cursor, in order, as (view, start, end).
 
     Committed records are counted up to the last stable offset, and all records from there up to the high watermark. The cursor
@@ -180,5 +189,5 @@ def _stretches(partition: Partition, cursor: pb.Cursors.Cursor) -> list[tuple[Vi
     start = max(cursor.offset, partition.log_start_offset)
     stable = max(start, partition.last_stable_offset) if cursor.is_committed else start
     end = partition.high_watermark if cursor.counts_open or not cursor.is_committed else stable
-    both = (View.COMMITTED, start, stable), (View.READABLE, stable, end)
-    return [(view, low, high) for view, low, high in both if low < high]
+    ranges = (View.COMMITTED, start, stable), (View.READABLE, stable, end)
+    return [(view, low, high) for view, low, high in ranges if low < high]

@@ -27,9 +27,9 @@ class Tally:
     def add(self, read: ReadResult) -> None:
         """Count the records of a read that are at or after `offset`, without control batches and aborted ones, and advance."""
         for buffer in read.buffers:
-            for at, header in iterate_headers(buffer):
+            for position, header in iterate_headers(buffer):
                 if header.next_offset > self.offset and not header.is_control and not read.is_aborted(header):
-                    batch = memoryview(buffer)[at : at + header.size]
+                    batch = memoryview(buffer)[position : position + header.size]
                     count = _records_from(self.offset, batch, header)
                     if count and not self.records:
                         self.first_ms = _timestamp_at(self.offset, batch, header)

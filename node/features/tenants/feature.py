@@ -31,7 +31,8 @@ from ...tasks import wait_at_most
 from ..feature import Feature, Parts
 
 METHOD = "ExchangeStoredBytes"
-ROUND_S, CALL_TIMEOUT_S = 1.0, 0.5
+ROUND_S = 1.0
+CALL_TIMEOUT_S = 0.5
 IDLE_S = 3600.0
 CANCELLING_FACTOR = 2
 
@@ -56,7 +57,9 @@ class TenantStorage(Feature, Step):
         self._changed = asyncio.Event()
         self._schedule = PartitionSchedule(parts.changes)
         self._is_outdated = True
-        self._node_id, self._peers, self._leading = parts.config.node_id, parts.peers, parts.leading
+        self._node_id = parts.config.node_id
+        self._peers = parts.peers
+        self._leading = parts.leading
         self._cluster = parts.leading.cluster
         self._cluster.subscribe(self._on_image)
         self._leading.writes.add_step(lambda partition: None if self._limited_owner(partition) is None else self)
@@ -76,16 +79,17 @@ class TenantStorage(Feature, Step):
 
     def admit(self, partition: Partition, batch: Inspected) -> Inspected:
         """Return the batch, with a refusal if its tenant has reached its limit of stored bytes or is not measured yet."""
-        if (tenant := self._limited_owner(partition)) is None or batch.refusal is not None:
+        tenant = self._limited_owner(partition)
+        if tenant is None or batch.refusal is not None:
             return batch
-        most = tenant.numbers[STORED_MAX]
+        limit = tenant.numbers[STORED_MAX]
         if (usage := self.usage.get(tenant.name)) is None:
             reason = f"{partition.tp}: the bytes of tenant {tenant.name!r} are not measured yet"
             return replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason))
         stored = usage.stored_bytes + self._taken[tenant.name]
-        if stored >= most and not self._may_cancel(partition, batch, has_reserve=stored < CANCELLING_FACTOR * most):
+        if stored >= limit and not self._may_cancel(partition, batch, has_reserve=stored < CANCELLING_FACTOR * limit):
             self.refused[tenant.name] += 1
-            reason = f"{partition.tp}: tenant {tenant.name!r} stores {stored} bytes; {STORED_MAX} is {most}"
+            reason = f"{partition.tp}: tenant {tenant.name!r} stores {stored} bytes; {STORED_MAX} is {limit}"
             return replace(batch, refusal=ClusterError(ErrorCode.policy_violation, reason))
         return batch
 
@@ -123,14 +127,14 @@ class TenantStorage(Feature, Step):
 
         Returns None if the request names a tenant.
         """
-        own = question.authorizer.tenant_of(question.client)
-        names = sorted(self._cluster.image.access.tenants) if own is None else [own.name]
+        own_tenant = question.authorizer.tenant_of(question.client)
+        names = sorted(self._cluster.image.access.tenants) if own_tenant is None else [own_tenant.name]
         return None if question.resource else [{"name": name} for name in names]
 
     def observers(self) -> dict[str, Observe]:
         return {
-            "tenant.partitions": by_label("tenant", lambda: {name: one.partitions for name, one in self.usage.items()}),
-            "tenant.stored": by_label("tenant", lambda: {name: one.stored_bytes for name, one in self.usage.items()}),
+            "tenant.partitions": by_label("tenant", lambda: {name: usage.partitions for name, usage in self.usage.items()}),
+            "tenant.stored": by_label("tenant", lambda: {name: usage.stored_bytes for name, usage in self.usage.items()}),
             "tenant.limit": lambda: [
                 Observation(value, {"tenant": name, "limit": limit})
                 for name, tenant in self._tenants.by_name.items()
@@ -152,7 +156,8 @@ class TenantStorage(Feature, Step):
 
     def _take_changes(self) -> bool:
         """Return whether the tenants' usage may have changed since the last call, and consume the pending changes."""
-        is_outdated, self._is_outdated = self._is_outdated or bool(self._taken), False
+        is_outdated = self._is_outdated or bool(self._taken)
+        self._is_outdated = False
         for partition in self._schedule.due():
             is_outdated = is_outdated or self._tenants.owner(partition.tp.topic) is not None
             self._schedule.postpone(partition)
@@ -160,7 +165,8 @@ class TenantStorage(Feature, Step):
 
     async def _round(self) -> None:
         """Measure the local replicas, exchange the figures with all live nodes, and recompute each tenant's usage."""
-        tenants, measured = self._tenants, self._taken.copy()
+        tenants = self._tenants
+        measured = self._taken.copy()
         self._on_disks[self._node_id] = await self._measure(tenants)
         image = self._cluster.image
         others = [node_id for node_id in sorted(image.brokers) if image.is_live(node_id) and node_id != self._node_id]
@@ -179,17 +185,19 @@ class TenantStorage(Feature, Step):
         Deleted records stay on the disk until their whole segment is deleted. They do not count, up to this node's share of the
         tenant's limit.
         """
-        sizes, deleted = Counter[str](), Counter[str]()
+        sizes = Counter[str]()
+        deleted = Counter[str]()
         async for part in self._leading.replicas.in_parts():
             for partition in part:
-                if (tenant := tenants.owner(partition.tp.topic)) is not None and not partition.status.is_retired:
+                tenant = tenants.owner(partition.tp.topic)
+                if tenant is not None and not partition.status.is_retired:
                     sizes[tenant.name] += partition.size
                     deleted[tenant.name] += partition.deleted_size
                     for task in self._leading.partition_tasks.of(partition) if partition.role is Role.LEADER else ():
                         sizes[tenant.name] += task.promised_bytes * len(partition.replicas)
         for name, size in deleted.items():
-            most = tenants.by_name[name].numbers.get(STORED_MAX)
-            sizes[name] -= size if most is None else min(size, most // max(1, len(self._cluster.image.brokers)))
+            limit = tenants.by_name[name].numbers.get(STORED_MAX)
+            sizes[name] -= size if limit is None else min(size, limit // max(1, len(self._cluster.image.brokers)))
         return sizes
 
     async def _exchange(self, node_id: NodeId) -> None:
@@ -210,7 +218,7 @@ class TenantStorage(Feature, Step):
 
     def _note(self, node_id: NodeId, message: bytes) -> None:
         """Record the stored bytes per tenant from another node's message."""
-        sizes = {one.name: one.size for one in parsed(pb.StoredBytes, message).tenants}
+        sizes = {tenant.name: tenant.size for tenant in parsed(pb.StoredBytes, message).tenants}
         self._is_outdated |= sizes != self._on_disks.get(node_id)  # the next round also corrects a figure that arrived late
         self._on_disks[node_id] = sizes
 
@@ -220,7 +228,9 @@ def usage_of(image: Image, tenants: Tenants, on_disks: list[dict[str, int]]) -> 
 
     `on_disks` has one dictionary per node, with the bytes of each tenant.
     """
-    topics, partitions, stored = Counter[str](), Counter[str](), Counter[str]()
+    topics = Counter[str]()
+    partitions = Counter[str]()
+    stored = Counter[str]()
     for sizes in on_disks:
         stored.update(sizes)
     for topic in image.topics.values():
