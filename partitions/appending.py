@@ -1,7 +1,7 @@
-"""The leader's way of a batch into the log: is it the next one of its producer, is it sound, where does it go.
+"""The leader's path of a batch into the log: validate it, check its producer's sequence, assign its offsets, and write it.
 
-inspect: admit -> inspect -> (delays: split) -> (dedup, or another compression: prepared)    a thread may do it
-append:  ProducerStates.check -> (delays: _park) -> (dedup: sift) -> Log.append                decompresses nothing
+inspect   admit -> inspect -> (delays: split) -> (dedup, or another compression: prepared)    may run in a worker thread
+append    ProducerStates.check -> (delays: _park) -> (dedup: sift) -> Log.append              decompresses nothing
 """
 
 import sys
@@ -38,21 +38,28 @@ HIGH_WATERMARK = -1  # as an offset in DeleteRecords
 
 
 class Appender:
-    """Owned by its partition."""
+    """The leader's write path of one partition: it validates and appends batches and markers, and deletes records.
+
+    The partition owns it.
+    """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings) -> None:
         self._status, self._log, self._replica, self._settings = status, log, replica, settings
         self.verifications = Verifications()
-        self.mirror: str | None = None  # the mirror that alone may append
+        # The name of the mirror that copies this partition; while it is set, only the mirror may append.
+        self.mirror: str | None = None
 
     def inspect(self, records: Buffer, *, wall_ms: int) -> Inspected:
-        """The first step for a producer's batch. It may run in any thread. Raises ClusterError if there is no header."""
+        """Validate a producer's batch, and prepare it for `append`. Safe to call from any thread.
+
+        Raises ClusterError if the header cannot be parsed. Any other error is stored in the result, and `append` raises it.
+        """
         batch = self.inspect_at_once(records, wall_ms=wall_ms, bytes_max=sys.maxsize)
         assert batch is not None
         return batch
 
     def inspect_at_once(self, records: Buffer, *, wall_ms: int, bytes_max: int) -> Inspected | None:
-        """As `inspect`, but None if more than `bytes_max` bytes would have to be decompressed."""
+        """Validate and prepare a batch as `inspect` does, but return None if more than `bytes_max` bytes need decompression."""
         tp, config, most = self._status.tp, self._log.config, self._settings.decompressed_bytes_max
         header = header_of(tp, records, config)
         try:
@@ -62,7 +69,10 @@ class Appender:
         return inspect(tp, records, header, config, wall_ms=wall_ms, decompressed_bytes_max=most, at_once_bytes_max=bytes_max)
 
     def admit_own(self, records: Buffer, *, may_be_large: bool = False) -> Inspected:
-        """The first step for a coordinator's batch, whose records need no inspection. Raises ClusterError."""
+        """Prepare a batch that a node has built for `append`, without checking its records. Raises ClusterError.
+
+        With `may_be_large`, `max.message.bytes` does not apply.
+        """
         tp, config = self._status.tp, self._log.config
         header = header_of(tp, records, config)
         rules = replace(config, max_message_bytes=sys.maxsize) if may_be_large else config
@@ -85,9 +95,10 @@ class Appender:
         has_room: bool = True,
         is_pipelined: bool = False,
     ) -> Appended:
-        """The second step: append the batch, or find that it was appended before. Raises ClusterError.
+        """Append an inspected batch, or return the offsets of its first copy if it is a duplicate. Raises ClusterError.
 
-        The first batch of a transaction comes with the guard of `transaction_to_verify`, once its coordinator has confirmed it.
+        The first batch of a transaction needs the `guard` from `transaction_to_verify`, once its coordinator has confirmed it.
+        `has_room` is False if the disk is full. `ProducerStates.check` explains `is_pipelined`.
         """
         self._check_takes(acks, leader_epoch)
         status, log = self._status, self._log
@@ -97,7 +108,7 @@ class Appender:
             raise batch.refusal
         header = batch.header
         if header.producer_id >= 0:
-            # A full disk is the reason for every new batch. Those of coordinators have no sequence.
+            # On a full disk, every new batch gets that error and not a sequence error. Batches of coordinators have no sequence.
             checks_sequence = has_room and header.base_sequence != NO_SEQUENCE
             known = log.producers.check(header, wall_ms, checks_sequence=checks_sequence, is_pipelined=is_pipelined)
             if known is not None:
@@ -111,7 +122,7 @@ class Appender:
         return self._write(batch, now, wall_ms) if batch.split is None else self._park(batch, now, wall_ms)
 
     def _write(self, batch: Inspected, now: float, wall_ms: int, *, is_paired: bool = False) -> Appended:
-        """Append a batch that was checked: without repeated events, and with the times of the topic."""
+        """Write a checked batch to the log: remove duplicate events, and set its offset, leader epoch and append time."""
         log, config, records, header = self._log, self._log.config, batch.records, batch.header
         event_ids, original_offset = None, -1
         if batch.events is not None and log.derived.dedup is not None:
@@ -137,7 +148,7 @@ class Appender:
         return Appended(base_offset, last_offset, append_time_ms, log.start_offset, False, buffers, size, original_offset)
 
     def _park(self, batch: Inspected, now: float, wall_ms: int) -> Appended:
-        """Append the delayed records as an entry, and then the rest of their batch."""
+        """Append a batch's delayed records as a PARKED entry, and then its other records."""
         header, split = batch.header, batch.split
         assert split is not None
         items = split.items(self._log.end_offset + 1, wall_ms + 1 if batch.accepted_ms is None else batch.accepted_ms)
@@ -146,9 +157,9 @@ class Appender:
         return self._write_entry(entry, rest, now, wall_ms, is_compressed=bool(header.compression))
 
     def append_entry(self, entry: Entry, delivered: list[Item] | None, *, now: float, wall_ms: int) -> Appended:
-        """Append a decision about delayed records, and the records that it delivers. Raises ClusterError.
+        """Append a log entry about delayed records, followed by a batch of the records that it delivers. Raises ClusterError.
 
-        The rules of the topic were checked when the records were parked: if they have changed since, that refuses none.
+        The topic's rules were checked when the records were parked. They are not checked again, even if they have changed since.
         """
         self._check_takes(-1)
         config, batch = self._log.config, None
@@ -162,6 +173,7 @@ class Appender:
         return self._write_entry(entry, batch, now, wall_ms, is_compressed=is_large)
 
     def _write_entry(self, entry: Entry, paired: Inspected | None, now: float, wall_ms: int, *, is_compressed: bool) -> Appended:
+        """Write an entry of delayed records, directly followed by its paired batch if there is one."""
         log = self._log
         batch = build_entry(entry, wall_ms, Compression.ZSTD if is_compressed else Compression.NONE)
         header = read_header(batch).placed(log.end_offset, self._replica.leader_epoch)
@@ -186,9 +198,10 @@ class Appender:
         leader_epoch: LeaderEpoch = -1,
         decision: int = -1,
     ) -> Appended | None:
-        """End the producer's transaction; None if this decision ended it before. Raises ClusterError.
+        """Append the commit or abort marker that ends a producer's transaction. Raises ClusterError.
 
-        The marker is written also if no transaction is open: it fences producers of older epochs.
+        Return None if the marker was appended before, or if the partition is mirrored. The marker is written even if no
+        transaction is open, because it fences producers of older epochs.
         """
         if self.mirror is not None:  # the producer's batches were refused, and its id may be one of the source's
             self._status.check_leads(leader_epoch)
@@ -209,7 +222,10 @@ class Appender:
         return Appended(header.base_offset, header.last_offset, wall_ms, log.start_offset, False, buffers, header.size)
 
     def append_copies(self, batches: Sequence[tuple[BatchHeader, Buffer]], *, now: float, wall_ms: int) -> Appended:
-        """Append valid batches of a mirror, whose headers have the offsets that continue the log. Raises ClusterError."""
+        """Append batches that a mirror has copied, at their source's offsets. Raises ClusterError.
+
+        The batches must be valid, and their offsets must continue the log.
+        """
         assert self.mirror is not None, self._status.tp
         self._check_replicates(-1)
         log, base_offset, epoch = self._log, self._log.end_offset, self._replica.leader_epoch
@@ -225,9 +241,10 @@ class Appender:
         return Appended(base_offset, offset - 1, -1, log.start_offset, False, [data], position)
 
     def delete_records(self, before_offset: int) -> int:
-        """Make `before_offset` (-1: the high watermark) the first record; returns that offset. Raises OFFSET_OUT_OF_RANGE.
+        """Delete the records below `before_offset` (-1: the high watermark), and return that offset.
 
-        The records are gone for good when the low watermark has reached it.
+        Raises OFFSET_OUT_OF_RANGE above the high watermark. The deletion is permanent when the low watermark has reached the
+        offset.
         """
         status = self._status
         status.check_leads(-1)
@@ -247,28 +264,32 @@ class Appender:
     # --- transactions that are about to begin here
 
     def transaction_to_verify(self, header: BatchHeader) -> Guard | None:
-        """The guard of the question to the coordinator without whose answer this transactional batch may not be appended.
+        """Return a guard if the coordinator must verify this batch's transaction before the batch is appended (KIP-890).
 
-        None if there is none: the transaction is open here already, the batch is refused anyway, or it repeats a stored one.
+        Return None if no verification is needed: the transaction is already open here, the batch will be refused anyway, or it is
+        a duplicate.
         """
-        # Whether the batch is the next in sequence is checked when it is appended: earlier ones may wait for the same answer.
+        # The sequence is checked only at the append, because earlier batches may be waiting for the same verification.
         if self._status.role is not Role.LEADER or header.producer_id < 0 or self._is_in_transaction(header):
             return None
         producers = self._log.producers
         state = producers.get(header.producer_id)
-        is_next = state is not None and header.producer_epoch > state.epoch  # perhaps before the last marker is here
+        is_next = state is not None and header.producer_epoch > state.epoch  # the previous marker may not have arrived yet
         if not is_next and producers.check(header, self._log.wall_ms, checks_sequence=False) is not None:
             return None
         return self.verifications.begin(header.producer_id, header.producer_epoch, header.base_sequence)
 
     def guard_for(self, producer_id: int, producer_epoch: ProducerEpoch) -> Guard | None:
-        """As `transaction_to_verify`, for records that a coordinator writes for a producer: they have no sequence."""
+        """Return a guard for verifying a producer's transaction, or None if that transaction is already open here.
+
+        This is `transaction_to_verify` for records that a coordinator writes for a producer, which have no sequence.
+        """
         if self._log.producers.is_in_transaction(producer_id, producer_epoch):
             return None
         return self.verifications.begin(producer_id, producer_epoch, NO_SEQUENCE)
 
     def check_writer(self, producer_id: int, producer_epoch: ProducerEpoch, guard: Guard | None) -> None:
-        """Raises the ClusterError with which an append for this producer would be refused."""
+        """Raise ClusterError if a transactional append for this producer would be refused, for its epoch or its guard."""
         producers = self._log.producers
         producers.check_epoch(producer_id, producer_epoch)
         if not producers.is_in_transaction(producer_id, producer_epoch):
@@ -277,7 +298,7 @@ class Appender:
     # --- inside
 
     def _check_takes(self, acks: int, leader_epoch: LeaderEpoch = -1) -> None:
-        """Raises ClusterError unless this leader may append now, and with acks=all the record can be committed."""
+        """Raise ClusterError if the partition is mirrored, or cannot accept a write with these `acks` now."""
         if self.mirror is not None:
             self._status.check_leads(leader_epoch)
             self._check_not_mirrored()
@@ -289,6 +310,7 @@ class Appender:
             raise ClusterError(ErrorCode.policy_violation, reason)
 
     def _check_replicates(self, acks: int, leader_epoch: LeaderEpoch = -1) -> None:
+        """Raise ClusterError unless this replica leads, is undamaged, and has enough in-sync replicas for `acks=all`."""
         status = self._status
         status.check_leads(leader_epoch)
         status.check_sound()
@@ -300,7 +322,7 @@ class Appender:
             )
 
     def _inspected_again(self, batch: Inspected, wall_ms: int) -> Inspected:
-        """With the present settings. If that would take long, the producer must send the batch again."""
+        """Inspect a batch again with the topic's current settings. If that would take long, raise a retriable error."""
         again = self.inspect_at_once(batch.records, wall_ms=wall_ms, bytes_max=DECOMPRESSED_AT_ONCE_MAX)
         if again is None:
             reason = f"{self._status.tp}: the settings of the topic have changed while the batch was inspected"
@@ -308,13 +330,14 @@ class Appender:
         return again if again.split is None else replace(again, accepted_ms=batch.accepted_ms)
 
     def has_stored(self, header: BatchHeader, wall_ms: int) -> bool:
+        """Return whether the batch is a duplicate of one of its producer's last batches."""
         return self._log.producers.has_stored(header, wall_ms)
 
     def _is_in_transaction(self, header: BatchHeader) -> bool:
         return self._log.producers.is_in_transaction(header.producer_id, header.producer_epoch)
 
     def _repeated(self, batch: Inspected, known: ProducerBatch, wall_ms: int) -> Appended:
-        """The answer to a producer that sends a batch again."""
+        """Return the result for a resent batch: the offsets at which its records were first stored."""
         log = self._log
         first, last, dedup = known.first_offset, known.last_offset, log.derived.dedup
         if dedup is not None and batch.events is not None and batch.split is None:

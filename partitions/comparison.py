@@ -1,7 +1,7 @@
-"""Compares a mirrored partition with its source, as a consumer of committed records gets them. No I/O.
+"""Compares the committed records of a mirrored partition with those of its source. No I/O.
 
-Equal batches are recognised by their checksums. Two compacted logs can lack different records, so there a record may be in only
-one of them, if it is a tombstone, or if that log has a later record with its key.
+Equal batches are recognized by their checksums. Two compacted logs can lack different records. In a compacted topic, a record may
+therefore be in only one log if it is a tombstone, or if that log has a later record with the same key.
 """
 
 from collections import deque
@@ -16,46 +16,58 @@ from quorumlog.wire.records.record import Record, iterate_records
 from .delays.entries import floor_in, is_entry
 from .mirroring import Placed, outcome_of, whole_batches, with_counted_entries
 
-KEYS = 1 << 96  # the number of hashes of keys
-UNMATCHED_MAX = 200_000  # keys of one log, in memory
-DIFFERENCES_MAX = 1_000  # of one log, that are returned
+KEYS = 1 << 96  # the number of possible key hashes
+UNMATCHED_MAX = 200_000  # the most unmatched keys of one log that are kept in memory
+DIFFERENCES_MAX = 1_000  # the most unmatched records of one log that are reported
 DECOMPRESSED_BYTES_MAX = 256 << 20
 Aborted = Sequence[tuple[int, Offset]]  # the producer id and the first offset of each transaction, as in a Fetch response
 
 
 class _Side:
-    """One of the two logs."""
+    """The read position and the pending batches of one of the two compared logs."""
 
     def __init__(self, name: str, start: Offset) -> None:
-        self.name, self.offset = name, start  # of the next read
-        self.batches = deque[Placed]()  # that are not compared yet
-        self.unmatched: dict[int, Offset] = {}  # by key: the last record so far, if the other log lacks it
+        self.name, self.offset = name, start  # `offset` is that of the next read
+        self.batches = deque[Placed]()  # read, but not compared yet
+        self.unmatched: dict[int, Offset] = {}  # key hash -> offset of the key's last record so far, if the other log lacks it
         self.unmatched_entry: Offset = -1  # the last entry of delayed records that the other log lacks, and that may be needed
-        self.held: Placed | None = None
+        self.held: Placed | None = None  # a paired entry of delayed records that waits for the next batch
 
     def take(self, records: Buffer, aborted: Aborted) -> None:
+        """Queue the committed batches of one read, and advance the read offset."""
         read = [one for one in whole_batches(records) if one[0].next_offset > self.offset]
         batches, self.held = with_counted_entries(self.held, read)
         self.batches += _committed(batches, aborted)
         self.offset = read[-1][0].next_offset if read else self.offset
 
     def pop(self, base_offset: Offset) -> Placed | None:
+        """Remove and return the next queued batch if it begins at `base_offset`."""
         return self.batches.popleft() if self.batches and self.batches[0][0].base_offset == base_offset else None
 
 
 class Comparison:
-    """Until it `is_finished`, read at `offset` from the log that it needs. Its methods raise BatchError."""
+    """One comparison of a mirrored partition's records with its source's, from offset `start` to `end`.
+
+    Until `is_finished`, the caller reads at `offset` from the log that `needs_theirs` selects, and passes the result to
+    `take_theirs` or `take_ours`. Both raise BatchError.
+    """
 
     def __init__(self, start: Offset, end: Offset, *, is_compacted: bool, has_entries: bool = True, first_key: int = 0) -> None:
-        """Without `has_entries`, those of delayed records do not count: below level 4, a copy gets fillers for old ones."""
+        """Prepare a comparison. In a compacted topic, unmatched keys are tracked only if their hash is at least `first_key`.
+
+        Without `has_entries`, entries of delayed records are ignored: below level 4, a copy gets fillers for old ones.
+        """
         self._has_entries = has_entries
         self._sides = self._ours, self._theirs = _Side("this cluster", start), _Side("the source", start)
         self._start, self.end, self._is_compacted = start, end, is_compacted
         self._found: dict[Offset, str] = {}
-        self.keys = range(first_key, KEYS)  # it shrinks if too many are unmatched; the others then need another comparison
+        # The key hashes that are compared. The range shrinks if too many keys are unmatched, and the rest then needs another
+        # comparison.
+        self.keys = range(first_key, KEYS)
 
     @property
     def offset(self) -> Offset:
+        """The offset up to which both logs have been read, and at which the next read begins."""
         return min(self._ours.offset, self._theirs.offset, self.end)
 
     @property
@@ -64,26 +76,32 @@ class Comparison:
 
     @property
     def needs_theirs(self) -> bool:
+        """Whether the next read must be from the source's log, and not from the local one."""
         return self._theirs.offset <= self._ours.offset
 
     def skip_to(self, start: Offset) -> None:
-        """One of the logs has deleted the records below."""
+        """Exclude the records below `start` from the comparison, because one of the logs has deleted them."""
         self._start = max(self._start, start)
         for side in self._sides:
             side.offset = max(side.offset, start)
 
     def take_theirs(self, records: Buffer, aborted: Aborted, last_stable_offset: Offset) -> None:
+        """Compare batches that were fetched from the source.
+
+        The comparison ends at the source's last stable offset, or before.
+        """
         self._theirs.take(records, aborted)
         self.end = min(self.end, last_stable_offset) if last_stable_offset >= 0 else self.end
         self._advance()
 
     def take_ours(self, records: Buffer, aborted: Aborted, next_offset: Offset) -> None:
+        """Compare batches that were read from the local log, whose next read begins at `next_offset`."""
         self._ours.take(records, aborted)
         self._ours.offset = max(self._ours.offset, next_offset)
         self._advance()
 
     def differences(self) -> dict[Offset, str]:
-        """When it is finished: a clause for each of the first ones, by offset."""
+        """Return a description of each of the first differences, by offset. Call it when the comparison is finished."""
         found = dict(self._found)
         for side in () if found else self._sides:
             lone = islice((offset for offset in side.unmatched.values() if offset >= self._start), DIFFERENCES_MAX)
@@ -93,6 +111,7 @@ class Comparison:
         return found
 
     def _advance(self) -> None:
+        """Compare the batches that both logs have been read past, and narrow `keys` if too many are unmatched."""
         if self.offset <= self._start:  # the other log is not read yet, and its first batch can begin before the start
             return
         end = min([self.offset, *(side.held[0].base_offset for side in self._sides if side.held is not None)])
@@ -117,12 +136,14 @@ class Comparison:
                 self._note_record(side, record, others.get(offset))
 
     def _note_entry(self, side: _Side, entry: Placed, *, is_matched: bool) -> None:
+        """Remember an entry of delayed records that the other log lacks, until a FLOOR entry shows that it is obsolete."""
         if (floor := floor_in(entry[1])) is not None:
             side.unmatched_entry = side.unmatched_entry if side.unmatched_entry >= floor else -1
         elif not is_matched:
             side.unmatched_entry = entry[0].base_offset
 
     def _note_record(self, side: _Side, record: Record, other: Record | None) -> None:
+        """Compare a record with the other log's record at its offset, and record a difference or an unmatched key."""
         if other is not None and other != record:
             self._found[record.offset] = f"the source has another record at offset {record.offset}"
         elif other is None and not self._is_compacted:
@@ -140,7 +161,7 @@ class Comparison:
 
 
 def _committed(batches: Iterable[Placed], aborted: Aborted) -> Iterator[Placed]:
-    """The batches with committed records, and the entries of delayed records."""
+    """Yield the batches with committed records, and the entries of delayed records."""
     coming, aborting = deque(sorted(aborted, key=lambda one: one[1])), set[int]()
     for header, batch in batches:
         while coming and coming[0][1] <= header.last_offset:

@@ -1,4 +1,4 @@
-"""When time alone gives `Partition.roll_if_old` or `Partition.apply_retention` something to do."""
+"""Computes when `Partition.roll_if_old` or `Partition.apply_retention` next has work, if the partition does not change."""
 
 from .log.retention import kept_until_ms, retained_from
 from .partition import Partition, Role
@@ -8,7 +8,10 @@ AT_ONCE = float("-inf")
 
 
 def next_expiry_ms(partition: Partition) -> float:
-    """A time of the wall clock. It may be too early, but never too late: it counts all records as committed and uploaded."""
+    """Return the wall time at which the partition next needs a roll or retention, or at which a producer or event id expires.
+
+    The result may be too early, but never too late: it treats all records as committed and uploaded.
+    """
     log, config = partition.log, partition.config
     first, active = log.segments[0], log.active
     is_below_start = first is not active and first.next_offset <= log.start_offset
@@ -26,6 +29,6 @@ def next_expiry_ms(partition: Partition) -> float:
             times += [kept_until_ms(active, config)] if config.is_deleting and active.size > 0 else []
     elif partition.has_retention:
         if retained_from(log.segments, config, high_watermark=log.end_offset, wall_ms=0) > first.base_offset:
-            return AT_ONCE  # too large
+            return AT_ONCE  # the log exceeds `retention.bytes`
         times += [kept_until_ms(one, config) for one in (first, active) if one.size > 0 or one is not active]
     return min(times)

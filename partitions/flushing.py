@@ -15,7 +15,8 @@ from .replication.replica import ReplicaCore
 from .settings import PartitionSettings
 from .status import Status
 
-FEW_TAILS, FEW_TAILS_BYTES_MAX = 2, 18 << 10  # to write more bytes twice costs more CPU than the one sync that it can save
+# With so few logs, writing more bytes than this twice costs more CPU than the one sync that the journal can save.
+FEW_TAILS, FEW_TAILS_BYTES_MAX = 2, 18 << 10
 
 
 class Flush(Struct, eq=False):
@@ -27,8 +28,8 @@ class Flush(Struct, eq=False):
     disk: Disk
     files: list[DiskFile]
     directories: list[str]  # where names were created or removed
-    tail: Tail | None  # what the journal may take instead of the sync of the file
-    store: KVStore | None  # to be synced as well: it has a new log, or a log start that is not durable yet
+    tail: Tail | None  # the new bytes, if they may be journaled instead of syncing the file
+    store: KVStore | None  # set if it needs a sync too: for a new log, or a log start offset that is not durable yet
     keys: Keys
     end_offset: Offset  # of the log when the flush began: all below is durable after `sync_together`
     truncations: int  # recovery ignores a checkpoint beyond a later truncation
@@ -37,13 +38,16 @@ class Flush(Struct, eq=False):
     unneeded: Unneeded | None  # released from the page cache after the sync
 
     def checkpoint(self, batch: WriteBatch) -> None:
-        """Add the checkpoint from which the next recovery starts."""
+        """Add the checkpoint from which the next recovery starts to `batch`. Call it only after the sync."""
         high_watermark = min(self.replica.high_watermark, self.end_offset)
         put_checkpoint(batch, self.keys, Checkpoint(self.end_offset, high_watermark, self.truncations))
 
 
 class Flushes:
-    """Owned by its partition: at most one flush is under way."""
+    """The flush state of one partition: it decides when a sync is due, and applies the result.
+
+    The partition owns it. At most one flush runs at a time.
+    """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings) -> None:
         self._status, self._log, self._replica, self._settings = status, log, replica, settings
@@ -51,7 +55,7 @@ class Flushes:
 
     @property
     def is_due(self) -> bool:
-        """True if a flush has something to do, and none is running."""
+        """Whether the partition has changes to sync, and no flush is running."""
         log, durable = self._log, self._log.durable
         if durable.flushing_to is not None or self._status.is_retired or self._status.damage is not None:
             return False
@@ -60,7 +64,7 @@ class Flushes:
         return log.end_offset > durable.end_offset and (self._settings.fsync or log.derived.is_snapshot_due)
 
     def begin(self) -> Flush | None:
-        """What has to be synced now; None if no flush is due."""
+        """Start a flush and return what it must sync, or return None if no flush is due."""
         if not self.is_due:
             return None
         log, replica = self._log, self._replica
@@ -81,7 +85,7 @@ class Flushes:
         )
 
     def end(self, flush: Flush) -> None:
-        """What `flush` covered is durable, and in the store. The high watermark may advance."""
+        """Record that a flush has been synced and checkpointed, and raise the flushed offset. The high watermark may advance."""
         log = self._log
         log.end_flush(flush.start_offset)
         log.producers.transactions.settle(self._replica.high_watermark)
@@ -94,7 +98,7 @@ class Flushes:
             self._log.save_derived()
 
     def save_all(self) -> None:
-        """Sync and checkpoint everything: the next open reads nothing."""
+        """Sync the log in this thread, and write its checkpoint and derived data, so that the next open needs no scan."""
         log = self._log
         log.sync()
         self._replica.on_flushed(log.end_offset)
@@ -105,7 +109,10 @@ class Flushes:
 
 
 def write_to_journal(flushes: Sequence[Flush], journal: Journal) -> None:
-    """Let the flushes with few bytes sync the journal instead of their segments, unless most of the round is large."""
+    """Write the new bytes of the small flushes to the journal, and make them sync the journal instead of their segments.
+
+    Nothing changes if at least half of the flushes cannot use the journal, or if it would not save time.
+    """
     tails = [flush.tail for flush in flushes if flush.tail is not None]
     if len(tails) <= FEW_TAILS and sum([len(tail.write.data) for tail in tails]) > FEW_TAILS_BYTES_MAX:
         return
@@ -116,7 +123,7 @@ def write_to_journal(flushes: Sequence[Flush], journal: Journal) -> None:
 
 
 def sync_together(flushes: Sequence[Flush]) -> None:
-    """Make durable what several partitions of one node began with. Blocking. Raises StorageError."""
+    """Sync the files, directories and store of several flushes of one node together. Blocks. Raises StorageError."""
     files = list({file: None for flush in flushes for file in flush.files})
     directories = dict.fromkeys(directory for flush in flushes for directory in flush.directories)
     if flushes:

@@ -1,10 +1,10 @@
-"""Every key that a partition keeps in the node's store. All of it can be rebuilt from the segments (`rebuild.py`).
+"""The keys and values that a partition keeps in the node's store. They can be rebuilt from the segments (`log/rebuild.py`).
 
 A key is `part/`, the topic id (16 bytes), the partition (uint32), one byte for the kind, and what distinguishes keys of a kind.
-Numbers are big-endian, so that the store's order is theirs. Since the topic id is in front, a topic that was deleted and made
-again shares nothing with its namesake; `delete_range` of a partition's prefix removes all it has.
+Numbers are big-endian, so the store sorts them numerically. The topic id comes first, so a topic that is deleted and created
+again shares no key with the old one. One `delete_range` of a partition's prefix removes all its keys.
 
-    kind  behind it            value                                               lives
+    kind  suffix               value                                               lifetime
     c     -                    CHECKPOINT: version, recovery point, high           rewritten with each flush
                                watermark, truncation count
     l     -                    LOG_START: version, offset                          rewritten when the start rises
@@ -13,16 +13,16 @@ again shares nothing with its namesake; `delete_range` of a partition's prefix r
                                timestamp ms, created ms                            segment is deleted
     i     first offset int64   a block of the index (see index.py)                 until retention or truncation
     e     leader epoch uint32  EPOCH: first offset of the epoch                    until retention or truncation
-    p     offset int64         producers as they were before `offset` (see         the newest few, and one a segment
+    p     offset int64         producers as they were before `offset` (see         the newest few, and one per segment
                                states.py)
     k     -                    COMPACTION: version, whether batches may be         from the first compaction on, here or
                                missing between others, end of the clean part,      at a leader that was copied
                                when the last pass ended (ms), the last request
                                that was met
-    x     -                    SWAP: version, base offset and end of the segments  from when the new segment counts until
-                               that one takes the place of                         the names in the directory say so
+    x     -                    SWAP: version, base offset and end of the segments  from the switch to the new segment until
+                               that a compacted segment replaces                   the files are renamed and deleted
     a     marker offset int64  an aborted transaction (see aborted.py)             until retention or truncation
-    j     -                    why the end of the log is in doubt, as text         from a damaged journal until the
+    j     -                    the reason for a torn tail, as text                 from a damaged journal until the
                                                                                    next truncation
     v     -                    SCRUB: version, how far the segments are checked    from the first check on
                                in this pass (-1: no pass is under way), when the
@@ -30,12 +30,12 @@ again shares nothing with its namesake; `delete_range` of a partition's prefix r
     d     offset int64         ids of events that were learned before `offset`,    until they have left the window, or
                                since the chunk before (see dedup.py)               truncation
     w, f  offset int64         an entry of delayed records (delays/index.py)       until retention or truncation
-    y     see there            the records that wait (delays/table.py)             until they are delivered
-    r     y, and as there      those in the object store (remote/stranded.py)      until they are moved
+    y     see delays/table.py  the delayed records that wait                        until they are delivered
+    r     y, then as for y     those in the object store (remote/stranded.py)      until they are moved
 
-The store's writes are durable in the order they were made, so a power cut leaves an old state of all this, never a mixed one.
-Older than the log is harmless: recovery then scans more. Newer than the log never happens to `c`, which is written after the
-data is synced; the others are cut back to the log's end by recovery, before anything is appended.
+The store makes its writes durable in order, so a power failure leaves an older state of these keys, never a mixed one. A state
+that is older than the log is harmless: recovery then scans more. The checkpoint is never newer than the log, because it is
+written after the data is synced. Recovery truncates the other keys to the end of the log before anything is appended.
 """
 
 import struct
@@ -67,7 +67,7 @@ _FIRST_CHECKPOINT = CHECKPOINT.pack(VERSION, 0, 0, 0)
 
 
 class Keys:
-    """The keys of one partition."""
+    """The builder of one partition's keys in the node's store."""
 
     __slots__ = ("checkpoint", "compaction", "log_start", "prefix", "scrub", "swap", "truncation")
 
@@ -99,30 +99,33 @@ class Keys:
         return self.prefix + b"d" + _OFFSET.pack(offset)
 
     def entry(self, offset: Offset) -> bytes:
+        """Return the key that marks an entry of delayed records at `offset`."""
         return self.prefix + b"w" + _OFFSET.pack(offset)
 
     def floor(self, offset: Offset) -> bytes:
+        """Return the key of the FLOOR entry at `offset`. Its value is the offset below which no delayed record waits."""
         return self.prefix + b"f" + _OFFSET.pack(offset)
 
     def torn_tail(self) -> bytes:
         return self.prefix + b"j"
 
     def end_of(self, kind: bytes) -> bytes:
-        """Above every key of a kind."""
+        """Return an exclusive upper bound for all keys of one kind."""
         return self.prefix + bytes([kind[0] + 1])
 
     def everything(self) -> tuple[bytes, bytes]:
+        """Return the start and the end of the range that contains all keys of the partition."""
         return self.prefix, self.prefix + b"\xff"
 
     def number_of(self, key: bytes) -> int:
-        """The offset, or the epoch, at the end of a key."""
+        """Return the offset or leader epoch at the end of a key."""
         tail = key[len(self.prefix) + 1 :]
         number: int = (_NUMBER if len(tail) == _NUMBER.size else _OFFSET).unpack(tail)[0]
         return number
 
 
 def stored_partitions(store: KVStore) -> Iterator[tuple[UUID, int]]:
-    """Topic id and number of each partition of which the store knows anything, from the last to the first."""
+    """Yield the topic id and number of each partition that has keys in the store, in descending order."""
     below = _PREFIX + b"\xff" * (_OWNER.size + 1)
     while (pair := store.floor(below, _PREFIX)) is not None:  # a scan would read a page of keys for each partition
         below = pair[0][: len(_PREFIX) + _OWNER.size]
@@ -131,14 +134,16 @@ def stored_partitions(store: KVStore) -> Iterator[tuple[UUID, int]]:
 
 
 class Checkpoint(Value, frozen=True):
-    """What was durable and committed when it was written."""
+    """The stored record of how far a log was synced and committed. Recovery starts from it."""
 
     recovery_point: Offset  # every byte below this offset is synced
     high_watermark: Offset  # never above the recovery point
-    truncations: int  # how many truncations of this log its writer knew of
+    truncations: int  # the log's number of truncations when the flush began
 
 
 class SegmentRecord(Value, frozen=True):
+    """A segment's entry in the catalogue, the store's list of a log's segments."""
+
     size: int
     next_offset: Offset
     max_timestamp: int
@@ -150,17 +155,20 @@ def put_checkpoint(batch: WriteBatch, keys: Keys, value: Checkpoint) -> None:
 
 
 def put_blank(batch: WriteBatch, keys: Keys) -> None:
-    """The log is new. By its checkpoint, recovery distinguishes a young log from one whose store was lost."""
+    """Add the first checkpoint of a new, empty log to `batch`.
+
+    With it, recovery can distinguish a new log from one whose store was lost.
+    """
     batch.put(keys.checkpoint, _FIRST_CHECKPOINT)
 
 
 def is_stored_as_blank(store: KVStore, keys: Keys) -> bool:
-    """Whether the store has what `put_blank` writes, and nothing else."""
+    """Return whether the partition's only key in the store is the first checkpoint that `put_blank` writes."""
     return list(islice(store.scan(*keys.everything()), 2)) == [(keys.checkpoint, _FIRST_CHECKPOINT)]
 
 
 def read_checkpoint(store: KVStore, keys: Keys) -> Checkpoint | None:
-    """The checkpoint as it must be believed: a truncation that its writer did not know of lowers it.
+    """Return the log's checkpoint, lowered to any truncation that happened after its flush began; None if there is none.
 
     A flush writes its checkpoint from another thread, so one that was begun before a truncation may be written after it.
     """
@@ -175,7 +183,10 @@ def read_checkpoint(store: KVStore, keys: Keys) -> Checkpoint | None:
 
 
 def put_truncation(batch: WriteBatch, store: KVStore, keys: Keys, offset: Offset, *, flush_is_running: bool) -> int:
-    """Note one more truncation, to `offset`; how many there were."""
+    """Add the record of a truncation to `offset` to `batch`, and return the new number of truncations.
+
+    If an outdated checkpoint is stored or may still be written, the record keeps the lower offset of an earlier truncation.
+    """
     count, lowest = read_truncation(store, keys)
     stored = store.get(keys.checkpoint)
     is_known = count == 0 or (stored is not None and CHECKPOINT.unpack(stored)[3] >= count)
@@ -186,8 +197,10 @@ def put_truncation(batch: WriteBatch, store: KVStore, keys: Keys, offset: Offset
 
 
 class Truncations(NamedTuple):
-    number: int
-    lowest: int  # offset that any of those reached of which no checkpoint knows
+    """The stored record of a log's truncations, by which an outdated checkpoint is lowered."""
+
+    number: int  # how often the log was truncated
+    lowest: int  # the lowest offset of the truncations that no checkpoint covers yet
 
 
 def read_truncation(store: KVStore, keys: Keys) -> Truncations:
@@ -212,6 +225,7 @@ def put_torn_tail(batch: WriteBatch, keys: Keys, reason: str) -> None:
 
 
 def read_torn_tail(store: KVStore, keys: Keys) -> str | None:
+    """Return the stored reason why records may be missing at the end of the log, or None."""
     stored = store.get(keys.torn_tail())
     return None if stored is None else stored.decode()
 
@@ -223,19 +237,19 @@ def put_segment(batch: WriteBatch, keys: Keys, base_offset: Offset, value: Segme
 
 
 def read_segments(store: KVStore, keys: Keys) -> dict[int, SegmentRecord]:
-    """The catalogue: what is known of each segment, by base offset."""
+    """Return the catalogue: the stored record of each segment, by base offset."""
     pairs = store.scan(keys.segment(0), keys.end_of(b"s"))
     return {keys.number_of(key): SegmentRecord(*SEGMENT.unpack(value)[1:]) for key, value in pairs}
 
 
 @dataclass(frozen=True, slots=True)
 class CompactionRecord:
-    """What is remembered of the compactions of a log."""
+    """The stored state of a log's compaction."""
 
     has_gaps: bool = False  # batches may be missing between others
-    cleaned_to: int = 0  # below this offset each key is there once
+    cleaned_to: int = 0  # below this offset, each key occurs only once
     last_run_ms: int = -1
-    request_met: int = 0  # the last value of `quorumlog.compaction.request` that was
+    request_met: int = 0  # the last value of `quorumlog.compaction.request` that was carried out
 
 
 def put_compaction(batch: WriteBatch, keys: Keys, value: CompactionRecord) -> None:
@@ -255,7 +269,7 @@ def put_swap(batch: WriteBatch, keys: Keys, base_offset: Offset, end_offset: Off
 
 
 class Swap(NamedTuple):
-    """The offsets that a compacted segment has taken over."""
+    """The offset range of the segments that a compacted segment replaces, stored until the swap is finished."""
 
     base_offset: Offset
     end_offset: Offset
@@ -267,11 +281,11 @@ def read_swap(store: KVStore, keys: Keys) -> Swap | None:
 
 
 class Scrub(NamedTuple):
-    """How far the segments are checked for damaged bytes."""
+    """The stored progress of scrubbing, the periodic check of a log's segments for damage."""
 
-    checked_to: int  # -1: no pass is under way
+    checked_to: int  # the segments below this offset are checked in this pass; -1: no pass is running
     begun_ms: int  # when the last pass began
-    request: int  # the value of `quorumlog.scrub.request` that it meets
+    request: int  # the value of `quorumlog.scrub.request` when that pass began
 
 
 def put_scrub(batch: WriteBatch, keys: Keys, value: Scrub) -> None:

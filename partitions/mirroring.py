@@ -1,8 +1,8 @@
-"""A leader's copy of a partition of another cluster: the same batches at the same offsets (docs/architecture/mirror.md). No I/O.
+"""Copies a partition of another cluster on the leader, keeping its batches and offsets (docs/architecture/mirror.md). No I/O.
 
     fetch_offset -> (the source responds) -> Copy.take: compare the last batch, fill holes -> Appender.append_copies
 
-The log stays contiguous: a *filler*, a batch without records or producer, stands for offsets that the source lacks.
+The log stays contiguous: a *filler*, a batch without records or producer, covers the offsets that the source lacks.
 """
 
 from collections.abc import Iterable, Iterator
@@ -20,45 +20,60 @@ from .producers.reset import build_reset
 from .results import Appended
 
 FILLER_OFFSETS_MAX = 1 << 30
-HOLE_MAX = 1 << 42  # each filler of that size takes a segment
+HOLE_MAX = 1 << 42  # the largest gap that is filled; its fillers take thousands of segments
 ABSENCE_MS_MIN = 60_000  # a shorter lag makes a copy suspect, and does not stop it: each failover can take so long
 
-Placed = tuple[BatchHeader, Buffer]  # the header has the offset that the batch gets
+Placed = tuple[BatchHeader, Buffer]  # a batch, with a header that has its offset in the copy
 
 
 class Stopped(Exception):
-    """The source does not continue the copy. The cause remains visible, so each leader finds it again."""
+    """The error that stops mirroring a partition, because the source's log does not continue the copy.
+
+    The cause remains visible at the source, so each new leader detects it again.
+    """
 
 
 class Lacking(Stopped):
-    """The source lacks what was copied. For a few seconds that is normal: its broker may be a new leader, or a deposed one."""
+    """The error for a source whose log ends before the copy does.
+
+    That is normal for a few seconds: the source's broker may be a new leader, or a deposed one.
+    """
 
 
 class Diverged(Stopped):
-    """As `Stopped`, but the source's compaction or retention may hide the cause: it must be recorded."""
+    """The error for a copy whose records differ, or may differ, from the source's.
+
+    The source's compaction or retention may later hide the cause, so this stop must be recorded.
+    """
 
 
 class Copy:
-    """Lives for one leader epoch of a mirrored partition."""
+    """The leader's state for mirroring one partition: where to fetch from the source, and how to append the responses.
+
+    It is valid for one leader epoch.
+    """
 
     def __init__(self, partition: Partition, caught_up_ms: int) -> None:
-        """`caught_up_ms`: the log has all that the source had at this time. For an empty log, it is the present."""
+        """Start copying. The log has all that the source had at `caught_up_ms`; for an empty log, pass the current time."""
         self._partition = partition
         self._is_compared = False
-        self.source_start: Offset = 0
-        self.source_end: Offset = -1  # its high watermark; -1: not known
+        self.source_start: Offset = 0  # the source's log start offset
+        self.source_end: Offset = -1  # the source's high watermark; -1: not known
         self.caught_up_ms = caught_up_ms
         self._goal = 0, self.caught_up_ms  # the source's end at a time; when it is reached, that time is `caught_up_ms`
         self._held: Placed | None = None  # a paired entry that waits for the next batch
-        self.takes_entries = False  # of delayed records. Otherwise they become fillers
-        self.is_beginning = False  # it has never had all records, so it may skip those that the source deletes
-        self.is_suspect = False  # it may have missed a tombstone or a marker. Only a comparison of the logs can tell
+        self.takes_entries = False  # whether entries of delayed records are copied; otherwise they become fillers
+        self.is_beginning = False  # the copy has never caught up, so it may skip records that the source deletes
+        self.is_suspect = False  # the copy may have missed a tombstone or a marker; only comparing the logs can show that
         self.commits: list[BatchHeader] = []  # the commit markers of the last `take`
         self.removed_to: Offset = 0  # the end of the offsets in the last `take` at which the source may have removed a marker
 
     @property
     def fetch_offset(self) -> Offset:
-        """Raises DamagedBatch."""
+        """The offset of the next fetch from the source: the end of the copy, or its last batch if that must be compared.
+
+        Raises DamagedBatch.
+        """
         if self._to_compare is not None:
             return max(self._to_compare.base_offset, self.source_start)
         copied_to = self._partition.log_end_offset if self._held is None else self._held[0].next_offset
@@ -70,18 +85,21 @@ class Copy:
         return self._is_compared
 
     def require_comparison(self) -> None:
-        """The source may have truncated its log: the next fetch begins with the last batch that was copied."""
+        """Make the next fetch begin with the last copied batch and compare it, because the source may have truncated its log."""
         self._is_compared, self._held = False, None
 
     def check_epoch(self, epoch: LeaderEpoch, end: Offset) -> None:
-        """The source's log of the leader epoch that was copied from has this end now; -1 if it is not known (KIP-320)."""
+        """Raise Diverged if the source's leader epoch that was copied from now ends before the copy does (KIP-320).
+
+        `end` is the end offset of that epoch at the source, or -1 if it is not known.
+        """
         if 0 <= end < self._partition.log_end_offset:
             raise Diverged(
                 f"the source was truncated at offset {end} after its leader epoch {epoch}, and has lost copied records"
             )
 
     def on_out_of_range(self, source_start: Offset) -> None:
-        """The source does not have `fetch_offset`. Raises Stopped, unless there is another offset to fetch."""
+        """Handle the source's OFFSET_OUT_OF_RANGE: continue at its log start offset if that is allowed, or else raise Stopped."""
         refused, end = self.fetch_offset, self._partition.log_end_offset
         self.source_start = source_start
         if source_start > end and not self._may_skip:
@@ -90,7 +108,11 @@ class Copy:
             raise Lacking(f"the source's log ends before offset {refused}: it was truncated, or created again")
 
     def take(self, records: Buffer, *, start: Offset, end: Offset, now: float, wall_ms: int) -> Appended | None:
-        """The response to a fetch at `fetch_offset`. Raises Stopped, BatchError and ClusterError, and then appends nothing."""
+        """Append the batches that the source returned for `fetch_offset`, with fillers for gaps. Return None if none are new.
+
+        `start` and `end` are the source's log start offset and high watermark. Raises Stopped, BatchError or ClusterError, and
+        then appends nothing.
+        """
         try:
             batches, partition = list(whole_batches(records)), self._partition
         except OldFormat as error:
@@ -119,7 +141,11 @@ class Copy:
         return appended
 
     def follow_start(self, start: Offset) -> None:
-        """Delete the committed records that the source has deleted. It may have moved waiting records to its end first."""
+        """Raise the log start offset to the source's `start`, as far as the records below it are committed here.
+
+        The source may have moved waiting delayed records to its end first. Their old entries therefore stay until the copy has
+        caught up.
+        """
         partition = self._partition
         if partition.high_watermark < self.source_end:
             start = min(start, partition.kept_from)
@@ -127,13 +153,17 @@ class Copy:
             partition.log.raise_start(new_start)
 
     def end(self, *, now: float, wall_ms: int) -> Appended:
-        """Abort the open transactions, and let all replicas forget the source's producers. Raises ClusterError."""
+        """End the mirroring: abort the open transactions, and make all replicas forget the source's producers.
+
+        Raises ClusterError.
+        """
         run = self._placed([*self._aborts(wall_ms), build_reset(wall_ms)])
         return self._partition.appender.append_copies(run, now=now, wall_ms=wall_ms)
 
     # --- inside
 
     def _aborts(self, wall_ms: int) -> list[bytes]:
+        """Build an abort marker for each open transaction."""
         return [
             build_marker(Marker(False, 0), producer_id=producer_id, producer_epoch=state.epoch, wall_ms=wall_ms)
             for producer_id, state in self._partition.known_producers()
@@ -141,10 +171,14 @@ class Copy:
         ]
 
     def _placed(self, batches: list[bytes]) -> list[Placed]:
+        """Assign consecutive offsets from the end of the log to batches of one record each."""
         return [(read_header(batch).placed(at, -1), batch) for at, batch in enumerate(batches, self._partition.log_end_offset)]
 
     def _skipping(self, end: Offset, wall_ms: int) -> list[Placed]:
-        """For the offsets up to `end`, which the source has deleted. They may have had the markers of the open transactions."""
+        """Return the batches that replace the offsets up to `end`, which the source has deleted: abort markers, then fillers.
+
+        The markers of the open transactions may have been among the deleted offsets.
+        """
         start, aborts = self._partition.log_end_offset, self._placed(self._aborts(wall_ms))
         if start + len(aborts) > end:
             raise Stopped(f"the source has deleted the offsets {start} to {end - 1} before they were copied")
@@ -156,7 +190,7 @@ class Copy:
 
     @cached_property
     def _last(self) -> BatchHeader | None:
-        """The last batch that can be compared."""
+        """The header of the last copied batch that can be compared with the source, if there is one."""
         log, offset = self._partition.log, self._partition.log_end_offset
         while offset > log.local_start_offset:
             header = next(log.walk_from(offset - 1))[1].header
@@ -169,7 +203,7 @@ class Copy:
 
     @property
     def _is_blank(self) -> bool:
-        """Nothing was copied yet, so the copy may begin wherever the source does."""
+        """Whether nothing was copied yet, so that the copy may begin wherever the source does."""
         log = self._partition.log
         return self._last is None and log.start_offset == 0 and not log.has_gaps and not self._partition.has_delayed_records
 
@@ -179,6 +213,7 @@ class Copy:
         return None if self._is_compared or last is None or last.last_offset < self.source_start else last
 
     def _compare(self, ours: BatchHeader, theirs: BatchHeader) -> None:
+        """Raise Diverged unless the source's batch equals the last copied one, or compaction explains the difference."""
         if (ours.base_offset, ours.crc) == (theirs.base_offset, theirs.crc):
             return
         if self._partition.is_compacted:
@@ -188,6 +223,7 @@ class Copy:
         raise Diverged(f"the source has other records at offset {ours.base_offset}: it was truncated, or created again")
 
     def _continuing(self, batches: list[Placed], wall_ms: int) -> Iterator[Placed]:
+        """Yield the fetched batches beyond the end of the log, with fillers for the offsets that the source lacks."""
         offset = self._partition.log_end_offset
         if batches and self.is_beginning and offset < min(self.source_start, first := batches[0][0].base_offset):
             yield from self._skipping(first, wall_ms)
@@ -207,7 +243,10 @@ class Copy:
             offset = header.next_offset
 
     def _check_absence(self, wall_ms: int) -> None:
-        """Compaction may have removed the deletion of a copied record, or the marker of a copied transaction."""
+        """Stop the copy or mark it as suspect, if it meets a compacted range after lagging for longer than `delete.retention.ms`.
+
+        The source's compaction may then have removed the tombstone of a copied record, or the marker of a copied transaction.
+        """
         lag_ms = wall_ms - self.caught_up_ms
         if self._is_blank or lag_ms <= self._partition.config.delete_retention_ms:
             return
@@ -216,15 +255,17 @@ class Copy:
         self.is_suspect = True
 
     def _note_end(self, end: Offset, wall_ms: int) -> None:
+        """Record the source's end offset, and advance `caught_up_ms` if the copy has reached an end that was recorded before."""
         copied_to, self.source_end = self._partition.log_end_offset, end
         if copied_to >= self._goal[0]:
             self.caught_up_ms, self._goal = max(self.caught_up_ms, wall_ms if copied_to >= end else self._goal[1]), (end, wall_ms)
 
 
 def with_counted_entries(held: Placed | None, batches: Iterable[Placed]) -> tuple[list[Placed], Placed | None]:
-    """The batches as a copy has them: a paired entry is marked as copied if it counts, and else becomes a filler.
+    """Convert the paired entries of delayed records for a copy: mark each as copied if it counts, or else make it a filler.
 
-    An entry at the end is returned apart, and is `held` for the next batches. Raises BatchError.
+    The batch after an entry decides whether it counts (`delays/entries.py`). An entry at the end is therefore returned
+    separately, to be passed as `held` with the next batches. Other batches are unchanged. Raises BatchError.
     """
     taken: list[Placed] = []
     for header, batch in batches:
@@ -242,17 +283,21 @@ def _copy_of_entry(header: BatchHeader, entry: Buffer, following: BatchHeader) -
 
 
 def _without_entries(batches: list[Placed]) -> list[Placed]:
+    """Replace each entry of delayed records with a filler."""
     return [next(_fillers(one[0].base_offset, one[0].next_offset)) if is_entry(one[0]) else one for one in batches]
 
 
 def outcome_of(header: BatchHeader, batch: Buffer) -> bool | None:
-    """Whether a marker commits its transaction; None for any other batch."""
+    """Return True for a commit marker, False for an abort marker, and None for any other batch."""
     marker = read_marker(batch, header) if header.is_control and header.producer_id >= 0 else None
     return None if marker is None else marker.is_commit
 
 
 def whole_batches(records: Buffer) -> Iterator[Placed]:
-    """A response may end with the beginning of a batch. Raises BatchError."""
+    """Yield the header and bytes of each complete batch of a fetch response, and check its CRC.
+
+    An incomplete batch at the end is ignored. Raises BatchError.
+    """
     view = memoryview(records)
     while len(view) >= HEADER_SIZE and (header := read_header(view)).size <= len(view):
         batch, view = view[: header.size], view[header.size :]
@@ -275,19 +320,23 @@ def _is_filler(header: BatchHeader) -> bool:
 
 
 def _may_replace_marker(header: BatchHeader) -> bool:
-    """Kafka's compaction can keep the header of a marker without its record."""
+    """Return whether this empty batch may be what remains of a marker: a filler, or a marker that Kafka's compaction emptied."""
     return header.record_count == 0 and (header.producer_id < 0 or header.is_control)
 
 
 def _is_comparable(header: BatchHeader) -> bool:
-    """An entry of delayed records is not: its copy is marked, and an older source returns an empty batch for it."""
+    """Return whether a batch has the same bytes in the source and the copy: it is no filler, and no entry of delayed records.
+
+    The copy of an entry is marked, and an older source returns an empty batch for it.
+    """
     return not (_is_filler(header) or is_entry(header))
 
 
 def _identity(header: BatchHeader) -> tuple[int, ...]:
-    """What compaction does not change."""
+    """Return the header fields that compaction does not change."""
     return header.base_offset, header.last_offset_delta, header.producer_id, header.producer_epoch, header.base_sequence
 
 
 def _is_rewritten(header: BatchHeader) -> bool:
+    """Return whether compaction has removed records from the batch, or set its delete horizon."""
     return header.record_count <= header.last_offset_delta or bool(header.attributes & DELETE_HORIZON)

@@ -1,4 +1,4 @@
-"""Which bytes of a log the operating system need not keep in memory.
+"""Decides which bytes of a log can be released from the operating system's page cache.
 
 Two thirds of what a node writes are the records of followers, which are rarely read. If their pages are released after the
 sync, the next records are written to the same pages. Otherwise each record needs a page that was not used for long, which the
@@ -16,18 +16,18 @@ from .settings import PartitionSettings
 from .status import Status
 
 KEPT_BYTES = 64 << 10  # at the end of the log: the next append continues the last page
-RELEASED_BYTES_MIN = 256 << 10  # with one system call
+RELEASED_BYTES_MIN = 256 << 10  # the least that is worth a system call
 
 
 class Unneeded(NamedTuple):
-    """The first `size` bytes of a file."""
+    """The first `size` bytes of a segment file, which can be released from the page cache once they are synced."""
 
     file: DiskFile
     size: int
 
 
 class PageCache:
-    """Owned by the flushes of a partition."""
+    """The record of how much of a follower's active segment was released from the page cache. `Flushes` owns it."""
 
     def __init__(self, status: Status, log: Log, settings: PartitionSettings) -> None:
         self._status, self._log, self._settings = status, log, settings
@@ -35,7 +35,7 @@ class PageCache:
         self._released_bytes = 0  # of that segment
 
     def take_unneeded(self) -> Unneeded | None:
-        """What can be released after the flush that begins now."""
+        """Return the part of the active segment to release from the page cache after the flush that begins now, or None."""
         segment = self._log.active
         if segment is not self._segment:
             self._segment, self._released_bytes = segment, 0
@@ -46,7 +46,10 @@ class PageCache:
         return Unneeded(segment.file, size)
 
     def _has_readers(self) -> bool:
-        """A compaction reads every replica, and a coordinator reads its whole compacted log after a failover."""
+        """Return whether the log is likely to be read, so that its pages should stay cached.
+
+        Compaction reads every replica, and a coordinator reads its whole compacted log after a failover.
+        """
         status = self._status
         is_read = status.role is not Role.FOLLOWER or status.has_consumers or self._log.config.is_compacted
         return is_read or self._settings.caches_followers

@@ -3,7 +3,7 @@
 Each state has one owner, and only the methods in that file change it:
 
     status      role, leader, damage                                status.py
-    replica     ISR, high watermark, followers' offsets     replication/replica.py
+    replica     ISR, high watermark, followers' offsets             replication/replica.py
     log         segments, offsets, the topic's settings             log/log.py
     tier        what is in the object store                         remote/tier.py
 
@@ -56,7 +56,10 @@ __all__ = ["Partition", "PartitionSettings", "Role", "delete_together"]
 
 
 class Partition:
-    """Opened and closed by the node. Not safe from several threads."""
+    """This node's replica of one partition: its log, its replication state, and the parts that append, read and replicate.
+
+    The node opens and closes it. Not thread-safe.
+    """
 
     def __init__(
         self,
@@ -90,6 +93,7 @@ class Partition:
         self.flushes = Flushes(status, log, replica, settings)
         self.compaction = Compaction(status, log, replica, settings)
         self.scrubbing = Scrubbing(status, log)
+        # The state at the last call of `take_progress`.
         self._taken = status.role, replica.leader_epoch, status.partition_epoch, replica.high_watermark, log.start_offset
 
     @classmethod
@@ -108,10 +112,10 @@ class Partition:
         unsaved: Unsaved | None = None,
         journal: Journal | None = None,
     ) -> "Partition":
-        """Open and recover the log on disk, or begin a new one. The attributes `recovery` and `damage` have the findings.
+        """Recover a partition's log from disk, or create a new one. The attributes `recovery` and `damage` have the findings.
 
-        `is_blank`: the caller knows that there are no files, and that the store has only what `put_blank` writes. If the caller
-        passes `unsaved`, it must save it before it uses the partition. `journal` is that of the node.
+        With `is_blank`, the caller guarantees that there are no files, and that the store has only what `put_blank` writes. If
+        the caller passes `unsaved`, it must save it before it uses the partition. `journal` is that of the node.
         """
         at = Location(tp, disk, directory_name(tp, topic_id), store, Keys(topic_id, tp.partition))
         is_blank = is_blank or (not disk.exists(at.directory) and is_stored_as_blank(store, at.keys))
@@ -150,12 +154,12 @@ class Partition:
 
     @property
     def min_insync_replicas(self) -> int:
-        """As configured, but no more than there are replicas."""
+        """The ISR size that a commit needs: `min.insync.replicas`, but at most the number of replicas."""
         return self.replica.min_insync_replicas
 
     @property
     def high_watermark(self) -> Offset:
-        """Every record below this offset is on the disks of the whole ISR."""
+        """The offset below which all records are committed: they are on the disks of the whole ISR."""
         return self.replica.high_watermark
 
     @property
@@ -164,17 +168,20 @@ class Partition:
 
     @property
     def kept_from(self) -> Offset:
-        """The records from here on must stay on the disk: they are not committed, or delayed records wait there."""
+        """The first offset that must stay on the local disk, because it is not committed or may have a waiting delayed record."""
         return self.tier.kept_from(self.replica.high_watermark)
 
     @property
     def replicated_from(self) -> Offset:
-        """The records from here on are on each in-sync replica. A new one may have skipped those in the object store."""
+        """The first offset from which every in-sync replica has the records locally.
+
+        A new replica may have skipped the earlier ones, which are in the object store.
+        """
         return max(self.log.start_offset, self.tier.end_offset)
 
     @property
     def flushed_offset(self) -> Offset:
-        """The end of what this replica has synced, or merely written if `fsync` is off."""
+        """The offset up to which this replica has synced its log, or only written it if `fsync` is off."""
         return self.replica.flushed_offset
 
     @property
@@ -202,12 +209,12 @@ class Partition:
 
     @property
     def size(self) -> int:
-        """Bytes of all segments."""
+        """The total size of the local segments in bytes."""
         return self.log.size
 
     @property
     def deleted_size(self) -> int:
-        """Bytes of deleted records that are still in the first segment, rounded down to an entry of the index."""
+        """The bytes of deleted records that still occupy the first segment, rounded down to an index entry."""
         first, start = self.log.segments[0], self.log.start_offset
         if start <= first.base_offset:
             return 0
@@ -220,12 +227,12 @@ class Partition:
 
     @property
     def dedup(self) -> Dedup | None:
-        """The event ids that it remembers; None if its topic does not deduplicate."""
+        """The partition's deduplication state, with the remembered event ids; None if its topic does not deduplicate."""
         return self.log.derived.dedup
 
     @property
     def has_delayed_records(self) -> bool:
-        """Whether the log has entries of delayed records. These may all be delivered."""
+        """Whether the log has any entries of delayed records, even if all of them were delivered."""
         return self.log.derived.entries.newest >= 0
 
     @property
@@ -235,11 +242,11 @@ class Partition:
 
     @property
     def mirror(self) -> str | None:
-        """The mirror that copies it from another cluster."""
+        """The name of the mirror that copies this partition from another cluster, or None."""
         return self.appender.mirror
 
     def known_producers(self) -> list[tuple[int, ProducerState]]:
-        """The producers that have written here and have not expired, by producer id."""
+        """Return the id and state of each producer that has written here and has not expired, sorted by id."""
         return self.log.producers.known()
 
     @property
@@ -247,13 +254,13 @@ class Partition:
         return len(self.log.producers.transactions)
 
     def transaction_start(self, producer_id: int) -> int | None:
-        """The first offset of the transaction that this producer has open here."""
+        """Return the first offset of the producer's open transaction in this partition, or None."""
         return self.log.producers.transactions.first_offset(producer_id)
 
     # --- progress
 
     def take_progress(self) -> Progress:
-        """What has changed since the last call."""
+        """Return what has changed since the last call (role, metadata, watermark, log start), and whether a flush is due."""
         status, replica = self.status, self.replica
         now = status.role, replica.leader_epoch, status.partition_epoch, replica.high_watermark, self.log.start_offset
         if now == self._taken:
@@ -270,7 +277,7 @@ class Partition:
     # --- metadata
 
     def apply_state(self, state: PartitionState, now: float) -> None:
-        """Take over newer metadata. The high watermark may advance."""
+        """Apply the leader, replicas and ISR from the metadata, unless they are outdated. The high watermark may advance."""
         assert state.topic_id == self.topic_id, (state.topic_id, self.topic_id)
         status, role = self.status, self.status.role_in(state)
         if state.partition_epoch <= status.partition_epoch or status.is_closed:
@@ -285,17 +292,20 @@ class Partition:
         status.begin_epoch(state, now)
 
     def apply_remote(self, remote: RemoteLog | None) -> None:
-        """Take over what the metadata says of the remote log. Call it before `apply_state`."""
+        """Apply the metadata about the partition's records in the object store. Call it before `apply_state`.
+
+        A leader also raises its log start offset to that of the remote log.
+        """
         self.tier.record(remote)
         if remote is not None and self.role is Role.LEADER and self.damage is None:
             self.log.raise_start(min(remote.start_offset, self.replica.high_watermark))
 
     def apply_mirror(self, mirror: str | None) -> None:
-        """Take over which mirror copies it. Call it before `apply_state`."""
+        """Set the mirror that copies this partition, or None if producers may write to it. Call it before `apply_state`."""
         self.appender.mirror = mirror
 
     def apply_config(self, config: TopicConfig) -> None:
-        """Apply new settings. The high watermark may advance."""
+        """Apply the topic's new settings. The high watermark may advance."""
         self.log.apply_config(config)
         self.replica.set_min_insync_replicas(config.min_insync_replicas)
 
@@ -303,11 +313,14 @@ class Partition:
 
     @property
     def has_retention(self) -> bool:
-        """Whether the limits of age and size apply. A mirror's copy begins where its source does."""
+        """Whether segments are deleted by age or size. A mirror's copy follows the log start of its source instead."""
         return self.config.is_deleting and self.mirror is None
 
     def apply_retention(self, wall_ms: int) -> int:
-        """Delete the committed segments that exceed the limits of age or size. Returns their number."""
+        """Delete the committed segments that exceed the limits of age or size, and return their number.
+
+        It also expires idle producers and old event ids.
+        """
         if self.status.is_closed or self.damage is not None:
             return 0
         self.log.producers.expire(wall_ms)
@@ -328,10 +341,10 @@ class Partition:
         if not self.status.is_closed and self.damage is None:
             self.log.roll_if_old(wall_ms)
 
-    # --- the end
+    # --- closing
 
     def close(self) -> None:
-        """Sync and checkpoint everything, so that the next open reads nothing. No flush may be running."""
+        """Sync, checkpoint and close the log, so that the next open needs no scan. No flush may be running."""
         if self.status.is_closed:
             return
         self.status.close()
@@ -343,13 +356,20 @@ class Partition:
     # --- inside
 
     def _continue_remote_log(self) -> None:
-        """A new leader whose log lacks records of the remote one begins at its end: after an unclean election, or a restore."""
+        """Reset a new leader's log to the end of the remote log, if it does not continue that log.
+
+        This happens after an unclean election or a restore.
+        """
         if self.damage is None and self.tier.recorded is not None and not self.tier.is_continued:
             self.log.reset(self.tier.recorded.end_offset)
             self.replica.on_reset(self.log.end_offset)
 
     def _apply_local_retention(self, wall_ms: int) -> int:
-        """The leader deletes what is in the object store, and the followers get its local start. The feature does the rest."""
+        """Delete the local segments of a tiered partition that are no longer needed, and return their number.
+
+        The leader decides which uploaded segments to delete, and followers get its local start offset. The tiering feature
+        applies retention to the object store.
+        """
         log, active, offset = self.log, self.log.active, self.log.start_offset
         if self.role is Role.LEADER:
             uploaded_to = min(self.tier.safe_to, self.kept_from)
@@ -364,7 +384,7 @@ class Partition:
         return log.raise_start(offset)
 
     def _roll_if_expired(self, wall_ms: int) -> None:
-        """Let time retention reach the active segment too, once all of it is committed."""
+        """Roll the active segment if it is committed and older than `retention.ms`, so that retention can delete it."""
         active = self.log.active
         is_committed = active.next_offset <= self.replica.high_watermark
         if active.size > 0 and is_committed and is_expired(active, self.config, wall_ms):

@@ -26,7 +26,10 @@ T = TypeVar("T")
 
 
 class Reader:
-    """Owned by its partition."""
+    """The read path of one partition: it returns batches, and finds offsets by leader epoch or by time.
+
+    The partition owns it.
+    """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings, tier: Tier) -> None:
         self._status, self._log, self._replica, self._settings, self._tier = status, log, replica, settings, tier
@@ -44,12 +47,16 @@ class Reader:
         with_entries: bool = False,
         prefetched: Prefetched | None = None,
     ) -> ReadResult:
-        """Batches from the one that holds `offset`: for consumers below the high watermark, for followers all (`up_to_end`).
+        """Read whole batches, from the one that contains `offset` up to the high watermark. Raises ClusterError.
 
-        With `last_fetched_epoch`, a reader whose log diverged from this one learns where (KIP-595). With `from_follower`, an
-        in-sync replica that does not lead answers as well (KIP-392). With `prefetched` it does not wait for the disk: the
-        result can have a cache `miss`. It never waits for the object store. A consumer gets the entries of delayed records as
-        empty batches, unless it reads `with_entries`. Raises ClusterError.
+            isolation_committed   stop at the last stable offset, and list the aborted transactions
+            up_to_end             read up to the log end offset, as a follower does
+            last_fetched_epoch    if the reader's log has diverged from this one, return where (KIP-595)
+            from_follower         an in-sync follower may serve the read too (KIP-392)
+            with_entries          return the entries of delayed records; otherwise a consumer gets empty batches for them
+            prefetched            do not wait for the disk, but return a cache `miss`
+
+        A read never waits for the object store.
         """
         status, log = self._status, self._log
         if from_follower and status.role is Role.FOLLOWER:
@@ -90,22 +97,26 @@ class Reader:
         return self._result_of(found, aborted)
 
     def read_stored(self, offset: Offset, *, end: Offset, max_bytes: int, prefetched: Prefetched) -> ReadResult:
-        """The local batches below `end` as they are stored, committed or not. The caller checks the role and the log start."""
+        """Read the local batches from `offset` up to `end` exactly as they are stored, committed or not.
+
+        The caller checks the role and the log start offset.
+        """
         try:
             return self._result_of(self._log.read(offset, limit=end, max_bytes=max_bytes, prefetched=prefetched), ())
         except DamagedBatch as bad:
             raise self._status.note_damage(bad) from bad
 
     def watermarks(self) -> ReadResult:
-        """The watermarks, without records."""
+        """Return a result without records that has the current high watermark, last stable offset and log start offset."""
         return self._result([], 0, self._log.start_offset, None)
 
     def aborted_between(self, start: int, end: int) -> tuple[AbortedTransaction, ...]:
-        """The aborted transactions that may have records from `start` to below `end`, in the order in which they ended."""
+        """Return the aborted transactions that may have records from `start` to below `end`, in the order in which they ended."""
         return tuple(self._log.aborted.between(start, end))
 
     def offset_for_leader_epoch(self, epoch: LeaderEpoch, current_leader_epoch: LeaderEpoch = -1) -> EpochEnd:
-        """The end of the greatest known epoch that is not above `epoch`; (-1, -1) if `epoch` has not begun.
+        """Return the greatest known leader epoch that is not above `epoch`, with its end offset; (-1, -1) if `epoch` has not
+        begun.
 
         The epochs in the object store count, too. Followers compare only local logs (`Log.divergence`). Raises ClusterError.
         """
@@ -119,15 +130,18 @@ class Reader:
         return epoch_end(self._tier, log, epoch)
 
     def search_time(self, timestamp_ms: int, *, isolation_committed: bool = False) -> Steps[TimedOffset | None]:
-        """The first committed record whose timestamp is at least `timestamp_ms`."""
+        """Return the steps of a search for the first committed record whose timestamp is at least `timestamp_ms`."""
         return self._search(lambda search: search.first_at(timestamp_ms), isolation_committed)
 
     def search_max_time(self, *, isolation_committed: bool = False) -> Steps[TimedOffset]:
-        """The committed record with the greatest timestamp; (-1, -1) if there is none."""
+        """Return the steps of a search for the committed record with the greatest timestamp.
+
+        It finds (-1, -1) if there is none.
+        """
         return self._search(lambda search: search.greatest(), isolation_committed)
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch:
-        """The leader epoch of the record at this offset; the present one if nothing was written there yet."""
+        """Return the leader epoch of the record at `offset`, or the current epoch if the log has no epoch for that offset."""
         epoch, manifest = self._log.epochs.epoch_at(offset), self._tier.manifest
         if epoch < 0 and offset < self._log.start_offset:  # -1 until the manifest is loaded: clients then validate nothing
             return -1 if manifest is None else manifest.epoch_at(offset)
@@ -136,6 +150,7 @@ class Reader:
     # --- inside
 
     def _search(self, find: Callable[[TimeSearch], Steps[T]], isolation_committed: bool) -> Steps[T]:
+        """Run a search by time on the leader, and restart it whenever segments are removed meanwhile."""
         check = partial(self._status.check_leads, self._replica.leader_epoch)  # within its epoch, a leader truncates nothing
         check()
         while True:
@@ -149,6 +164,7 @@ class Reader:
                 raise self._status.note_damage(bad) from bad
 
     def _missing_aborts(self, offset: Offset, prefetched: Prefetched) -> CacheMiss | None:
+        """Return a cache miss if the aborted transactions from `offset` on must be prefetched from the store."""
         log = self._log
         if offset > log.aborted.newest:
             return None
@@ -159,7 +175,7 @@ class Reader:
         return self._log.last_stable_offset(high_watermark) if isolation_committed else high_watermark
 
     def _check_serves_as_follower(self, offset: Offset, leader_epoch: LeaderEpoch) -> None:
-        """Raises ClusterError unless this follower's log is known to equal the leader's below the high watermark.
+        """Raise ClusterError unless this follower's log is known to equal the leader's below the high watermark.
 
         Until the leader has matched this log, it may contain records that an unclean election dropped. A replica outside the
         ISR may stay far behind. In both cases the consumer is sent back to the leader.
@@ -201,5 +217,6 @@ class Reader:
 
 
 def _without_entries(found: Batches) -> Batches:
+    """Replace the entries of delayed records with empty batches."""
     buffers = without_entries(found.buffers)
     return found._replace(buffers=buffers, size=sum(map(len, buffers)))

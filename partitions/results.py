@@ -1,4 +1,4 @@
-"""The requests to a partition, and its results."""
+"""The value types that the parts of a partition accept and return."""
 
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass
@@ -16,24 +16,26 @@ from .producers.aborted import AbortedTransaction
 
 
 class Role(Enum):
+    """The role of this node's replica in a partition."""
+
     OFFLINE = "offline"  # not known yet, without a leader, or closed
     LEADER = "leader"
     FOLLOWER = "follower"
 
 
 class Damage(Value, frozen=True):
-    """Synced bytes that are not valid. The log is valid below `offset`."""
+    """The offset from which a log's bytes are invalid or missing, and the reason. The log is valid below `offset`."""
 
     offset: Offset
     reason: str
-    is_certain: bool = True  # False: perhaps these bytes had never been synced
+    is_certain: bool = True  # False for a torn tail: these bytes may never have been synced
 
 
 class Progress(Value, frozen=True):
-    """What has changed in a partition since its progress was last taken."""
+    """The changes of a partition since the last call of `Partition.take_progress`."""
 
-    role_before: Role | None  # None if role and leader epoch are the same
-    has_new_state: bool  # the controller has decided something about it
+    role_before: Role | None  # the previous role; None if role and leader epoch are unchanged
+    has_new_state: bool  # the partition epoch has changed: the controller has changed its leader, replicas or ISR
     high_watermark_moved: bool
     start_moved: bool
     needs_flush: bool
@@ -44,25 +46,28 @@ ONLY_UNSYNCED = replace(NO_PROGRESS, needs_flush=True)
 
 
 class Batches(NamedTuple):
-    """Whole batches as they are stored."""
+    """Whole record batches that were read from a log, as they are stored."""
 
     buffers: list[Buffer]
     size: int  # bytes of all buffers
-    next_offset: Offset  # behind the last record
-    miss: "CacheMiss | None" = None  # the next ones
+    next_offset: Offset  # the offset after the last record
+    miss: "CacheMiss | None" = None  # set if the read stopped because the following batches are not in memory
 
 
 class CacheMiss(NamedTuple):
-    """The records, or the keys that describe them, are not in memory: to read them would block (`log/residence.py`)."""
+    """A notice that a read would block because its data is not in memory, with the means to load it (`log/residence.py`)."""
 
-    name: Hashable
+    name: Hashable  # identifies the missing records or store keys
     size: int  # bytes of records
-    prefetch: Callable[[], None]  # blocking, for another thread
-    arrival: Callable[[], Awaitable[object]] | None = None  # they come from the object store: it ends when to read again
+    prefetch: Callable[[], None]  # loads the data; blocks, so it runs in another thread
+    arrival: Callable[[], Awaitable[object]] | None = None  # for data from the object store: await it, and then read again
 
     @classmethod
     def arriving(cls, name: Hashable, arrival: Callable[[], Awaitable[object]]) -> "CacheMiss":
-        """The download has begun, and needs no thread. At its end the readers of the partition are woken, too."""
+        """Return a cache miss for data that is already being downloaded from the object store, and needs no thread.
+
+        When the download ends, the partition's waiting readers are woken too.
+        """
         return cls(name, 0, lambda: None, arrival)
 
 
@@ -71,40 +76,48 @@ class Appended(Value, frozen=True):
 
     base_offset: Offset
     last_offset: Offset
-    log_append_time_ms: int  # -1 where the producer sets the time
+    log_append_time_ms: int  # -1 if the producer sets the timestamps
     log_start_offset: Offset
     duplicate: bool  # the batch was resent; these are the offsets of its first copy
-    buffers: list[Buffer]  # the batch as stored, for the followers; none of a duplicate
+    buffers: list[Buffer]  # the batch as stored, for the followers; empty for a duplicate
     size: int  # bytes of the buffers
-    original_offset: int = -1  # the offset of its first record's original, if all its records were duplicates
+    # The offset for the producer if it is not `base_offset`: that of the first record's original if all records were duplicates,
+    # or that of the batch after an entry of delayed records.
+    original_offset: int = -1
 
     @property
     def answered_offset(self) -> Offset:
-        """The offset in the response to its producer."""
+        """The base offset to report to the producer in the Produce response."""
         return self.base_offset if self.original_offset < 0 else self.original_offset
 
 
 class Diverging(Value, frozen=True):
-    """Two logs diverge: the leader's records of `epoch`, or of older ones, end at `end_offset`."""
+    """The leader's response to a replica whose log diverges: its records of `epoch`, and of older epochs, end at `end_offset`."""
 
     epoch: int
     end_offset: Offset
 
 
 class OutOfRange(Value, frozen=True):
-    """The leader does not have the offset that a follower requests. The follower drops its log, and begins at the leader's."""
+    """The leader's response to a follower whose fetch offset it does not serve.
+
+    The follower deletes its log, and restarts it at `log_start_offset`.
+    """
 
     log_start_offset: Offset
 
 
 class EarlierProducers(Value, frozen=True):
-    """The producers of the records before a follower's empty log. It needs them to recognise a retry of such records."""
+    """The leader's snapshot of the producers whose records precede a follower's empty log.
+
+    The follower needs it to recognize a retry of such records.
+    """
 
     snapshot: bytes
 
 
 class Position(Value, frozen=True):
-    """The state of a follower's log, which it sends when it begins a partition."""
+    """The state of a follower's log, which it sends to the leader when it starts to replicate a partition."""
 
     leader_epoch: LeaderEpoch
     fetch_offset: Offset  # the end of its log
@@ -116,7 +129,10 @@ class Position(Value, frozen=True):
 
 @dataclass(slots=True)
 class ReadResult:
-    """Whole batches as stored, with the present watermarks. The first batch may begin before the requested offset."""
+    """The result of reading a partition: whole batches as stored, with the current watermarks.
+
+    The first batch may begin before the requested offset.
+    """
 
     buffers: list[Buffer]
     size: int  # bytes of all buffers
@@ -129,6 +145,7 @@ class ReadResult:
     miss: CacheMiss | None = None  # there are more records, but the reader did not want to block for them
 
     def is_aborted(self, header: BatchHeader) -> bool:
+        """Return whether a batch of this result belongs to one of its aborted transactions."""
         return header.is_transactional and any(
             one.producer_id == header.producer_id and one.first_offset <= header.base_offset <= one.last_offset
             for one in self.aborted

@@ -1,8 +1,8 @@
-"""The part of a partition that checks its segments, because bytes also rot where no client reads them.
+"""Checks a partition's segments periodically, because bytes that no client reads can become corrupt too.
 
-A pass checks what the log contains when it begins. The store knows how far it came, so that a restart of the node
-does not begin it again. Each segment is read through a file of its own, in another thread, while the log goes on. A batch that is
-not valid counts only if the segment is still part of the log: retention, a truncation or a compaction may have come in between.
+A pass checks the records that are synced when it begins. Its progress is in the store, so it continues after a restart of the
+node. Each segment is read through a separate file in another thread, while the log stays in use. An invalid batch counts only if
+its segment is still part of the log: retention, a truncation or a compaction may have removed it meanwhile.
 """
 
 from collections.abc import Iterator
@@ -20,18 +20,21 @@ STEP_BATCHES, STEP_BYTES = 100, 256 << 10  # a step holds the interpreter's lock
 
 
 class Read(NamedTuple):
-    """What one step read."""
+    """The numbers of bytes and batches that one step of a segment check has read."""
 
     bytes: int
     batches: int
 
 
 class SegmentCheck:
-    """One segment, as far as it is written. `Scrubbing.begin` creates it, its user closes it. `step` may run in any thread."""
+    """A running check of one segment for damage, which covers the batches written before it began.
+
+    `Scrubbing.begin` creates it, and the caller closes it. `step` may run in any thread.
+    """
 
     def __init__(self, log: Log, segment: Segment) -> None:
-        """Raises StorageError if the file cannot be opened."""
-        self.checked = segment  # as the log has it
+        """Open a separate file for the segment. Raises StorageError if that fails."""
+        self.checked = segment  # the log's own object; `_segment` is the copy that is read
         self.end_offset = segment.next_offset
         self.truncations = log.truncations
         self._epochs = log.epochs.copy()
@@ -39,7 +42,7 @@ class SegmentCheck:
         self._steps = self._read()
 
     def step(self) -> Read | None:
-        """Check some batches; None at the end. Raises DamagedBatch."""
+        """Check the next few batches, and return how much was read, or None at the end. Raises DamagedBatch."""
         return next(self._steps, None)
 
     def close(self) -> None:
@@ -47,7 +50,7 @@ class SegmentCheck:
 
     def _read(self) -> Iterator[Read]:
         segment, size, batches = self._segment, 0, 0
-        segment.file.forget_cached(segment.file.size())  # what counts is what the medium holds
+        segment.file.forget_cached(segment.file.size())  # read from the disk, not from the page cache
         expected = segment.base_offset
         for found in walk(segment, position=0, offset=expected):
             header = found.header
@@ -59,21 +62,24 @@ class SegmentCheck:
                 size = batches = 0
         if expected != segment.next_offset:
             raise DamagedBatch(segment, segment.size, expected, f"the segment ends there, not at offset {segment.next_offset}")
-        segment.file.forget_cached(segment.file.size())  # others need the memory more
+        segment.file.forget_cached(segment.file.size())  # leave the page cache to other readers
         yield Read(size, batches)
 
 
 class Scrubbing:
-    """Owned by its partition."""
+    """The schedule and progress of one partition's periodic check for damaged segments. The partition owns it."""
 
     def __init__(self, status: Status, log: Log) -> None:
         self._status, self._log = status, log
         self._scrub: Scrub | None = None
-        self._end = -1  # of the pass that is under way
-        self.damaged = 0  # segments that were not valid in this pass, or in the last one
+        self._end = -1  # the offset at which the running pass ends; -1 if it is not determined yet
+        self.damaged = 0  # the number of invalid segments found in this pass, or in the last one
 
     def begin(self, wall_ms: int, *, interval_ms: int) -> SegmentCheck | None:
-        """The next segment to check; None if no pass is due, or the pass is complete. Raises StorageError."""
+        """Return a check of the next segment, and start a pass if one is due. Raises StorageError.
+
+        Return None if no pass is due, the pass is complete, or the segment is being swapped.
+        """
         status = self._status
         if status.is_retired or status.damage is not None or not self._is_due(wall_ms, interval_ms):
             return None
@@ -90,24 +96,27 @@ class Scrubbing:
         return None if segment.is_pinned else SegmentCheck(self._log, segment)  # a compaction is about to rename a pinned one
 
     def end(self, check: SegmentCheck) -> None:
-        """The segment is valid."""
+        """Record that the checked segment is valid, so that the pass continues after it."""
         if self.is_current(check):
             self._save(self._state._replace(checked_to=check.end_offset))
 
     def is_current(self, check: SegmentCheck) -> bool:
-        """False if the log has changed since, so that a batch that is not valid proves nothing."""
+        """Return whether a check's result still applies: its segment is still in the log, and the log was not truncated."""
         log = self._log
         return not self._status.is_retired and log.truncations == check.truncations and check.checked in log.segments
 
     def left_bytes(self, wall_ms: int, *, interval_ms: int) -> int:
-        """Size of the segments that are due and not checked yet. 0 until `begin` was called: no metric waits for the store."""
+        """Return the size of the segments that are due and not yet checked.
+
+        It is 0 until `begin` has loaded the progress, so that a metric never waits for the store.
+        """
         if self._scrub is None or not self._is_due(wall_ms, interval_ms):
             return 0
         return sum(segment.size for segment in self._left(self._end if self._end >= 0 else self._log.end_offset))
 
     @property
     def is_requested(self) -> bool:
-        """Whether an operator's request for a check is not met yet."""
+        """Whether an operator has requested a check of this partition that is not finished yet."""
         request = self._log.config.quorumlog_scrub_request
         return request > 0 and (self._state.request != request or self._state.checked_to >= 0)
 
@@ -121,7 +130,7 @@ class Scrubbing:
         return self._scrub
 
     def _is_due(self, wall_ms: int, interval_ms: int) -> bool:
-        """By time only if there is an interval."""
+        """Return whether a pass is requested, running, or due by time. With an interval of 0, only requests count."""
         if self.is_requested:
             return True
         if not interval_ms or self._log.end_offset == self._log.start_offset:
@@ -130,6 +139,7 @@ class Scrubbing:
         return state.checked_to >= 0 or not 0 <= wall_ms - state.begun_ms < interval_ms  # a clock can go back
 
     def _left(self, end: int) -> Iterator[Segment]:
+        """Return the segments that have unchecked records below the offset `end`."""
         checked_to = max(0, self._state.checked_to)
         return (one for one in self._log.segments if checked_to < min(one.next_offset, end))
 

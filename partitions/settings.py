@@ -5,15 +5,17 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class PartitionSettings:
-    replica_lag_time_max_s: float = 10.0
-    isr_proposal_timeout_s: float = 5.0  # without an answer, another ISR may be proposed
-    checkpoint_interval_bytes: int = 16 << 20
+    """The node-wide settings of partitions: replication timeouts, syncing, and limits."""
+
+    replica_lag_time_max_s: float = 10.0  # a follower that is behind for longer leaves the ISR
+    isr_proposal_timeout_s: float = 5.0  # after this long without a response, another ISR may be proposed
+    checkpoint_interval_bytes: int = 16 << 20  # the derived data is saved after this many appended bytes
     producer_id_expiration_s: float = 86_400.0
-    producers_max: int = 10_000  # known at once; the least recently active one is forgotten first
+    producers_max: int = 10_000  # per partition; the least recently active one is forgotten first
     fsync: bool = True  # False: acknowledge what the operating system has, as Kafka does by default
     caches_followers: bool = False  # True: synced records of followers stay in the page cache
     has_object_store: bool = False
     upload_lag_ms: int = 0  # a working object store has every record of this age
-    opened_at_once_max: int = 100  # partitions; then the node does other work
-    handled_at_once_max: int = 1_000  # the same for checks of partitions that are open
-    decompressed_bytes_max: int = 64 << 20  # of one batch whose records are read
+    opened_at_once_max: int = 100  # partitions that are opened before the node does other work
+    handled_at_once_max: int = 1_000  # open partitions that are checked before the node does other work
+    decompressed_bytes_max: int = 64 << 20  # the limit for one batch whose records are read

@@ -2,7 +2,7 @@
 
     OFFLINE <-> LEADER <-> FOLLOWER      begin_epoch
     any role -> OFFLINE for good         retire, then close
-    sound <-> damaged                    note_damage, take_damage
+    undamaged <-> damaged                 note_damage, take_damage
     a follower: unmatched <-> matched    on_matched, on_leader_lost
 
 Only these transitions change the fields.
@@ -18,7 +18,10 @@ from .results import Damage, Role
 
 
 class Status:
-    """Owned by its partition, whose parts share it."""
+    """The role, leader and damage of one partition on this node, with the checks that requests must pass.
+
+    The partition owns it, and its parts share it.
+    """
 
     def __init__(self, tp: TopicPartition, replica: ReplicaCore, damage: Damage | None) -> None:
         self.tp = tp
@@ -26,16 +29,17 @@ class Status:
         self._replica = replica
         self.role = Role.OFFLINE
         self.leader_id: NodeId = NO_LEADER
-        self.partition_epoch: PartitionEpoch = -1
-        self.damage = damage
+        self.partition_epoch: PartitionEpoch = -1  # of the last metadata that was applied; it only rises
+        self.damage = damage  # the damage with the lowest known offset; None if the log is valid
         self.is_retired = False  # it is about to be closed or deleted
         self.is_closed = False
         # As a follower, in this leader epoch:
         self.is_matched = False  # the leader, now connected, has found this log to be a prefix of its own
-        self.has_fetched = False  # something was appended
-        self.has_consumers = False  # one has read here (KIP-392)
+        self.has_fetched = False  # batches from the leader were appended
+        self.has_consumers = False  # a consumer has read from this replica (KIP-392)
 
     def role_in(self, state: PartitionState) -> Role:
+        """Return the role that this metadata gives to this node."""
         if state.leader == self.node_id:
             return Role.LEADER
         if state.leader == NO_LEADER or self.node_id not in state.replicas:
@@ -45,12 +49,12 @@ class Status:
     # --- transitions
 
     def continue_epoch(self, state: PartitionState, now: float) -> None:
-        """The replicas or the ISR have changed. The high watermark may advance."""
+        """Apply a change of the replicas or the ISR within the same leader epoch. The high watermark may advance."""
         self.partition_epoch = state.partition_epoch
         self._replica.set_isr(replicas=state.replicas, isr=state.isr, adding=state.adding, now=now)
 
     def begin_epoch(self, state: PartitionState, now: float) -> None:
-        """The role or the leader epoch has changed. The high watermark may advance."""
+        """Switch to the role and leader epoch in this metadata. The high watermark may advance."""
         self.role, self.leader_id, self.partition_epoch = self.role_in(state), state.leader, state.partition_epoch
         self.is_matched = self.has_fetched = self.has_consumers = False
         if self.role is Role.LEADER:
@@ -61,32 +65,35 @@ class Status:
             self._replica.follow(leader_epoch=state.leader_epoch, replicas=state.replicas, isr=state.isr)
 
     def on_matched(self) -> None:
+        """Record that the leader has found this follower's log to be a prefix of its own."""
         self.is_matched = True
 
     def on_fetched(self) -> None:
+        """Record that this follower has appended batches from the leader in this epoch."""
         self.has_fetched = True
 
     def on_consumed(self) -> None:
+        """Record that a consumer has read from this follower."""
         self.has_consumers = True
 
     def on_leader_lost(self) -> None:
-        """The stream from the leader has ended: consumers are not served here until the leader has matched this log again."""
+        """Record that the stream from the leader has ended. This follower serves no consumers until its log is matched again."""
         self.is_matched = False
 
     def note_damage(self, found: Damage | DamagedBatch) -> ClusterError:
-        """Record the damage, unless an earlier one is known. Returns the error for the request that found it."""
+        """Record damage of the log, unless some is known at a lower offset. Return the error for the request that found it."""
         if self.damage is None or found.offset < self.damage.offset:
             self.damage = found if isinstance(found, Damage) else Damage(found.offset, found.reason)
         return ClusterError(ErrorCode.kafka_storage_error, f"{self.tp}: {found.reason}")
 
     def take_damage(self) -> Damage:
-        """The caller truncates the log at the damage, and the log is sound again."""
+        """Return the recorded damage, and clear it. The caller must truncate the log at its offset."""
         assert self.damage is not None
         damage, self.damage = self.damage, None
         return damage
 
     def retire(self) -> None:
-        """Refuse all further requests."""
+        """Take the partition offline permanently, so that it refuses all further requests."""
         self.role, self.leader_id, self.is_retired = Role.OFFLINE, NO_LEADER, True
 
     def close(self) -> None:
@@ -96,7 +103,7 @@ class Status:
     # --- checks; all raise ClusterError
 
     def check_leads(self, leader_epoch: LeaderEpoch = -1) -> None:
-        """With -1 the epoch is not checked."""
+        """Raise ClusterError unless this node leads the partition in `leader_epoch`. With -1, any epoch is accepted."""
         if self.role is not Role.LEADER:
             raise ClusterError(
                 ErrorCode.not_leader_or_follower, f"{self.tp}: node {self.node_id} does not lead it, node {self.leader_id} does"
@@ -105,7 +112,7 @@ class Status:
             self.check_epoch(leader_epoch)
 
     def check_follows(self, leader_epoch: LeaderEpoch) -> None:
-        """Also checks that the log is sound."""
+        """Raise ClusterError unless this node is a follower in `leader_epoch`, and its log is undamaged."""
         if self.role is not Role.FOLLOWER:
             raise ClusterError(ErrorCode.not_leader_or_follower, f"{self.tp}: node {self.node_id} is {self.role.value}")
         if leader_epoch != self._replica.leader_epoch or self.damage is not None:
@@ -113,12 +120,14 @@ class Status:
             self.check_sound()
 
     def check_epoch(self, leader_epoch: LeaderEpoch) -> None:
+        """Raise FENCED_LEADER_EPOCH if `leader_epoch` is older than the current one, or UNKNOWN_LEADER_EPOCH if it is newer."""
         held = self._replica.leader_epoch
         if leader_epoch != held:
             code = ErrorCode.fenced_leader_epoch if leader_epoch < held else ErrorCode.unknown_leader_epoch
             raise ClusterError(code, f"{self.tp}: leader epoch {leader_epoch}, it is {held} here")
 
     def check_sound(self) -> None:
+        """Raise KAFKA_STORAGE_ERROR if the log is damaged or has a torn tail."""
         if self.damage is not None:
             raise ClusterError(
                 ErrorCode.kafka_storage_error, f"{self.tp}: damaged at offset {self.damage.offset}: {self.damage.reason}"

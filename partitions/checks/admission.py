@@ -32,7 +32,10 @@ _AFTER_CRC_FIELD = 21
 
 
 class Overlap(BatchError):
-    """A batch of the leader spans the end of this log: the offset of our last batch is damaged, and no CRC covers it."""
+    """The error for a fetched batch that begins before the end of the follower's log, and ends after it.
+
+    The base offset of the follower's last batch is then damaged; no CRC covers that field.
+    """
 
     def __init__(self, offset: Offset, reason: str) -> None:
         super().__init__(reason)
@@ -40,7 +43,7 @@ class Overlap(BatchError):
 
 
 def header_of(tp: TopicPartition, records: Buffer, config: TopicConfig) -> BatchHeader:
-    """Raises ClusterError."""
+    """Parse the header of a produced batch. Raises ClusterError with Kafka's error code if it is malformed."""
     try:
         return read_header(records)
     except BatchError as error:
@@ -84,11 +87,12 @@ def admit_fetched(
     *,
     high_watermark: Offset,
 ) -> tuple[list[Found], bool]:
-    """Check the batches that a leader sent. Returns them, and whether offsets are missing between them. Raises BatchError.
+    """Check the batches that a leader has sent. Return their positions and headers, and whether offsets are missing.
 
     Each batch must be valid and continue the log. Epochs must not fall, or exceed the leader's. Offsets may be missing only where
     a compaction may have removed them: below the leader's high watermark, or in earlier epochs, because a crash sets the high
     watermark back. The first batch of an empty log may begin before the log start offset, if records were deleted inside it.
+    Raises BatchError.
     """
     expected, epoch = end_offset, last_epoch
     if start_offset == end_offset and (first := read_header(view)).base_offset < end_offset < first.next_offset:
@@ -112,7 +116,10 @@ def admit_fetched(
 
 
 def append_time_buffers(records: Buffer, header: BatchHeader, wall_ms: int) -> tuple[BatchHeader, list[Buffer]]:
-    """The batch with the time of the append in place of the producer's, and so with another CRC; the records are not copied."""
+    """Stamp a batch with `wall_ms` as its LogAppendTime, and return the new header and the buffers to store.
+
+    The CRC is computed again. The records are not copied.
+    """
     header = header._replace(attributes=header.attributes | LOG_APPEND_TIME, max_timestamp=wall_ms)
     rest = memoryview(records)[HEADER_SIZE:]
     head = HEADER.pack(*header)
@@ -121,7 +128,7 @@ def append_time_buffers(records: Buffer, header: BatchHeader, wall_ms: int) -> t
 
 
 def stored_buffers(records: Buffer, header: BatchHeader) -> list[Buffer]:
-    """The batch with the leader's offset and epoch. The remaining bytes are unchanged."""
+    """Return the buffers to store for a batch: its bytes, with the base offset and leader epoch taken from `header`."""
     prefix = stamped_prefix(header, base_offset=header.base_offset, leader_epoch=header.leader_epoch)
     return [prefix, memoryview(records)[len(prefix) :]]
 
@@ -134,7 +141,7 @@ def _check_size(tp: TopicPartition, size: int, config: TopicConfig) -> None:
 
 
 def _check_compressed(tp: TopicPartition, records: Buffer, compression: int) -> None:
-    """Kafka's Java consumers can read only some kinds of lz4 frames. Another kind would stop them permanently."""
+    """Refuse an unknown compression type, and lz4 frames that would permanently stop Kafka's Java consumers."""
     if compression > COMPRESSION_MAX:
         raise _invalid(tp, f"compression type {compression}, the greatest is {COMPRESSION_MAX}")
     if compression == Compression.LZ4:

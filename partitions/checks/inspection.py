@@ -39,24 +39,27 @@ from .topic_rules import check_records, recompressed, wanted_compression
 
 UNCOMPRESSED, ALL = "uncompressed", "all"
 DECOMPRESSED_AT_ONCE_MAX = 4 << 20  # bytes on the event loop, a few ms: a batch of 4 KB may contain 64 MiB
-GROWTH_ALLOWED = 4  # times `max.message.bytes`
+GROWTH_ALLOWED = 4  # a batch may always decompress to this many times `max.message.bytes`
 SPLIT_AT_ONCE_MAX = 500  # records on the event loop, a few ms
-BELIEVED_MS = 60_000  # the header's max timestamp may exceed those of the sample by so much
-BROKERS_BITS = ~(COMPRESSION_MASK | TRANSACTIONAL)  # of the attributes: no producer may set them
+BELIEVED_MS = 60_000  # the header's max timestamp may exceed those of the sampled records by this much
+BROKERS_BITS = ~(COMPRESSION_MASK | TRANSACTIONAL)  # the attribute bits that no producer may set
 
 
 @dataclass(slots=True)
 class Inspected:
-    """A batch as it may be stored, or the reason why it may not. A batch that repeats a stored one is acknowledged anyway."""
+    """A produced batch after its checks: either ready to be appended, or with the error that refuses it.
+
+    The error is raised only at the append, because a duplicate of a stored batch is acknowledged anyway.
+    """
 
     records: Buffer
     header: BatchHeader
     config: TopicConfig  # the settings that it was checked with
     refusal: ClusterError | None = None
     is_admitted: bool = True  # False: `admit` has refused it, and only its header can be read
-    events: Events | None = None  # if the topic deduplicates; with a split, those of its rest
+    events: Events | None = None  # its event ids, if the topic deduplicates; with a split, those of the undelayed records
     split: Split | None = None  # if it has delayed records or cancellations
-    accepted_ms: int | None = None  # their delays count from this time; None: from the append, by this node's clock
+    accepted_ms: int | None = None  # delays count from this time; None: from the append, by this node's clock
 
 
 def inspect(
@@ -69,9 +72,10 @@ def inspect(
     decompressed_bytes_max: int,
     at_once_bytes_max: int = sys.maxsize,
 ) -> Inspected | None:
-    """Check the records of a batch that `admit` has accepted, and prepare it for its topic. It may run in any thread.
+    """Check the records of a batch that `admit` has accepted, and prepare it for its topic. Safe to call from any thread.
 
-    None if it seems necessary to decompress more than `at_once_bytes_max` bytes: inspect the batch again without that limit.
+    Return None if more than `at_once_bytes_max` bytes seem to need decompression. The caller then repeats the call without that
+    limit.
     """
     try:
         found = _corrected(tp, batch, header, config, wall_ms, decompressed_bytes_max, at_once_bytes_max)
@@ -88,7 +92,10 @@ def inspect(
 
 
 def _with_split(tp: TopicPartition, whole: Inspected, wall_ms: int, bytes_max: int, at_once_bytes_max: int) -> Inspected | None:
-    """As `prepared`, for a topic with delayed records. The batch itself stays whole, for the checks that follow."""
+    """Separate a batch's delayed records and cancellations from the rest, and prepare the rest as `prepared` does.
+
+    The result keeps the whole batch too, for the checks that follow.
+    """
     header, config, most = whole.header, whole.config, max(bytes_max, GROWTH_ALLOWED * whole.config.max_message_bytes)
     try:
         data = bytes(
@@ -112,7 +119,10 @@ def _with_split(tp: TopicPartition, whole: Inspected, wall_ms: int, bytes_max: i
 
 
 def prepared(tp: TopicPartition, batch: Inspected, *, decompressed_bytes_max: int, at_once_bytes_max: int) -> Inspected | None:
-    """The batch in the compression of its topic, and with its events if the topic deduplicates. None as from `inspect`."""
+    """Convert a batch to its topic's compression, and read its event ids if the topic deduplicates.
+
+    Return None if more than `at_once_bytes_max` bytes seem to need decompression.
+    """
     records, header, config = batch.records, batch.header, batch.config
     bytes_max = min(decompressed_bytes_max, at_once_bytes_max)
     try:
@@ -140,7 +150,10 @@ def _corrected(
     decompressed_bytes_max: int,
     at_once_bytes_max: int,
 ) -> tuple[Buffer, BatchHeader] | None:
-    """Raises INVALID_RECORD or INVALID_TIMESTAMP."""
+    """Check a batch's records, and return the batch and header with the max timestamp, attributes and offset deltas corrected.
+
+    Return None if more than `at_once_bytes_max` bytes seem to need decompression. Raises INVALID_RECORD or INVALID_TIMESTAMP.
+    """
     compression, latest = header.attributes & COMPRESSION_MASK, wall_ms + config.message_timestamp_after_max_ms
     has_own_times, has_keys = config.message_timestamp_type != APPEND_TIME, config.is_compacted
     is_bounded = config.message_timestamp_before_max_ms < LONG_MAX
@@ -148,7 +161,7 @@ def _corrected(
     read_all = has_keys or config.quorumlog_record_validation == ALL or (has_own_times and (is_bounded or is_doubtful))
     if compression and not read_all and config.quorumlog_record_validation == UNCOMPRESSED:
         return _put_right(batch, header, header.max_timestamp) if header.attributes & BROKERS_BITS else (batch, header)
-    # A topic of larger batches allows more in them.
+    # A topic that allows larger batches also allows more decompressed bytes.
     bytes_max = max(decompressed_bytes_max, GROWTH_ALLOWED * config.max_message_bytes)
     try:
         data: Buffer = memoryview(batch)[HEADER_SIZE:]
@@ -176,11 +189,12 @@ def _corrected(
 
 
 def _is_believable(header: BatchHeader, contents: Contents) -> bool:
-    """Whether the header's max timestamp is plausible, given the records that were read."""
+    """Return whether the header's max timestamp is plausible, given the records that were read."""
     return 0 <= header.max_timestamp - header.base_timestamp - contents.newest <= BELIEVED_MS
 
 
 def _put_right(batch: Buffer, header: BatchHeader, newest_timestamp: int) -> tuple[Buffer, BatchHeader]:
+    """Return the batch and its header with this max timestamp, and without the attribute bits that no producer may set."""
     changed = with_header(batch, header._replace(attributes=header.attributes & ~BROKERS_BITS, max_timestamp=newest_timestamp))
     return changed, read_header(changed)
 
@@ -188,7 +202,10 @@ def _put_right(batch: Buffer, header: BatchHeader, newest_timestamp: int) -> tup
 def _numbered(
     tp: TopicPartition, header: BatchHeader, data: Buffer, config: TopicConfig, *, newest_timestamp: int
 ) -> tuple[Buffer, BatchHeader]:
-    """The batch with the offset deltas 0, 1, 2 ... As in Kafka, a batch that keeps its compression is refused instead."""
+    """Rebuild a batch, uncompressed, with the offset deltas 0, 1, 2 and so on.
+
+    As in Kafka, a compressed batch that would keep its compression is refused instead.
+    """
     if header.compression and wanted_compression(config) in (None, header.compression):
         raise ClusterError(ErrorCode.invalid_record, f"{tp}: the offset deltas in a compressed batch are not 0, 1, 2 and so on")
     whole = rebuilt(

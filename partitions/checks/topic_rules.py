@@ -18,7 +18,7 @@ from quorumlog.wire.wording import counted
 
 from .admission import APPEND_TIME
 
-RECORD_ERRORS_MAX = 1_000  # reported of one batch
+RECORD_ERRORS_MAX = 1_000  # the most that are reported for one batch
 
 COMPRESSIONS = {
     "uncompressed": Compression.NONE,
@@ -30,7 +30,7 @@ COMPRESSIONS = {
 
 
 class RecordsRefused(ClusterError):
-    """Some records of a batch break a rule, so the whole batch is refused."""
+    """The error for a batch that is refused because some of its records break a rule of the topic. It lists them."""
 
     def __init__(self, code: ErrorCode, message: str, record_errors: tuple[RecordError, ...]) -> None:
         super().__init__(code, message)
@@ -38,7 +38,7 @@ class RecordsRefused(ClusterError):
 
     @classmethod
     def of(cls, tp: TopicPartition, code: ErrorCode, errors: tuple[RecordError, ...]) -> "RecordsRefused":
-        """There must be at least one."""
+        """Build the error from one or more record errors, with a message that quotes the first."""
         first = errors[0]
         sentence = f"{tp}: {counted(len(errors), 'record')} cannot be taken; number {first.batch_index}: {first.message}"
         return cls(code, sentence, errors)
@@ -47,7 +47,10 @@ class RecordsRefused(ClusterError):
 def check_records(
     tp: TopicPartition, batch: Buffer, header: BatchHeader, config: TopicConfig, *, wall_ms: int, decompressed_bytes_max: int
 ) -> None:
-    """Raises INVALID_TIMESTAMP or INVALID_RECORD, naming the records, if there are some that the topic does not take."""
+    """Refuse a batch if records have timestamps outside the topic's limits, or lack keys in a compacted topic.
+
+    Raises INVALID_TIMESTAMP or INVALID_RECORD, with a list of those records.
+    """
     try:
         if config.message_timestamp_type != APPEND_TIME:
             records = iterate_records(batch, header, decompressed_bytes_max=decompressed_bytes_max)
@@ -73,7 +76,7 @@ def _keyless(tp: TopicPartition, pairs: Iterator[tuple[bytes | None, bytes | Non
 
 
 def _refuse(tp: TopicPartition, code: ErrorCode, found: Iterator[RecordError]) -> None:
-    """Raises RecordsRefused if there are any."""
+    """Raise RecordsRefused if the iterator yields any record errors."""
     errors = tuple(islice(found, RECORD_ERRORS_MAX))
     if errors:
         raise RecordsRefused.of(tp, code, errors)
@@ -82,7 +85,10 @@ def _refuse(tp: TopicPartition, code: ErrorCode, found: Iterator[RecordError]) -
 def recompressed(
     tp: TopicPartition, batch: Buffer, header: BatchHeader, config: TopicConfig, *, decompressed_bytes_max: int
 ) -> tuple[Buffer, BatchHeader]:
-    """The batch in the compression that the topic wants. Raises INVALID_RECORD, or MESSAGE_TOO_LARGE if it grew too much."""
+    """Return the batch and its header, converted to the topic's `compression.type` if that differs.
+
+    Raises INVALID_RECORD, or MESSAGE_TOO_LARGE if the result exceeds the size limit.
+    """
     wanted = wanted_compression(config)
     if wanted is None or wanted == header.compression or not header.record_count:
         return batch, header
@@ -103,12 +109,12 @@ def recompressed(
 
 
 def wanted_compression(config: TopicConfig) -> Compression | None:
-    """None if batches are stored in the one in which they came."""
+    """Return the compression that the topic demands, or None if batches keep that of their producer."""
     return COMPRESSIONS.get(config.compression_type)
 
 
 def _check_recompressed(tp: TopicPartition, size: int, config: TopicConfig) -> None:
-    """Raises MESSAGE_TOO_LARGE for a batch that grew too much."""
+    """Raise MESSAGE_TOO_LARGE if a recompressed batch exceeds `max.message.bytes`."""
     if size > config.max_message_bytes:
         raise ClusterError(
             ErrorCode.message_too_large,
@@ -117,6 +123,7 @@ def _check_recompressed(tp: TopicPartition, size: int, config: TopicConfig) -> N
 
 
 def level_of(compression: Compression, config: TopicConfig) -> int | None:
+    """Return the topic's compression level for this codec, or None if the codec has no levels."""
     match compression:
         case Compression.GZIP:
             return config.compression_gzip_level

@@ -1,4 +1,5 @@
-"""Transactions that are about to begin on a partition. The leader verifies them with their coordinator first (KIP-890).
+"""Tracks the transactions that are about to begin on a partition, while the leader verifies them with their coordinator
+(KIP-890).
 
     begin -> (a request to the coordinator) -> the batch returns with its guard -> appended, and the guard is dropped
 
@@ -14,34 +15,42 @@ from dataclasses import dataclass
 
 from quorumlog.wire.errors import ClusterError, ErrorCode
 
-VERIFYING_MAX = 10_000  # producers at once; the one with the oldest request goes
+VERIFYING_MAX = 10_000  # producers at once; beyond that, the one with the oldest request is forgotten
 
 
 class Guard:
-    """Stands for one question to the coordinator. Compared by identity."""
+    """A token for one request to a coordinator to verify a transaction. Compared by identity.
+
+    The transaction's first batch is appended only if its guard is still valid.
+    """
 
     __slots__ = ("has_ended",)
 
     def __init__(self) -> None:
-        self.has_ended = False  # the transaction that the question is about, since the request
+        self.has_ended = False  # a marker has ended the transaction since the request was made
 
 
 @dataclass(slots=True)
 class Verifying:
+    """The pending verification of one producer's transaction."""
+
     guard: Guard
-    epoch: int
-    lowest_sequence: int
+    epoch: int  # the producer epoch
+    lowest_sequence: int  # of the batches that wait for the result; that batch must be appended first
 
 
 class Verifications:
-    """Owned by a partition."""
+    """The pending transaction verifications of one partition's leader, and the last decision applied for each producer.
+
+    The partition owns it.
+    """
 
     def __init__(self) -> None:
         self._verifying: dict[int, Verifying] = {}  # by producer id
         self._ended: dict[int, int] = {}  # by producer id, the number of the decision that ended its last transaction
 
     def begin(self, producer_id: int, epoch: int, sequence: int) -> Guard:
-        """The guard with which the batch has to come back."""
+        """Start or join the verification of a producer's transaction, and return the guard that its batch must present."""
         known = self._verifying.get(producer_id)
         if known is not None and known.epoch == epoch:
             known.lowest_sequence = min(known.lowest_sequence, sequence)
@@ -53,8 +62,11 @@ class Verifications:
         return verifying.guard
 
     def check(self, producer_id: int, epoch: int, sequence: int, guard: Guard | None) -> None:
-        """Raises INVALID_TXN_STATE for a batch that nobody vouches for, OUT_OF_ORDER_SEQUENCE_NUMBER for one that overtook, and
-        CONCURRENT_TRANSACTIONS where the question was forgotten, with the leadership or for want of room: it is repeated.
+        """Raise ClusterError unless the first batch of a transaction has a valid guard, and is the lowest waiting sequence.
+
+        INVALID_TXN_STATE              the transaction was not verified, or has ended since
+        OUT_OF_ORDER_SEQUENCE_NUMBER   the batch has overtaken an earlier one
+        CONCURRENT_TRANSACTIONS        the verification was forgotten (leader change, or no room); the client retries
         """
         verifying = self._verifying.get(producer_id)
         if verifying is None or verifying.guard is not guard or verifying.epoch != epoch:
@@ -74,21 +86,28 @@ class Verifications:
             )
 
     def forget(self, producer_id: int) -> None:
-        """The first batch of its transaction is in the log."""
+        """Drop a producer's verification, after the first batch of its transaction was appended."""
         self._verifying.pop(producer_id, None)
 
     def on_marker(self, producer_id: int, epoch: int, *, is_strict: bool) -> None:
-        """A strict marker has the epoch with which its producer goes on: it ends a transaction of a lower one."""
+        """Invalidate the producer's guard if this marker ends the transaction that is being verified.
+
+        A strict marker has the epoch with which its producer continues, so it ends only a transaction of a lower epoch.
+        """
         verifying = self._verifying.get(producer_id)
         if verifying is not None and (verifying.epoch < epoch or (verifying.epoch == epoch and not is_strict)):
             verifying.guard.has_ended = True
             del self._verifying[producer_id]
 
     def is_ended(self, producer_id: int, decision: int) -> bool:
-        """Has this decision of a coordinator, or a later one, been carried out here? Numbers rise; those below 0 are none."""
+        """Return whether the marker of this commit or abort decision, or of a later one, was already appended here.
+
+        A coordinator's decisions have rising numbers. A negative number means that the marker has none.
+        """
         return 0 <= decision <= self._ended.get(producer_id, -1)
 
     def note_ended(self, producer_id: int, decision: int) -> None:
+        """Record that the marker of this numbered decision was appended for the producer."""
         if decision >= 0:
             self._ended.pop(producer_id, None)
             self._ended[producer_id] = decision

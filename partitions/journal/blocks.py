@@ -1,6 +1,6 @@
 """The format of the journal: a ring of blocks, each of which can be checked by itself. No I/O.
 
-    byte 0  displaced    64 bytes what belongs into the last 8 bytes of each sector, where the block's stamp stands instead
+    byte 0  displaced    64 bytes the last 8 bytes of each sector, which are overwritten with the block's stamp
         64  CRC-32C      uint32   of the rest of the block, with the displaced bytes in their places
         68  number       int64    counts all blocks ever written; the block is at `number % ring size`
         76  start        int64    the number of the first block that is still needed
@@ -18,8 +18,8 @@ The payload of an entry is a sequence of writes, followed by zeros:
         14  path, data
 
 A new ring is full of valid, empty entries. A write that a power failure has interrupted therefore leaves blocks or sectors with
-the stamps of the previous lap, and can be told from damage. XFS stamps the sectors of its log in the same way. A stamp is the
-block's number plus 2**62, so that a sector of zeros belongs to no lap.
+the stamps of the previous lap, and can be distinguished from damage. XFS stamps the sectors of its log in the same way. A stamp
+is the block's number plus 2**62, so that a sector of zeros belongs to no lap.
 """
 
 import struct
@@ -42,7 +42,7 @@ PAYLOAD_BYTES = BLOCK_BYTES - _CRC.size - _HEADER.size
 
 
 class Write(Value, frozen=True):
-    """Bytes that were appended to a segment."""
+    """Bytes that were appended to a segment file, with its path and their position. Empty data means a revocation."""
 
     path: str
     position: int
@@ -51,13 +51,15 @@ class Write(Value, frozen=True):
 
 @dataclass(slots=True)
 class Contents:
-    """The writes that segments may lack, by directory, in the order in which they were made."""
+    """The decoded journal: the writes to replay, by log directory and in their original order, and any damage found."""
 
     writes: dict[str, list[Write]] = field(default_factory=dict)
     damage: str | None = None  # why synced writes may be missing
 
 
 class _Block(Value, frozen=True):
+    """A valid block of the ring. The module's docstring explains its fields."""
+
     number: int
     start: int
     synced: int
@@ -68,11 +70,12 @@ class _Block(Value, frozen=True):
 
 
 def revocation(directory: str) -> Write:
+    """Return the journal record that cancels all earlier writes to the files in `directory`."""
     return Write(directory, 0, b"")
 
 
 def encode_entry(writes: Iterable[Write], *, number: int, start: int, synced: int, ring_size: int) -> bytes:
-    """Whole blocks, of which the first has this number."""
+    """Encode writes as one journal entry of whole blocks, the first of which has the block number `number`."""
     parts: list[Buffer] = []
     for write in writes:
         path = write.path.encode()
@@ -92,7 +95,10 @@ def encode_entry(writes: Iterable[Write], *, number: int, start: int, synced: in
 
 
 def decode_ring(data: Buffer) -> Contents:
-    """All whole entries from the start on, also those behind damage."""
+    """Decode the journal's file, and return the writes that must be replayed.
+
+    They come from all complete entries that are still needed, including those after a damaged block. Revoked writes are left out.
+    """
     view = memoryview(data)
     slots = [_decode_block(view[at : at + BLOCK_BYTES], at // BLOCK_BYTES) for at in range(0, len(view), BLOCK_BYTES)]
     blocks = {block.number: block for block in slots if block is not None}
@@ -110,6 +116,7 @@ def decode_ring(data: Buffer) -> Contents:
 
 
 def _decode_block(data: memoryview, slot: int) -> _Block | None:
+    """Decode one block. Return None if it is short, fails its CRC, or does not belong in this slot of the ring."""
     if len(data) < BLOCK_BYTES:
         return None
     data = memoryview(bytearray(data))
@@ -123,7 +130,10 @@ def _decode_block(data: memoryview, slot: int) -> _Block | None:
 
 
 def _damage(ring: memoryview, slots: Sequence[_Block | None], newest: _Block) -> str | None:
-    """An invalid block behind the newest one counts, too: it may have been the newest."""
+    """Return why synced writes may be missing from the ring, or None if it is intact or has only a torn write.
+
+    The block after the newest valid one is checked too: if it is invalid, it may have been the newest.
+    """
     if len(ring) != newest.ring_size * BLOCK_BYTES:
         return f"it has {len(ring)} bytes, and had {newest.ring_size * BLOCK_BYTES}"
     for number in range(newest.start, newest.number + 2):
@@ -136,11 +146,12 @@ def _damage(ring: memoryview, slots: Sequence[_Block | None], newest: _Block) ->
 
 
 def _stamps(block: memoryview) -> set[int]:
+    """Return the block numbers that are stamped on the sectors of a block."""
     return {stamp - _STAMP_BASE for (stamp,) in _STAMP.iter_unpack(block.cast("Q")[_STAMPS].tobytes())}
 
 
 def _payload_at(number: int, blocks: dict[int, _Block]) -> bytes:
-    """Of the entry that begins with this block; empty unless it is whole."""
+    """Return the payload of the entry that begins at block `number`; empty if none begins there, or if it is incomplete."""
     first = blocks.get(number)
     if first is None or first.index:
         return b""

@@ -1,7 +1,7 @@
-"""Creates and removes the journal's file. Both block.
+"""Creates and removes the journal's file. Both operations block.
 
-While the file may have records, the storage's identity says so. An older version then refuses the directory, and this version
-notices if the file is gone.
+While the file may contain records, a flag in the storage's identity record is set. An older version then refuses the directory,
+and this version notices if the file is gone.
 """
 
 from contextlib import ExitStack, closing
@@ -18,11 +18,14 @@ _BLOCKS_AT_ONCE = 64
 
 
 class NotCreated(StorageError):
-    """The file could not be written, as on a full disk. Nothing depends on it yet."""
+    """The error if the journal's file could not be written, as on a full disk. No records depend on the file yet."""
 
 
 def create_journal(disk: Disk, store: KVStore, ring_size: int) -> None:
-    """Write every block, so that a later sync has no space to allocate and no size to change."""
+    """Durably create the journal's file with `ring_size` empty blocks. Raises NotCreated if they cannot be written.
+
+    Every block is written, so that a later sync has no space to allocate and no size to change.
+    """
     disk.delete(UNUSED)
     with ExitStack() as opened:
         try:
@@ -40,7 +43,10 @@ def create_journal(disk: Disk, store: KVStore, ring_size: int) -> None:
 
 
 def remove_journal(disk: Disk, store: KVStore, *, is_damaged: bool = False) -> None:
-    """The segments must have all its writes durably."""
+    """Delete the journal's file, or keep it as `journal.damaged` if `is_damaged` is set.
+
+    All its writes must already be durable in the segments.
+    """
     if disk.exists(JOURNAL):
         disk.rename(JOURNAL, UNUSED)
     set_needs_journal(store, is_needed=False)

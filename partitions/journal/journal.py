@@ -1,11 +1,12 @@
-"""Writes to the journal, and knows which segment files depend on it.
+"""Writes to the journal, and tracks the segment files whose new bytes are durable only there.
 
     a round       add -> the flusher syncs the journal instead of the segments, whose new bytes stay in the page cache
     a write-back  begin_write_back -> the segments are synced -> note_start -> the journal is synced -> end_write_back
     a truncation  revoke -> the log changes its files
 
-A replay writes the same bytes to the same places again. That is only right while files grow, so a log revokes its writes before
-it truncates or replaces a file. Revocations and new starts are written twice, so that one damaged block cannot undo them.
+A replay writes the same bytes to the same positions again. That is correct only while files grow, so a log revokes its writes
+before it truncates or replaces a file. A *note* is an entry with revocations, or with only a new start. It is written twice, so
+that one damaged block cannot undo it.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -18,15 +19,15 @@ from .blocks import BLOCK_BYTES, Write, encode_entry, revocation
 from .file import JOURNAL
 
 RING_SIZE_MIN = 16
-ENTRY_BYTES_MAX = 1 << 20  # to write more twice takes longer than to sync the segments
+ENTRY_BYTES_MAX = 1 << 20  # writing more than this twice takes longer than syncing the segments
 WRITTEN_BACK_WITHIN_S = 30.0  # Linux writes dirty pages of this age anyway
-_RESERVED = 6  # blocks, for new starts
+_RESERVED = 6  # blocks that stay free for the notes of new starts
 
 Files = dict[str, dict[DiskFile, None]]  # by directory
 
 
 class Tail(Value, frozen=True):
-    """All that one log has appended since its last flush."""
+    """The bytes that one log has appended since its last flush, with the segment file that has them."""
 
     directory: str
     file: DiskFile
@@ -34,29 +35,38 @@ class Tail(Value, frozen=True):
 
 
 class Journal:
-    """Shared by the logs of a node, and used only on its event loop. Until it is opened, it takes nothing."""
+    """The writer of a node's journal, which makes small appends to many logs durable with one sync.
+
+    All logs of the node share it, and use it only on the event loop. It accepts no writes until it is opened.
+    """
 
     def __init__(self, disk: Disk) -> None:
-        self.is_wanted = False
+        self.is_wanted = False  # whether the node wants to use a journal; set by `node/replication/write_back.py`
         self.on_due: Callable[[float], None] = lambda within_s: None
-        """It needs its file, or a write-back."""
+        """Called when the journal needs its file created or a write-back, within the given number of seconds."""
         self._file: InPlaceFile | None = None
         self._disk = disk
         self._ring_size = 0
-        self._next = self._start = self._durable_start = self._synced = self._round_end = 0  # numbers of blocks
-        self._unsynced: Files = {}
-        self._syncing: Files = {}  # by the running write-back
-        self._held: set[DiskFile] = set()  # the same files, also if they were revoked since
-        self._retired: list[tuple[str, DiskFile]] = []
+        # Block numbers, with _durable_start <= _start <= _next <= _durable_start + _ring_size:
+        #   _next            the next block to write
+        #   _start           the first block that a replay needs
+        #   _durable_start   the last `_start` that was synced; only blocks below it may be overwritten
+        #   _synced          the blocks below it are known to be durable
+        #   _round_end       the end of the last round's entry; it is durable when the next round begins
+        self._next = self._start = self._durable_start = self._synced = self._round_end = 0
+        self._unsynced: Files = {}  # segment files with journaled bytes that no write-back has begun to sync
+        self._syncing: Files = {}  # segment files that the running write-back syncs
+        self._held: set[DiskFile] = set()  # the files of the running write-back, including those that were revoked since
+        self._retired: list[tuple[str, DiskFile]] = []  # files to close after their write-back, with their directories
 
     def open(self) -> None:
-        """The file must be new."""
+        """Open the journal's file for writing. The file must be newly created."""
         self._file = self._disk.open_in_place(JOURNAL)
         self._ring_size = self._file.size() // BLOCK_BYTES
         self._next = self._start = self._durable_start = self._synced = self._round_end = self._ring_size
 
     def take_file(self) -> DiskFile:
-        """Take no more writes. The caller closes the file when no round is syncing it."""
+        """Stop accepting writes, and return the journal's file. The caller closes it when no round is syncing it."""
         file, self._file = self._file, None
         assert file is not None
         return file
@@ -64,7 +74,10 @@ class Journal:
     # --- for flush rounds
 
     def add(self, tails: Sequence[Tail]) -> DiskFile | None:
-        """The file whose sync makes these bytes durable; None if it does not take them. The last round must have ended."""
+        """Write the logs' new bytes as one entry, and return the journal's file, which the caller must sync.
+
+        Return None if the journal is not in use or full, or if the entry is too large. The previous flush round must have ended.
+        """
         if not self.is_wanted or sum([len(tail.write.data) for tail in tails]) > ENTRY_BYTES_MAX:
             return None
         self._synced = self._round_end
@@ -83,6 +96,7 @@ class Journal:
     # --- for logs
 
     def has_writes_to(self, directory: str, paths: Iterable[str]) -> bool:
+        """Return whether any of these segment files has journaled bytes that are not yet written back."""
         return not {file.path for file in self._files_in([directory])}.isdisjoint(paths)
 
     def revoke(self, directories: Iterable[str]) -> None:
@@ -103,11 +117,14 @@ class Journal:
             self._syncing.pop(directory, None)
 
     def needs(self, directory: str, file: DiskFile) -> bool:
-        """Whether a write-back is going to sync the file."""
+        """Return whether a running or future write-back has to sync this segment file."""
         return file in self._held or file in self._unsynced.get(directory, ())
 
     def close_file(self, directory: str, file: DiskFile) -> None:
-        """Now, or after its write-back. That is done soon, because a deleted file keeps its space while it is open."""
+        """Close a segment file now, or after its write-back if it needs one.
+
+        That write-back is requested at once, because a deleted file keeps its space while it is open.
+        """
         if self.needs(directory, file):
             self._retired.append((directory, file))
             self.on_due(0.0)
@@ -117,24 +134,28 @@ class Journal:
     # --- write-back
 
     def begin_write_back(self) -> tuple[list[DiskFile], int]:
-        """The files to sync, and the start of the journal when they are synced."""
+        """Start a write-back. Return the segment files to sync, and the block number to pass to `note_start` afterwards."""
         assert not self._held, "a write-back is running"
         files = self._files_in(self._unsynced)
         self._syncing, self._unsynced, self._held = self._unsynced, {}, set(files)
         return files, self._next
 
     def open_for_notes(self) -> InPlaceFile:
-        """With a descriptor of its own, the sync of a note does not wait for that of a round."""
+        """Open the journal's file a second time, for writing revocations and new starts.
+
+        With a separate descriptor, their sync does not wait for that of a flush round.
+        """
         return self._disk.open_in_place(JOURNAL)
 
     def note_start(self, file: InPlaceFile, start: int) -> None:
-        """The blocks below `start` are no longer needed. The caller syncs the file."""
+        """Write to the journal that the blocks below `start` are no longer needed. The caller syncs the file."""
         if start > self._start:
             self._start = start
             has_room = self._note(file, [], 0)
             assert has_room, (self._durable_start, self._next, self._ring_size)
 
     def end_write_back(self) -> None:
+        """Finish a write-back whose new start is synced: free the blocks below it, and close the files that waited."""
         self._durable_start, self._syncing, self._held = self._start, {}, set()
         retired, self._retired = self._retired, []
         for directory, file in retired:
@@ -147,6 +168,7 @@ class Journal:
         return list({file: None for directory in directories for files in both for file in files.get(directory, ())})
 
     def _note(self, file: InPlaceFile, revocations: Sequence[Write], reserved: int) -> bool:
+        """Write an entry with the current start and these revocations twice. Return False if there is no room."""
         first = self._encode(revocations, self._next)
         return self._write(file, first + self._encode(revocations, self._next + len(first) // BLOCK_BYTES), reserved)
 
@@ -154,7 +176,7 @@ class Journal:
         return encode_entry(writes, number=number, start=self._start, synced=self._synced, ring_size=self._ring_size)
 
     def _write(self, file: InPlaceFile, blocks: bytes, reserved: int) -> bool:
-        """False if fewer than `reserved` blocks would stay free."""
+        """Write blocks at the end of the ring. If fewer than `reserved` would stay free, write nothing and return False."""
         end = self._next + len(blocks) // BLOCK_BYTES
         if end + reserved > self._durable_start + self._ring_size:
             return False

@@ -1,6 +1,17 @@
-"""After a crash, gives the segments the bytes that only the journal has, and removes it. The recovery of each log follows.
+"""Replays the journal into the segments after a crash, and removes it. The recovery of each log follows.
 
-A damaged block does not say which logs it was for, so the end of every log is then in doubt (`log/recovery.py`).
+Example, with the logs A and B. A power failure has left 100 bytes in A's segment, and these blocks in the journal:
+
+    block    entry                           replay
+    16       A: 100 bytes at position 0      the segment has them: nothing is written
+    17       B: 80 bytes at position 500     skipped, because it is revoked later
+    18, 19   revoke B (written twice)        B was synced before the revocation, and truncated after it
+    20       A: 60 bytes at position 100     written to the segment
+    21, 22   A: 5000 bytes at position 160   dropped: block 22 is still of the previous lap, so this was never acknowledged
+
+A's segment is then synced with 160 bytes, and the journal is removed. An interrupted replay can be repeated.
+
+A damaged block does not show which logs it had writes for. Every log is then treated as having a torn tail (`log/recovery.py`).
 """
 
 from collections.abc import Iterable
@@ -22,13 +33,18 @@ OPEN_AT_ONCE_MAX = 200
 
 @dataclass(slots=True)
 class Replayed:
-    damage: str | None  # of the journal
-    restored_bytes: int = 0  # that the segments lacked
+    """The result of a journal replay: the bytes restored, any damage, and the logs whose end may be missing."""
+
+    damage: str | None  # what is wrong with the journal itself
+    restored_bytes: int = 0  # bytes that the segments lacked
     torn_tails: dict[str, str] = field(default_factory=dict)  # the reason, by directory
 
 
 def replay_journal(disk: Disk, store: KVStore) -> Replayed:
-    """Before anything else uses the segments. Raises StorageError, and can then be repeated."""
+    """Write the journaled bytes that the segments lack, sync the segments, and remove the journal.
+
+    Call it before anything else uses the segments. Raises StorageError, and can then be repeated.
+    """
     contents = read_journal(disk, store)
     by_path, replayed = _by_path(disk, chain.from_iterable(contents.writes.values())), Replayed(contents.damage)
     paths = list(by_path)
@@ -51,6 +67,7 @@ def replay_journal(disk: Disk, store: KVStore) -> Replayed:
 
 
 def read_journal(disk: Disk, store: KVStore) -> Contents:
+    """Read and decode the journal without changing it. Unreadable blocks, or a missing file that is needed, count as damage."""
     if not disk.exists(JOURNAL):
         return Contents(damage="its file is gone" if needs_journal(store) and not disk.exists(UNUSED) else None)
     with suppress(StorageError):
@@ -60,7 +77,7 @@ def read_journal(disk: Disk, store: KVStore) -> Contents:
 
 
 def lacks_any(disk: Disk, writes: Iterable[Write]) -> bool:
-    """Whether a replay of these writes would change a file."""
+    """Return whether any segment file lacks one of these journaled writes, so that a replay would change it."""
     for path, of_file in _by_path(disk, writes).items():
         with closing(disk.open(path)) as file:
             if any(_bytes_at(file, write) != write.data for write in of_file):
@@ -69,7 +86,7 @@ def lacks_any(disk: Disk, writes: Iterable[Write]) -> bool:
 
 
 def _by_path(disk: Disk, writes: Iterable[Write]) -> dict[str, list[Write]]:
-    """Without the files that were deleted since."""
+    """Group writes by their file's path, and leave out the files that were deleted since."""
     by_path: dict[str, list[Write]] = {}
     for write in writes:
         by_path.setdefault(write.path, []).append(write)
@@ -77,7 +94,10 @@ def _by_path(disk: Disk, writes: Iterable[Write]) -> dict[str, list[Write]]:
 
 
 def _restore(file: InPlaceFile, writes: Iterable[Write], replayed: Replayed) -> None:
-    """A damaged journal may have lost a revocation, so it only extends a file, or fills its holes."""
+    """Apply the journaled writes that one segment file lacks, or record a torn tail if they do not fit the file.
+
+    A damaged journal may have lost a revocation, so its writes only extend a file or fill its holes.
+    """
     for write in writes:
         present = _bytes_at(file, write)
         if present == write.data:
@@ -103,10 +123,12 @@ def _bytes_at(file: DiskFile, write: Write) -> bytes | None:
 
 
 def _contradicts(present: bytes, wanted: bytes) -> bool:
+    """Return whether a byte in the file is neither zero, as in a hole, nor equal to the journal's byte."""
     return any(one not in (0, other) for one, other in zip(present, wanted, strict=False))
 
 
 def _readable_block(file: DiskFile, position: int) -> bytes:
+    """Read one block of the journal, or return zeros if it cannot be read."""
     try:
         return file.read(position, BLOCK_BYTES)
     except StorageError:

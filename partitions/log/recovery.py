@@ -15,7 +15,8 @@ If the store has no checkpoint, because it was lost, the whole log is read. An i
 Example: a crash has left two segments, a snapshot of the producers at offset 140, and a checkpoint at 150.
 
     offset   0               100       130       140        150                 170
-             |---- 0.log ----|---------+---------+- 100.log +-------------------+--
+    file     0.log           100.log
+             |---------------|---------+---------+----------+-------------------+--
                                        index     snapshot   recovery point      half of a batch
                                        entry
 

@@ -1,4 +1,4 @@
-"""What a partition derives from its log about producers and their transactions.
+"""The state of producers and their transactions, which a partition derives from its log.
 
 Change here: sequence checks, the last stable offset.
 """

@@ -1,14 +1,14 @@
-"""Which transactions of a log were aborted: what `read_committed` consumers must leave out.
+"""The index of a log's aborted transactions, whose records `read_committed` consumers must skip (KIP-98).
 
-One entry for each, under the offset of its ABORT marker, so they are in the order in which they ended. Made from the batches
-alone, on leaders and followers alike, and rebuilt with the producers: the store's writes stay in order, so that a snapshot of
-producers that is there vouches for every entry below it.
+Each transaction has one entry, under the offset of its ABORT marker, so the entries are in the order in which they ended. Leaders
+and followers derive them from the batches alone, and rebuild them with the producers. The store keeps its writes in order, so if
+it has a snapshot of the producers, it also has every entry below that snapshot.
 
     key    a + marker offset int64
     value  version uint8, producer id int64, first offset int64, last stable offset int64
 
-The last stable offset is that of the time after the marker: every transaction that ends later began at or above it, which is
-where a search may stop. Source: KIP-98.
+The last stable offset is the one just after the marker was appended. Every transaction that ends later began at or above it, so a
+search can stop at the first entry whose last stable offset reaches the end of the searched range.
 """
 
 import struct
@@ -28,17 +28,19 @@ NOTHING = -1
 
 
 class AbortedTransaction(NamedTuple):
+    """The producer and the offset range of one aborted transaction in a partition."""
+
     producer_id: int
     first_offset: Offset
-    last_offset: Offset  # its marker
-    last_stable_offset: Offset
+    last_offset: Offset  # the offset of its ABORT marker
+    last_stable_offset: Offset  # every transaction that ends later begins at or above it
 
 
 def in_order_of_records(aborted: Sequence[AbortedTransaction], buffers: Sequence[Buffer]) -> Sequence[AbortedTransaction]:
-    """Of several transactions, those with a record or the marker in these whole batches, in the order in which they appear.
+    """Return the aborted transactions that have a record or marker in these batches, in the order of their appearance.
 
-    At each record, kafkajs examines only the next transaction of the list. With another list it returns aborted records, or
-    omits committed ones.
+    A list with fewer than two is returned unchanged. At each record, kafkajs examines only the next transaction of the list. With
+    any other list it returns aborted records, or omits committed ones.
     """
     if len(aborted) < 2:
         return aborted
@@ -57,13 +59,13 @@ def in_order_of_records(aborted: Sequence[AbortedTransaction], buffers: Sequence
 
 
 class AbortedIndex:
-    """Owned by its log."""
+    """The aborted transactions of one log, kept in the store under the offsets of their markers. The log owns it."""
 
     def __init__(self, store: KVStore, keys: Keys, *, is_blank: bool = False) -> None:
         self._store = store
         self._keys = keys
         self.newest = NOTHING if is_blank else self._find_newest()
-        """The last marker of an abort, or -1: readers behind it, which are nearly all, need not read the store."""
+        """The offset of the last ABORT marker, or -1. Nearly all readers are beyond it, and need not read the store."""
 
     def add(self, aborted: AbortedTransaction, batch: WriteBatch) -> None:
         value = ENTRY.pack(VERSION, aborted.producer_id, aborted.first_offset, aborted.last_stable_offset)
@@ -71,7 +73,7 @@ class AbortedIndex:
         self.newest = max(self.newest, aborted.last_offset)
 
     def between(self, start: int, end: int) -> Iterator[AbortedTransaction]:
-        """Those of which records may lie from `start` to below `end`."""
+        """Yield the aborted transactions that may have records from offset `start` up to, but not including, `end`."""
         if start > self.newest:
             return
         for key, value in self._store.scan(self._keys.aborted(start), self._keys.end_of(b"a")):
@@ -82,14 +84,14 @@ class AbortedIndex:
                 return
 
     def truncate(self, offset: Offset, batch: WriteBatch) -> None:
-        """Forget those that ended at or above `offset`."""
+        """Remove the transactions whose markers are at or above `offset`."""
         if self.newest < offset:
             return
         batch.delete_range(self._keys.aborted(offset), self._keys.end_of(b"a"))
         self.newest = self._find_newest(offset)
 
     def drop_below(self, offset: Offset, batch: WriteBatch) -> None:
-        """Forget those that ended below `offset`, which nobody can read any more."""
+        """Remove the transactions whose markers are below `offset`, the new log start offset."""
         if self.newest != NOTHING:
             batch.delete_range(self._keys.aborted(0), self._keys.aborted(offset))
             self.newest = self.newest if self.newest >= offset else NOTHING

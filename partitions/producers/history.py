@@ -21,14 +21,14 @@ OFFSET_MAX = 1 << 62
 
 
 class Snapshot(NamedTuple):
-    """The producers as they were before `offset`."""
+    """The encoded state of a log's producers, covering all batches below `offset`."""
 
     offset: Offset
     encoded: bytes
 
 
 class ProducerHistory:
-    """A part of the derived data."""
+    """The part of a log's derived data that updates producers and aborted transactions, and saves their snapshots."""
 
     def __init__(self, store: KVStore, keys: Keys, states: ProducerStates, aborted: AbortedIndex) -> None:
         self._store = store
@@ -37,6 +37,7 @@ class ProducerHistory:
         self._aborted = aborted
 
     def learn(self, stored: StoredBatch, batch: WriteBatch) -> None:
+        """Update the producers and aborted transactions with the next batch of the log."""
         header = stored.header
         if header.producer_id < 0:
             if is_reset(header):
@@ -48,7 +49,10 @@ class ProducerHistory:
             self._aborted.add(aborted, batch)
 
     def forget_from(self, cut: Cut, batch: WriteBatch) -> None:
-        """The states in memory stay until the caller restores them."""
+        """Remove the snapshots and aborted transactions beyond `cut` from the store.
+
+        The producers in memory stay unchanged until the caller calls `restore`.
+        """
         self._aborted.truncate(cut.replayed_from, batch)
         batch.delete_range(self._keys.producers(cut.offset + 1), self._keys.end_of(b"p"))
 
@@ -63,7 +67,10 @@ class ProducerHistory:
     # --- snapshots
 
     def put_snapshot(self, offset: Offset, bases: Sequence[Offset], batch: WriteBatch) -> None:
-        """Save the producers as they are before `offset`. The newest older snapshots stay, and those at segment starts."""
+        """Add a snapshot of the producers before `offset` to `batch`, and delete old snapshots.
+
+        The newest few are kept, and those at the segments' base offsets (`bases`).
+        """
         keys = self._keys
         batch.put(keys.producers(offset), self._states.encode())
         stored = [keys.number_of(key) for key, _ in self._store.scan(keys.producers(0), keys.end_of(b"p"))]
@@ -72,12 +79,15 @@ class ProducerHistory:
                 batch.delete(keys.producers(old))
 
     def newest_snapshot(self, offset: Offset, *, first_base: Offset = 0) -> Snapshot | None:
-        """The newest one at or before `offset`. One before the first segment is useless: the batches after it are deleted."""
+        """Return the newest stored snapshot from `first_base` up to `offset`, or None.
+
+        A snapshot before the first segment is useless, because the batches after it are deleted.
+        """
         found = self._store.floor(self._keys.producers(offset), self._keys.producers(first_base))
         return None if found is None else Snapshot(self._keys.number_of(found[0]), found[1])
 
     def restore(self, offset: Offset, *, first_base: Offset) -> Offset:
-        """Load the newest snapshot at or before `offset`. Returns the offset from which batches must be learned again."""
+        """Load the newest snapshot at or before `offset`, and return the offset from which batches must be replayed."""
         self._states.clear()
         snapshot = self.newest_snapshot(offset, first_base=first_base)
         if snapshot is None:

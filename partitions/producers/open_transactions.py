@@ -3,7 +3,7 @@
     first data batch -> open -> marker appended -> decided -> marker below the high watermark -> removed
 
 An uncommitted marker can still be truncated, and its transaction can then end differently. Kafka calls such transactions
-unreplicated. Owned by the producers of a log.
+unreplicated.
 """
 
 from collections import deque
@@ -13,15 +13,22 @@ from quorumlog.wire.ids import Offset
 
 
 class Decided(NamedTuple):
+    """A transaction whose marker is in the log, but is not yet known to be below the high watermark."""
+
     marker_offset: int
     first_offset: Offset
 
 
 class OpenTransactions:
+    """The transactions of one log that hold back its last stable offset: open ones, and those with an uncommitted marker.
+
+    `ProducerStates` owns it. `len` and `in` consider only the open ones; the truth value considers both kinds.
+    """
+
     def __init__(self) -> None:
-        self._open: dict[int, int] = {}  # first offset by producer id; offsets rise, so the first one is the least
-        self._decided: deque[Decided] = deque()  # by marker
-        self._decided_least = -1  # the least first offset of those
+        self._open: dict[int, int] = {}  # producer id -> first offset, in rising order of the offsets
+        self._decided: deque[Decided] = deque()  # in the order of their markers
+        self._decided_least = -1  # the smallest first offset in `_decided`; -1 if that is empty
 
     def __bool__(self) -> bool:
         return bool(self._open or self._decided)
@@ -43,18 +50,18 @@ class OpenTransactions:
         self._open[producer_id] = first_offset
 
     def end(self, producer_id: int, marker_offset: int) -> int | None:
-        """The first offset of the transaction that ends there, if the producer had one open."""
+        """Record a producer's marker, and return the first offset of the transaction that it ends; None if none was open."""
         first_offset = self._open.pop(producer_id, None)
         if first_offset is not None:
             self._decide(Decided(marker_offset, first_offset))
         return first_offset
 
     def first_open(self) -> int | None:
-        """The least first offset of those that nothing has ended yet."""
+        """Return the first offset of the oldest open transaction, or None if there is none."""
         return next(iter(self._open.values()), None)
 
     def first_unstable(self, high_watermark: Offset) -> int | None:
-        """Below this everything is decided for good; None if nothing is in the way."""
+        """Return the first offset of the oldest transaction that is open or has an uncommitted marker, or None."""
         self.settle(high_watermark)
         first = self.first_open()
         if not self._decided:
@@ -62,7 +69,7 @@ class OpenTransactions:
         return self._decided_least if first is None else min(first, self._decided_least)
 
     def settle(self, high_watermark: Offset) -> None:
-        """Markers below are final."""
+        """Forget the ended transactions whose markers are below the high watermark, and therefore final."""
         decided = self._decided
         if not decided or decided[0].marker_offset >= high_watermark:
             return
@@ -71,6 +78,7 @@ class OpenTransactions:
         self._decided_least = min((one.first_offset for one in decided), default=-1)
 
     def restore(self, opened: dict[int, int], decided: list[Decided]) -> None:
+        """Replace all state with that of a snapshot. `opened` maps producer ids to first offsets."""
         self.clear()
         self._open.update(sorted(opened.items(), key=lambda item: item[1]))
         for one in decided:

@@ -1,17 +1,31 @@
-"""What a partition knows of idempotent producers: the newest batches of each, to distinguish new, repeated and lost ones,
-and the transaction that it has open here.
+"""The state of a partition's idempotent producers: the sequence numbers of their last batches, and their open transactions.
 
-A producer may have five requests under way (`max.in.flight.requests.per.connection`), so the last five batches are remembered: a
-repeat of one of them is answered with the offset it got the first time. Made from batch headers and transaction markers alone, on
-leaders and followers alike, so a new leader knows what the old one knew. Source: KIP-98, KIP-360, KIP-890.
+A producer numbers its records for each partition, so the leader can distinguish a new batch from a resent one, and detect a lost
+one (KIP-98; epochs: KIP-360, KIP-890). Example, with the batches of one producer in their order of arrival:
 
-A snapshot is: version uint8, whether producers were forgotten uint8, producer count uint32, then for each producer, least
-recently seen first,
-producer id int64, epoch int16, last seen ms int64, batch count uint8, coordinator epoch int32 (-1: no marker yet), first offset
-of its open transaction int64 (-1: none), then for each batch, oldest first,
-first sequence int32, last sequence int32, first offset int64, timestamp int64 (ms; -1 where the producer set the time);
-then for each transaction that has ended, but whose marker was not committed yet: marker offset int64, first offset int64.
-(Version 2 has neither coordinator epochs nor transactions.) A leader also sends snapshots to followers, which may be older nodes.
+    epoch   sequences   result
+    0       0-2         appended at offset 40
+    0       3-4         appended at offset 43
+    0       0-2         a duplicate: acknowledged with offset 40, and not appended
+    0       7-8         OUT_OF_ORDER_SEQUENCE_NUMBER, because 5 is expected
+    1       0-1         appended at offset 45: a new epoch begins at sequence 0
+    0       5-6         INVALID_PRODUCER_EPOCH
+
+A producer may have five requests in flight (`max.in.flight.requests.per.connection`), so its last five batches are remembered.
+Leaders and followers derive this state from batch headers and transaction markers alone, so it survives a failover.
+
+The format of a snapshot:
+
+    version uint8, whether producers were forgotten uint8, producer count uint32
+    for each producer, the least recently seen first:
+        producer id int64, epoch int16, last seen ms int64, batch count uint8, coordinator epoch int32 (-1: no marker yet),
+        first offset of its open transaction int64 (-1: none)
+        for each batch, the oldest first:
+            first sequence int32, last sequence int32, first offset int64, timestamp int64 (ms; -1 if the producer set the time)
+    for each ended transaction whose marker was not committed yet:
+        marker offset int64, first offset int64
+
+Version 2 has neither coordinator epochs nor transactions. A leader also sends snapshots to followers, which may be older nodes.
 """
 
 import struct
@@ -42,12 +56,12 @@ _DECIDED = struct.Struct(">qq")
 
 
 class ProducerBatch(Value, frozen=True, gc=False):
-    """A batch that was appended."""
+    """The sequence numbers and the offset of an appended batch, kept to recognize it if its producer resends it."""
 
     first_sequence: int
     last_sequence: int
     first_offset: Offset
-    log_append_time_ms: int
+    log_append_time_ms: int  # -1 if the producer set the timestamps
 
     @property
     def last_offset(self) -> Offset:
@@ -56,9 +70,11 @@ class ProducerBatch(Value, frozen=True, gc=False):
 
 @dataclass(slots=True)
 class ProducerState:
-    epoch: int
-    last_seen_ms: int
-    batches: list[ProducerBatch] = field(default_factory=list)  # oldest first
+    """The epoch and the last batches of one idempotent producer in one partition."""
+
+    epoch: int  # of its last batch or marker; batches of a lower epoch are refused
+    last_seen_ms: int  # wall time of its last batch or marker; the state expires counting from it
+    batches: list[ProducerBatch] = field(default_factory=list)  # at most BATCHES_REMEMBERED, all of `epoch`, the oldest first
     coordinator_epoch: int = NO_EPOCH  # of the transaction coordinator that wrote the last marker
 
     @property
@@ -67,13 +83,17 @@ class ProducerState:
 
 
 class ProducerStates:
-    """Owned by a partition's log. `check` before a leader appends, `update` or `end_transaction` for whatever was appended."""
+    """The idempotent producers of one partition, used to detect duplicate, out-of-order and fenced batches.
+
+    The log owns it. A leader calls `check` before it appends. Every replica calls `update` or `end_transaction` for each appended
+    batch.
+    """
 
     def __init__(self, *, expiration_ms: int, producers_max: int) -> None:
         self._expiration_ms = expiration_ms
         self._producers_max = producers_max
         self._producers: dict[int, ProducerState] = {}  # least recently seen first
-        self._has_forgotten = False  # some that wrote to the log
+        self._has_forgotten = False  # a producer was expired or evicted, so an unknown producer may have written here before
         self._sent_back: dict[int, tuple[int, int]] = {}  # producer id -> (epoch, first sequence), see `_send_back_once`
         self.transactions = OpenTransactions()
 
@@ -81,7 +101,7 @@ class ProducerStates:
         return len(self._producers)
 
     def known(self) -> list[tuple[int, ProducerState]]:
-        """By producer id."""
+        """Return all remembered producers as (producer id, state), sorted by id."""
         return sorted(self._producers.items(), key=lambda item: item[0])
 
     def get(self, producer_id: int) -> ProducerState | None:
@@ -90,7 +110,7 @@ class ProducerStates:
     # --- before an append
 
     def has_stored(self, header: BatchHeader, wall_ms: int) -> bool:
-        """Whether the batch repeats a recent one. Unlike `check`, this changes nothing."""
+        """Return whether the batch is a duplicate of one of its producer's last batches. Unlike `check`, this changes nothing."""
         state = self._producers.get(header.producer_id)
         if state is None or state.epoch != header.producer_epoch or self._is_expired(header.producer_id, state, wall_ms):
             return False
@@ -99,15 +119,17 @@ class ProducerStates:
     def check(
         self, header: BatchHeader, wall_ms: int, *, checks_sequence: bool = True, is_pipelined: bool = False
     ) -> ProducerBatch | None:
-        """None if the batch may be appended, or the batch it repeats.
+        """Check a batch's producer epoch and sequence. Return None if it may be appended, or the stored batch that it duplicates.
 
-        Raises INVALID_PRODUCER_EPOCH for one of an older epoch, OUT_OF_ORDER_SEQUENCE_NUMBER for a gap. A producer that is not
-        known may begin with any sequence, as in Kafka: its state may have expired, or gone with its records or with a deleted
-        topic of the same name. Unless this log has forgotten producers, the batch may also have overtaken the producer's first
-        one, and is sent back once. What a coordinator writes for a producer has no sequence to be checked.
+        Raises INVALID_PRODUCER_EPOCH for an older epoch, and OUT_OF_ORDER_SEQUENCE_NUMBER for a gap. A batch that a coordinator
+        writes for a producer has no sequence; pass `checks_sequence=False` for it.
 
-        `is_pipelined`: the previous batch of the producer is not acknowledged. If the log lacks it, the producer will send it
-        again, and this one gets NOT_LEADER_OR_FOLLOWER (see `Unacknowledged`).
+        As in Kafka, an unknown producer may begin with any sequence: its state may have expired, or been deleted with its records
+        or with an earlier topic of the same name. But if this log has never forgotten a producer, the batch may have overtaken
+        the producer's first one, so it is refused once with a retriable error.
+
+        `is_pipelined` means that the producer's previous batch is not acknowledged yet. If the log lacks that batch, the producer
+        will resend it, and this one gets NOT_LEADER_OR_FOLLOWER (see `Unacknowledged`).
         """
         state = self._producers.get(header.producer_id)
         if state is None or self._is_expired(header.producer_id, state, wall_ms):
@@ -130,7 +152,10 @@ class ProducerStates:
         return None
 
     def check_epoch(self, producer_id: int, producer_epoch: ProducerEpoch) -> None:
-        """As `check`, of what a coordinator is about to write in a transaction of this producer."""
+        """Raise ClusterError if this producer epoch is outdated, or differs from that of the producer's open transaction.
+
+        A coordinator needs this check before it writes records in the producer's transaction.
+        """
         state = self._producers.get(producer_id)
         if state is not None:
             _check_not_older(producer_id, producer_epoch, state)
@@ -138,16 +163,17 @@ class ProducerStates:
                 _check_open_transaction(producer_id, producer_epoch, state, is_transactional=True)
 
     def is_in_transaction(self, producer_id: int, producer_epoch: ProducerEpoch) -> bool:
-        """Has it begun one here, in this epoch, that nothing has ended?"""
+        """Return whether the producer has an open transaction of this epoch in this partition."""
         state = self._producers.get(producer_id)
         return producer_id in self.transactions and state is not None and state.epoch == producer_epoch
 
     def check_marker(self, producer_id: int, producer_epoch: ProducerEpoch, coordinator_epoch: int, *, is_strict: bool) -> bool:
-        """May the producer's transaction be ended so? False if it was already.
+        """Check a transaction marker's epochs. Return True if it should be appended, and False if it is a duplicate.
 
-        `is_strict` where each transaction has an epoch of its own, which its end raises (KIP-890, KIP-1228): a marker of the
-        present epoch has been here before, and meets the next transaction if one is open.
-        Raises INVALID_PRODUCER_EPOCH, or TRANSACTION_COORDINATOR_FENCED for a coordinator that another has replaced.
+        With `is_strict`, each transaction has its own producer epoch, which its marker raises (KIP-890, KIP-1228). A marker of
+        the current epoch is then a duplicate, and is refused if the next transaction is already open.
+
+        Raises INVALID_PRODUCER_EPOCH, or TRANSACTION_COORDINATOR_FENCED if the marker's coordinator has been replaced.
         """
         state = self._producers.get(producer_id)
         if state is None:
@@ -169,7 +195,7 @@ class ProducerStates:
     # --- after an append
 
     def update(self, header: BatchHeader, wall_ms: int) -> None:
-        """The batch is in the log."""
+        """Record an appended data batch in its producer's state. A first transactional batch opens a transaction."""
         state = self._touched(header, wall_ms)
         if header.base_sequence != NO_SEQUENCE:  # what coordinators write for a producer has none
             append_time = header.max_timestamp if header.attributes & LOG_APPEND_TIME else NO_TIMESTAMP
@@ -181,7 +207,10 @@ class ProducerStates:
         self._make_room()
 
     def end_transaction(self, header: BatchHeader, marker: Marker | None, wall_ms: int) -> AbortedTransaction | None:
-        """A control batch is in the log; the transaction that it aborted, if so. None as a marker is none that ends one."""
+        """Apply an appended marker to its producer, and return the transaction that it aborted, if any.
+
+        `marker` is None for a control batch that ends no transaction. Nothing changes then.
+        """
         if marker is None:
             return None
         state = self._touched(header, wall_ms)
@@ -195,7 +224,7 @@ class ProducerStates:
         return AbortedTransaction(header.producer_id, first_offset, header.base_offset, stable)
 
     def expire(self, wall_ms: int) -> None:
-        """Forget producers that sent nothing for long."""
+        """Forget the producers that have been idle for longer than the expiration time, and have no open transaction."""
         expired = []
         for producer_id, state in self._producers.items():
             if self._is_expired(producer_id, state, wall_ms):
@@ -208,7 +237,7 @@ class ProducerStates:
 
     @property
     def next_expiry_ms(self) -> float:
-        """`expire` forgets no producer before this time."""
+        """The earliest wall time at which a producer can expire."""
         idle = (state for producer_id, state in self._producers.items() if producer_id not in self.transactions)
         return next((state.last_seen_ms + self._expiration_ms for state in idle), NEVER)
 
@@ -224,7 +253,7 @@ class ProducerStates:
     # --- snapshots
 
     def before(self, offset: Offset) -> "ProducerStates":
-        """The remembered batches that end below `offset`, with their producers, and without transactions."""
+        """Return a copy with only the remembered batches below `offset` and their producers, and without transactions."""
         earlier = ProducerStates(expiration_ms=self._expiration_ms, producers_max=self._producers_max)
         for producer_id, state in self._producers.items():
             if batches := [batch for batch in state.batches if batch.last_offset < offset]:
@@ -232,7 +261,7 @@ class ProducerStates:
         return earlier
 
     def encode(self) -> bytes:
-        """A snapshot."""
+        """Serialize all producers and their transactions as a snapshot."""
         parts = [_HEAD.pack(_VERSION, self._has_forgotten, len(self._producers))]
         for producer_id, state in self._producers.items():
             opened = self.transactions.first_offset(producer_id)
@@ -244,7 +273,7 @@ class ProducerStates:
         return b"".join(parts)
 
     def restore(self, snapshot: bytes) -> None:
-        """Become what a snapshot says. Raises struct.error if it is malformed."""
+        """Replace all state with that of an encoded snapshot. Raises struct.error if it is malformed."""
         self._producers.clear()
         version, has_forgotten, count = _HEAD.unpack_from(snapshot)
         self._has_forgotten = bool(has_forgotten)
@@ -265,7 +294,7 @@ class ProducerStates:
     # --- inside
 
     def _touched(self, header: BatchHeader, wall_ms: int) -> ProducerState:
-        """The producer's state, in the epoch of the batch; it is the most recently seen now."""
+        """Mark the batch's producer as the most recently seen, and return its state. A new epoch gets a state without batches."""
         state = self._producers.pop(header.producer_id, None)
         if state is None or state.epoch != header.producer_epoch:
             coordinator_epoch = NO_EPOCH if state is None else state.coordinator_epoch
@@ -275,10 +304,10 @@ class ProducerStates:
         return state
 
     def _check_same_transaction(self, header: BatchHeader, repeated: ProducerBatch) -> None:
-        """No client waits for a batch whose transaction has ended, so its sequence may now carry other records.
+        """Raise OUT_OF_ORDER_SEQUENCE_NUMBER if a transactional batch repeats the sequence of a batch of an ended transaction.
 
-        librdkafka can use the sequence of a batch again after it gave it up and aborted. Acknowledged as a repeat, the new
-        records would be missing from a transaction that commits.
+        No client waits for such a batch, so its sequence may now carry other records: librdkafka can reuse it after an abort.
+        If the new batch were acknowledged as a duplicate, its records would be missing from a transaction that commits.
         """
         opened = self.transactions.first_offset(header.producer_id)
         if header.is_transactional and (opened is None or repeated.first_offset < opened):
@@ -288,10 +317,11 @@ class ProducerStates:
             )
 
     def _send_back_once(self, header: BatchHeader) -> None:
-        """Raises NOT_LEADER_OR_FOLLOWER unless this batch is the one that the producer last had to send again.
+        """Refuse an unknown producer's batch with NOT_LEADER_OR_FOLLOWER, unless it is the retry of the lowest one refused.
 
-        If the producer has an earlier batch under way, which reached this node before it led, the client sends that one first:
-        it resends in the order of the sequences. If the batch comes again as the first, there is none before it.
+        An earlier batch of the producer may have reached this node before it became the leader. A client resends in the order of
+        the sequences, so it would send that one first. If the refused batch is the first to arrive again, there is none before
+        it.
         """
         sent_back = self._sent_back.pop(header.producer_id, None)
         if sent_back == (header.producer_epoch, header.base_sequence):
@@ -299,7 +329,7 @@ class ProducerStates:
         if sent_back is None or sent_back[0] != header.producer_epoch or not _is_before(sent_back[1], header.base_sequence):
             sent_back = header.producer_epoch, header.base_sequence
         self._sent_back[header.producer_id] = sent_back
-        if len(self._sent_back) > SENT_BACK_MAX:  # so many at once that none would be remembered until it comes again
+        if len(self._sent_back) > SENT_BACK_MAX:  # accept the batch: with so many, none would be remembered until its retry
             del self._sent_back[header.producer_id], self._sent_back[next(iter(self._sent_back))]
             return
         raise ClusterError(
@@ -309,7 +339,10 @@ class ProducerStates:
         )
 
     def _make_room(self) -> None:
-        """The least recently seen goes, but nobody who has a transaction open: its end must be able to find its beginning."""
+        """Evict the least recently seen producer if there are too many.
+
+        A producer with an open transaction is never evicted, because its marker needs the transaction's first offset.
+        """
         if len(self._producers) > self._producers_max:
             doomed = next((one for one in self._producers if one not in self.transactions), None)
             if doomed is not None:
@@ -330,7 +363,7 @@ def _check_not_older(producer_id: int, producer_epoch: ProducerEpoch, state: Pro
 def _check_open_transaction(
     producer_id: int, producer_epoch: ProducerEpoch, state: ProducerState, is_transactional: bool
 ) -> None:
-    """What is open ends before anything else of its producer comes."""
+    """Raise ClusterError unless a write continues the producer's open transaction: it is transactional, and of the same epoch."""
     if producer_epoch != state.epoch:
         raise ClusterError(
             ErrorCode.concurrent_transactions,
@@ -343,7 +376,7 @@ def _check_open_transaction(
 
 
 def _is_before(sequence: int, other: int) -> bool:
-    """Sequences go on at 0 after the last."""
+    """Return whether the first sequence number precedes the second. Sequence numbers wrap around to 0."""
     return 0 < (other - sequence) % SEQUENCE_LIMIT < SEQUENCE_LIMIT // 2
 
 
@@ -355,7 +388,7 @@ def _previous_is_missing(header: BatchHeader) -> ClusterError:
 
 
 def _check_sequence(header: BatchHeader, last_sequence: int, *, is_pipelined: bool) -> None:
-    # A new epoch begins at 0, and so does what follows the last possible sequence.
+    # A new epoch begins at 0, because NO_SEQUENCE is -1. Sequences also wrap around to 0.
     expected = (last_sequence + 1) % SEQUENCE_LIMIT
     if header.base_sequence != expected:
         if is_pipelined:

@@ -21,7 +21,7 @@ Successor = tuple[int, int, int]  # producer id, epoch, and the sequence that fo
 
 
 class Unacknowledged:
-    """Owned by a connection."""
+    """The newest unacknowledged batch of each partition on one connection, used to recognize pipelined batches."""
 
     __slots__ = ("_newest",)
 
@@ -29,7 +29,7 @@ class Unacknowledged:
         self._newest: dict[Target, Successor] = {}
 
     def on_batch(self, target: Target, records: Buffer | None) -> tuple[bool, Successor | None]:
-        """Note a batch. Returns whether it directly follows an unacknowledged one, and the argument for `on_settled`."""
+        """Record a received batch. Return whether it directly follows an unacknowledged one, and a token for `on_settled`."""
         if records is None or len(records) < HEADER_SIZE:
             return False, None
         producer_id, epoch, sequence, count = _PRODUCER.unpack_from(records)
@@ -43,6 +43,6 @@ class Unacknowledged:
         return follows, successor
 
     def on_settled(self, target: Target, successor: Successor | None) -> None:
-        """The batch was acknowledged, or refused with an error after which a producer does not send it again."""
+        """Forget a batch that was acknowledged, or refused with an error after which its producer does not resend it."""
         if successor is not None and self._newest.get(target) is successor:
             del self._newest[target]

@@ -1,4 +1,4 @@
-"""What the replicas of one partition do: `replica.py` decides what is committed, `leading.py` and `following.py` are its sides.
+"""Replication of one partition: `replica.py` decides what is committed; `leading.py` and `following.py` implement the two roles.
 
 Change here: when a record is committed; where a follower truncates its log.
 """

@@ -17,13 +17,16 @@ from .replica import ReplicaCore
 
 
 class Follower:
-    """Owned by its partition."""
+    """The follower's side of one partition: it appends the leader's batches, and truncates a divergent or damaged log.
+
+    The partition owns it.
+    """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore) -> None:
         self._status, self._log, self._replica = status, log, replica
 
     def position(self) -> Position:
-        """The position that this replica sends to its leader."""
+        """Return the state of this log, which the follower sends to its leader in order to start fetching."""
         log, replica = self._log, self._replica
         return Position(
             replica.leader_epoch,
@@ -44,9 +47,10 @@ class Follower:
         wall_ms: int,
         event_ids: FetchedIds | None = None,
     ) -> None:
-        """Append whole batches from the leader, which must continue this log. Raises ClusterError, and then appends none.
+        """Append batches from the leader, and adopt its high watermark and log start offset.
 
-        `event_ids` are those that the caller has read already.
+        The batches must continue this log. Raises ClusterError, and then appends none. `event_ids` are those that the caller has
+        already read.
         """
         self._status.check_follows(leader_epoch)
         self._status.on_matched()  # the leader sends records only after it has matched this log
@@ -57,12 +61,14 @@ class Follower:
             self._log.raise_start(min(log_start_offset, self._replica.high_watermark))
 
     def on_diverging(self, leader_epoch: LeaderEpoch, diverging: Diverging) -> None:
-        """Truncate the log where it diverges from the leader's, or take a step towards that; then send the new position.
+        """Truncate the log to the point of divergence that the leader has reported (KIP-101, KIP-595).
 
-        Once something was fetched in this epoch the logs are the same, so a late answer to an older position changes nothing.
+        The caller then sends the new position, because several rounds may be needed; `log/epochs.py` has an example. Once batches
+        were fetched in this epoch the logs match, so a late response to an older position is ignored. Raises ClusterError; a
+        divergence below the high watermark counts as damage, unless unclean elections are enabled.
         """
         status, log, high_watermark = self._status, self._log, self._replica.high_watermark
-        status.check_follows(leader_epoch)  # rule 2
+        status.check_follows(leader_epoch)  # rule 2 in `replica.py`
         if status.has_fetched:
             return
         own_epoch, own_end = log.epochs.end_of(diverging.epoch, log.end_offset)
@@ -79,16 +85,19 @@ class Follower:
             raise status.note_damage(bad) from bad
 
     def reset(self, leader_epoch: LeaderEpoch, offset: Offset) -> None:
-        """The leader's log begins beyond the end of this one: drop everything and begin there. Raises ClusterError."""
+        """Delete the whole log and restart it at `offset`, after the leader has responded with `OutOfRange`.
+
+        Raises ClusterError.
+        """
         self._status.check_follows(leader_epoch)
         self._log.reset(offset)
         self._replica.on_reset(offset)
 
     def on_earlier_producers(self, leader_epoch: LeaderEpoch, earlier: EarlierProducers) -> None:
-        """Store the producers of the records before this empty log; durable on return. Raises ClusterError."""
+        """Durably store the leader's snapshot of the producers whose records precede this empty log. Raises ClusterError."""
         status = self._status
         status.check_follows(leader_epoch)
-        if not self._lacks_producers():  # a late answer to an older position
+        if not self._lacks_producers():  # a late response to an older position
             return
         try:
             self._log.adopt_producers(earlier.snapshot)
@@ -104,7 +113,10 @@ class Follower:
             self._truncate_at_damage()
 
     def truncate_torn_tail(self) -> None:
-        """Truncate the doubtful end. The controller elects a replica in doubt only if no other has more committed records."""
+        """Truncate the log's torn tail, if it has one, before this replica becomes the leader.
+
+        The controller elects a replica with a torn tail only if no other has more committed records.
+        """
         if self._status.damage is not None and not self._status.damage.is_certain:
             self._truncate_at_damage()
 
@@ -117,13 +129,14 @@ class Follower:
             self._status.note_damage(bad)
 
     def _truncate(self, offset: Offset, *, at_damage: bool = False) -> None:
-        """Raises DamagedBatch, before the truncation or after it."""
+        """Truncate the log, and lower the replica's offsets to its new end, even if DamagedBatch is raised."""
         try:
             self._log.truncate(offset, at_damage=at_damage)
         finally:
             self._replica.on_truncated(self._log.end_offset)
 
     def _lacks_producers(self) -> bool:
+        """Return whether the log is empty, starts above offset 0, and has no state of the producers of the earlier records."""
         log = self._log
         return 0 < log.start_offset == log.end_offset and not log.producers
 

@@ -12,7 +12,10 @@ from .replica import ReplicaCore
 
 
 class Leader:
-    """Owned by its partition."""
+    """The leader's side of one partition: it checks the followers' positions, and records their acknowledgments.
+
+    The partition owns it.
+    """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, tier: Tier) -> None:
         self._status, self._log, self._replica, self._tier = status, log, replica, tier
@@ -23,9 +26,11 @@ class Leader:
         return self._replica.low_watermark(self._log.durable.start_offset)
 
     def on_position(self, follower: NodeId, position: Position, now: float) -> Diverging | OutOfRange | EarlierProducers | None:
-        """A follower wants to fetch from here. None if it may; the high watermark may then advance.
+        """Check a follower's position against this log. Return None if it may fetch from there, or else what it must do first.
 
-        Raises ClusterError if it names another epoch, or is no replica.
+        It must truncate (`Diverging`), restart its log at another offset (`OutOfRange`), or store a snapshot
+        (`EarlierProducers`). An accepted position may advance the high watermark. Raises ClusterError if the follower names
+        another leader epoch, or is not a replica.
         """
         status, log = self._status, self._log
         status.check_leads(-1)
@@ -52,28 +57,34 @@ class Leader:
         return None
 
     def on_acknowledged(self, follower: NodeId, leader_epoch: LeaderEpoch, flushed_offset: Offset, now: float) -> None:
-        """A follower synced up to an offset. The high watermark may advance."""
+        """Record that a follower has synced its log up to `flushed_offset`. The high watermark may advance."""
         if self._status.damage is None:
             self._replica.on_acknowledged(follower, leader_epoch, flushed_offset, now)
 
     def release(self, follower: NodeId, leader_epoch: LeaderEpoch) -> bool:
-        """Whether a damaged follower may truncate its log. If so, it joins the ISR only with a new position."""
+        """Handle a damaged follower's request to truncate its log, and return whether it may do so now.
+
+        It may not while it counts as a member of the ISR. It can rejoin only after it has sent a new position.
+        """
         self._status.check_leads(-1)
         self._status.check_epoch(leader_epoch)
         return self._replica.release(follower)
 
     def isr_wanted(self, now: float) -> tuple[NodeId, ...] | None:
-        """The ISR to propose to the controller; None if the present one is right, or a proposal is under way."""
+        """Return the ISR to propose to the controller; None if no change is needed, or a proposal is pending."""
         return self._replica.isr_wanted(now, log_start_offset=self._log.start_offset) if self._status.damage is None else None
 
     def _start_of_new_replica(self, follower: NodeId) -> Offset:
-        """It need not copy what is in the object store (KIP-1023)."""
+        """Return the offset at which a follower restarts its log. It may skip what is in the object store (KIP-1023)."""
         skips = follower not in self._replica.effective_isr and keeps_only_a_tail(self._log.config)
         kept_from = self._tier.kept_from(self._replica.high_watermark)
         return max(self._log.local_start_offset, min(self._tier.end_offset, kept_from) if skips else 0)
 
     def _misplaced(self, position: Position) -> Diverging | None:
-        """Detect a follower whose last epoch begins later in this log. Its epoch field is damaged; no CRC covers that field."""
+        """Return a divergence if the follower's last record has a higher leader epoch than this log has at that offset.
+
+        The epoch field of the follower's batch is then damaged; no CRC covers that field.
+        """
         epochs = self._log.epochs
         epoch = epochs.epoch_at(position.fetch_offset - 1)
         if not 0 <= epoch < position.last_epoch or position.fetch_offset > self._log.end_offset:

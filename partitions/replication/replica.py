@@ -11,6 +11,15 @@ that left it therefore keep every committed record. While the set is being chang
 
 The same rules apply to deletions: a log start offset counts when the whole ISR has it on disk (`low_watermark`), and a
 follower joins the set only with the leader's log start offset on its disk.
+
+Example: node 1 leads with `min.insync.replicas` 2, and has flushed its whole log, up to offset 10.
+
+    event                         ISR       flushed by 1, 2, 3   high watermark
+    (start)                       1, 2, 3   10, 8, 5             5
+    node 3 acknowledges 7         1, 2, 3   10, 8, 7             7
+    the leader proposes 1, 2      1, 2, 3   10, 8, 7             7    node 3 counts until the controller has decided
+    the controller accepts        1, 2      10, 8, 7             8
+    node 2 fails and is removed   1         10, 8, 7             8    the ISR is too small; node 2 has all that is committed
 """
 
 from dataclasses import dataclass
@@ -19,25 +28,35 @@ from math import inf
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset
 
 UNKNOWN_OFFSET = -1
-CLOSE_S = 1.0  # a follower is close if it has all that the log had so recently
+CLOSE_S = 1.0  # a follower is close if it had caught up at most this long ago
 
 
 @dataclass(slots=True)
 class _Follower:
-    """A follower as its leader sees it, in the leader's epoch."""
+    """The leader's view of one follower's progress. It is valid for one leader epoch."""
 
-    flushed_offset: Offset = UNKNOWN_OFFSET  # unknown until its position has matched the leader's log
-    caught_up_at: float = -inf  # when it last had the whole log
-    mark_offset: int = UNKNOWN_OFFSET  # the log end at `mark_at`; when it reaches this, it was caught up then
+    # The follower has synced all records below it. It is unknown until the follower's position has matched the leader's log. It
+    # never exceeds the leader's log end offset, and only a new position or a release lowers it.
+    flushed_offset: Offset = UNKNOWN_OFFSET
+    # The follower has synced all that the leader's log had at this time. A follower that is behind leaves the ISR when this
+    # time is older than the allowed lag.
+    caught_up_at: float = -inf
+    # The leader's log ended at `mark_offset` at the time `mark_at`. When the follower reaches that offset, `caught_up_at` rises
+    # to that time, and a new sample is taken. A follower thus stays in sync under continuous appends.
+    mark_offset: int = UNKNOWN_OFFSET
     mark_at: float = -inf
-    is_fetching: bool = False  # from its position until its stream ends
-    log_start_offset: Offset = UNKNOWN_OFFSET  # the log start on its disk
-    is_paused: bool = False  # it wants no records now
+    is_fetching: bool = False  # true from its accepted position until its stream ends; required to join the ISR
+    log_start_offset: Offset = UNKNOWN_OFFSET  # the log start offset on its disk
+    is_paused: bool = False  # it has asked for no more records for now; it cannot join, and counts as lagging if it is behind
     is_awaited: bool = False  # commits wait for it, so that it can join the ISR
 
 
 class ReplicaCore:
-    """Owned by its partition, which reports changes of the log and reads the results."""
+    """The replication state of one replica: its offsets, the ISR, and on a leader the progress of each follower.
+
+    It computes the high watermark and the changes of the ISR, without I/O. The partition owns it, reports changes of the log, and
+    reads the results.
+    """
 
     def __init__(
         self,
@@ -56,37 +75,40 @@ class ReplicaCore:
         self.is_leader = False
         self.leader_epoch: LeaderEpoch = -1
         self.replicas: tuple[NodeId, ...] = ()
-        self.isr: tuple[NodeId, ...] = ()
-        self._settled_count = 0  # of replicas, without those that a reassignment brings
+        self.isr: tuple[NodeId, ...] = ()  # as the controller last decided it, sorted
+        self._settled_count = 0  # the number of replicas, without those that a move is adding
         self.log_end_offset = log_end_offset
-        self.flushed_offset = flushed_offset
-        self.high_watermark = high_watermark
+        self.flushed_offset = flushed_offset  # this replica has synced all records below it; at most `log_end_offset`
+        self.high_watermark = high_watermark  # records below it are committed; at most `log_end_offset`
         self.configured_min_insync_replicas = min_insync_replicas
         self._count_needed()
-        self._waits_for_sync = waits_for_sync
+        self._waits_for_sync = waits_for_sync  # False: an append counts as flushed at once
         self._lag_time_max_s = lag_time_max_s
         self._proposal_timeout_s = proposal_timeout_s
-        self._epoch_start_offset = log_end_offset
-        self._followers: dict[NodeId, _Follower] = {}
-        self._proposed: set[int] = set()  # members of any ISR that may still be decided on
-        self._proposal_count = 0
-        self._proposed_at = -inf
+        self._epoch_start_offset = log_end_offset  # the log end offset when this replica last became the leader
+        self._followers: dict[NodeId, _Follower] = {}  # all other replicas; empty unless this one leads
+        self._proposed: set[int] = set()  # the members of all proposed ISRs that the controller may still accept
+        self._proposal_count = 0  # the number of proposals in `_proposed`
+        self._proposed_at = -inf  # the time of the last proposal; the next one waits for a response or the timeout
 
     @property
     def knows_committed(self) -> bool:
-        """False on a new leader until its initial log is committed: the previous leader may have committed more than it knows."""
+        """Whether this leader's high watermark is up to date, because it has reached the start of the leader's epoch.
+
+        Until then, the previous leader may have committed more than this one knows.
+        """
         return self.high_watermark >= self._epoch_start_offset
 
     @property
     def effective_isr(self) -> set[int]:
-        """Whose flushed offset counts: the ISR, and members that a change under way would add."""
+        """The ISR, together with the replicas that a pending proposal would add. Commits wait for all of them."""
         return {*self.isr, *self._proposed}
 
     def low_watermark(self, own_start: int) -> Offset:
-        """The smallest log start over the ISR, as their disks have it; `own_start` is this replica's.
+        """Return the smallest log start offset on the disks of the ISR. `own_start` is that of this replica.
 
-        UNKNOWN_OFFSET while a member's is not known, and while the set is too small to commit anything: a replica that left it
-        then may still be elected (KIP-966), and would bring back what was deleted since.
+        Return UNKNOWN_OFFSET on a follower, while a member's offset is not known, and while the ISR is too small to commit. A
+        replica that left such an ISR may still be elected (KIP-966), and would bring back the records that were deleted since.
         """
         if not self.is_leader or len(self.isr) < self.min_insync_replicas:
             return UNKNOWN_OFFSET
@@ -104,6 +126,7 @@ class ReplicaCore:
         now: float,
         adding: tuple[NodeId, ...] = (),
     ) -> None:
+        """Become the leader of a new epoch, and forget the followers' progress. `adding` are the replicas that a move adds."""
         assert leader_epoch > self.leader_epoch or not self.is_leader, (leader_epoch, self.leader_epoch)
         self.is_leader = True
         self.leader_epoch = leader_epoch
@@ -117,6 +140,7 @@ class ReplicaCore:
         self._advance()
 
     def follow(self, *, leader_epoch: LeaderEpoch, replicas: tuple[NodeId, ...], isr: tuple[NodeId, ...]) -> None:
+        """Stop leading, and adopt the leader epoch, replicas and ISR that the controller has decided."""
         self.is_leader = False
         self.leader_epoch = leader_epoch
         self._followers = {}
@@ -125,7 +149,10 @@ class ReplicaCore:
     def set_isr(
         self, *, replicas: tuple[NodeId, ...], isr: tuple[NodeId, ...], now: float, adding: tuple[NodeId, ...] = ()
     ) -> None:
-        """A change was decided, in the same epoch."""
+        """Apply the controller's change of the replicas or the ISR within the same leader epoch.
+
+        The high watermark may advance.
+        """
         for node in replicas:
             if node != self.node_id and self.is_leader and node not in self._followers:
                 self._followers[node] = _Follower()
@@ -145,6 +172,7 @@ class ReplicaCore:
     # --- the log
 
     def on_appended(self, log_end_offset: Offset, now: float) -> None:
+        """Record the log's new end offset after an append."""
         for follower in self._followers.values():
             if follower.flushed_offset >= self.log_end_offset:
                 follower.caught_up_at = now  # it had the whole log until this append
@@ -153,30 +181,34 @@ class ReplicaCore:
             self.on_flushed(log_end_offset)
 
     def on_flushed(self, offset: Offset) -> None:
+        """Record that this replica has synced its log up to `offset`. The high watermark may advance."""
         assert offset <= self.log_end_offset, (offset, self.log_end_offset)
         if offset > self.flushed_offset:
             self.flushed_offset = offset
             self._advance()
 
     def on_truncated(self, offset: Offset) -> None:
-        """The log now ends at `offset`. The caller has decided whether that may be below the high watermark."""
+        """Lower the log end offset, flushed offset and high watermark after a truncation to `offset`.
+
+        The caller has decided whether a truncation below the high watermark is allowed.
+        """
         self.log_end_offset = offset
         self.flushed_offset = min(self.flushed_offset, offset)
         self.high_watermark = min(self.high_watermark, offset)
 
     def on_reset(self, offset: Offset) -> None:
-        """The log is empty and starts at `offset`, which is committed."""
+        """Set the log end offset, flushed offset and high watermark to `offset`, at which the emptied log now starts."""
         self.log_end_offset = self.flushed_offset = self.high_watermark = offset
 
     def on_leader_high_watermark(self, high_watermark: Offset) -> None:
-        """What the leader says is committed, as far as this log reaches."""
+        """Raise a follower's high watermark to the leader's, but not beyond the end of its own log."""
         if high_watermark > self.high_watermark:
             self.high_watermark = min(high_watermark, self.log_end_offset)
 
-    # --- followers, to their leader
+    # --- the leader's view of its followers
 
     def on_position(self, follower: NodeId, flushed_offset: Offset, now: float, *, log_start_offset: Offset = 0) -> None:
-        """A follower whose log is a prefix of the leader's starts to fetch."""
+        """Record that a follower starts to fetch. The caller has checked that its log is a prefix of the leader's."""
         seen = self._followers[follower]
         # A repair may have removed records that it acknowledged earlier, so only the new position counts.
         seen.flushed_offset = UNKNOWN_OFFSET
@@ -185,7 +217,7 @@ class ReplicaCore:
         self._note(seen, flushed_offset, now)
 
     def on_lost(self, follower: NodeId) -> None:
-        """The follower's stream has ended.
+        """Record that a follower's replication stream has ended.
 
         Its flushed offset still counts. It may return with another disk, so it must report a position again to join the set.
         """
@@ -194,14 +226,15 @@ class ReplicaCore:
             seen.is_fetching = seen.is_awaited = False
 
     def release(self, follower: NodeId) -> bool:
-        """A damaged follower will truncate its log. True if it counts nowhere; it joins after it has reported a new position.
+        """Forget the progress of a damaged follower that wants to truncate its log, and return whether it may.
 
-        False while it is in the ISR, or in one that the controller may still decide on.
+        Return False while it is in the ISR, or in a proposal that the controller may still accept. In both cases it can join the
+        ISR again only after it has reported a new position.
         """
         seen = self._followers.get(follower)
         if not self.is_leader or seen is None:
             return False
-        # Also if it has to wait: by its old position it would be proposed again each time that the controller has excluded it.
+        # Do this even if it must wait. Otherwise its old position would get it proposed again whenever the controller removes it.
         seen.is_fetching = seen.is_awaited = False
         if follower in self.effective_isr:
             return False
@@ -209,13 +242,16 @@ class ReplicaCore:
         return True
 
     def on_paused(self, follower: NodeId, *, is_paused: bool) -> None:
-        """The follower has paused or resumed. Commits must not wait for a paused follower."""
+        """Record that a follower has paused or resumed fetching.
+
+        If it is paused and behind, it is proposed for removal at once.
+        """
         seen = self._followers.get(follower)
         if seen is not None:
             seen.is_paused = is_paused
 
     def on_acknowledged(self, follower: NodeId, leader_epoch: LeaderEpoch, flushed_offset: Offset, now: float) -> None:
-        """A follower flushed up to an offset."""
+        """Record that a follower has synced up to `flushed_offset`, and advance the high watermark if possible."""
         seen = self._followers.get(follower)
         if not self.is_leader or leader_epoch != self.leader_epoch or seen is None:
             return  # rule 3
@@ -224,13 +260,16 @@ class ReplicaCore:
         self._note(seen, max(flushed_offset, seen.flushed_offset), now)
 
     def on_log_start(self, follower: NodeId, leader_epoch: LeaderEpoch, offset: Offset) -> None:
-        """A follower has this log start on its disk."""
+        """Record the log start offset that a follower has made durable."""
         seen = self._followers.get(follower)
         if self.is_leader and leader_epoch == self.leader_epoch and seen is not None and seen.log_start_offset != UNKNOWN_OFFSET:
             seen.log_start_offset = offset
 
     def read_replicas(self, offset: Offset) -> tuple[NodeId, ...]:
-        """The followers that can serve a consumer at this offset, sorted as in Kafka: by flushed offset, then by time."""
+        """Return the in-sync followers that can serve a consumer at `offset` (KIP-392), the most advanced first.
+
+        As in Kafka, they are sorted by flushed offset, and then by the time at which they last caught up.
+        """
         found = [
             (follower.flushed_offset, follower.caught_up_at, node)
             for node, follower in self._followers.items()
@@ -240,19 +279,19 @@ class ReplicaCore:
 
     @property
     def majority(self) -> int:
-        """Of the replicas, without those that a move is adding."""
+        """The number of replicas that form a majority, not counting those that a move is adding."""
         return self._settled_count // 2 + 1
 
     def replicas_with(self, offset: Offset) -> list[NodeId]:
-        """The replicas that are known to have flushed everything below this offset."""
+        """Return the replicas that are known to have flushed everything below `offset`."""
         return [node for node in self.replicas if self._flushed_offset_of(node) >= offset]
 
     # --- the ISR
 
     def isr_wanted(self, now: float, *, log_start_offset: Offset = 0) -> tuple[NodeId, ...] | None:
-        """The ISR this leader would have; None if that is the present one, or an answer to a proposal is awaited.
+        """Return the ISR that this leader should propose; None if it equals the current one, or a proposal is pending.
 
-        `log_start_offset` is the leader's, which a follower needs to join.
+        `log_start_offset` is the leader's. A follower must have reached it to join.
         """
         if not self.is_leader or (self._proposal_count and now - self._proposed_at < self._proposal_timeout_s):
             return None
@@ -266,7 +305,10 @@ class ReplicaCore:
         return result if result != self.isr else None
 
     def is_at_rest(self) -> bool:
-        """Whether no follower can leave or join, as in most of thousands of partitions, also while a node is down."""
+        """Return whether the ISR needs no checks: all members have the whole log, and no other follower is fetching.
+
+        That is true for most of a node's partitions, even while another node is down.
+        """
         for node, follower in self._followers.items():
             may_change = follower.flushed_offset < self.log_end_offset if node in self.isr else follower.is_fetching
             if may_change:
@@ -274,9 +316,10 @@ class ReplicaCore:
         return True
 
     def close_followers(self, now: float) -> list[NodeId]:
-        """Those that keep up outside the ISR, but stay behind the high watermark.
+        """Return the followers outside the ISR that keep up with the leader, but are still below the high watermark.
 
-        Under continuous traffic, a follower that is a little slower than the set never reaches it, unless commits wait.
+        Under continuous traffic, a follower that is a little slower than the ISR never reaches the high watermark, unless commits
+        wait.
         """
         return [
             node
@@ -286,11 +329,14 @@ class ReplicaCore:
         ]
 
     def await_follower(self, node: NodeId) -> None:
-        """Let commits wait for it as if it were in the set, until `stop_awaiting`."""
+        """Make commits wait for a follower as if it were in the ISR, so that it can catch up. `stop_awaiting` ends this."""
         self._followers[node].is_awaited = True
 
     def stop_awaiting(self, node: NodeId) -> None:
-        """If it has not joined, it must come close again before it is awaited again. The high watermark may advance."""
+        """Stop holding back commits for a follower outside the ISR. The high watermark may advance.
+
+        If the follower has not joined, it must catch up again before it is awaited again.
+        """
         follower = self._followers.get(node)
         if follower is not None and follower.is_awaited:
             follower.is_awaited = False
@@ -299,13 +345,16 @@ class ReplicaCore:
         self._advance()
 
     def isr_proposed(self, isr: tuple[NodeId, ...], now: float) -> None:
-        """The set was proposed to the controller. Until it responds, the members of all proposed sets count."""
+        """Record that this ISR was proposed to the controller. Until it responds, commits also wait for the proposed members."""
         self._proposed |= set(isr)
         self._proposal_count += 1
         self._proposed_at = now
 
     def isr_refused(self) -> None:
-        """The controller refused the proposal. An earlier one without a response may still be accepted, and still counts."""
+        """Record that the controller has refused the last proposed ISR, so that another can be proposed at once.
+
+        An earlier proposal without a response may still be accepted. If there is one, all proposed members still count.
+        """
         if self._proposal_count == 1:
             self._forget_proposals()
             self._advance()
@@ -321,7 +370,10 @@ class ReplicaCore:
         self._forget_proposals()  # they name an older partition epoch: the controller will refuse them
 
     def _count_needed(self) -> None:
-        """The configured number, or all replicas if there are fewer. Replicas that a move is adding do not count."""
+        """Set `min_insync_replicas` to the configured number, or to the number of replicas if that is smaller.
+
+        Replicas that a move is adding do not count.
+        """
         self.min_insync_replicas: int = min(self.configured_min_insync_replicas, max(1, self._settled_count))
 
     def _forget_proposals(self) -> None:
@@ -330,9 +382,10 @@ class ReplicaCore:
         self._proposed_at = -inf
 
     def _note(self, follower: _Follower, flushed_offset: Offset, now: float) -> None:
+        """Store a follower's flushed offset, update the time at which it last caught up, and advance the high watermark."""
         assert flushed_offset <= self.log_end_offset, (flushed_offset, self.log_end_offset)
         follower.flushed_offset = flushed_offset
-        if flushed_offset >= follower.mark_offset:  # a mark that moved with each message would stay ahead of a distant follower
+        if flushed_offset >= follower.mark_offset:  # a distant follower would never reach a sample that moved with each message
             is_complete = flushed_offset >= self.log_end_offset
             follower.caught_up_at = now if is_complete else max(follower.caught_up_at, follower.mark_at)
             follower.mark_offset, follower.mark_at = self.log_end_offset, now
