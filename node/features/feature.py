@@ -34,7 +34,7 @@ class Parts:
     controller: ControllerClient
     first_uses: FirstUses
     groups: GroupCoordinator
-    cold_reads: ColdReads  # those of consumers
+    cold_reads: ColdReads  # the threads that read from the disk for consumers
     run_in_thread: Callable[[Callable[[], Any]], Awaitable[Any]]  # for work on the records of a request
     is_controller: Callable[[], bool]
     is_fresh: Callable[[], bool]  # False if the node has lost touch with the controller, and may have been deposed
@@ -48,7 +48,7 @@ class Feature:
     `close`.
     """
 
-    TITLE: ClassVar[str]  # of its section in docs/metrics.md
+    TITLE: ClassVar[str]  # the heading of the feature's section in docs/metrics.md
     METRICS: ClassVar[Sequence[Metric]]
 
     async def measure(self) -> None:

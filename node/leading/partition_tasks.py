@@ -55,6 +55,7 @@ class PartitionTasks(Generic[D]):
         self._begin = begin
         self._wanted = wanted
         self._on_followers = on_followers
+        # Each task, with the result of `wanted`, the role and the leader epoch at its creation.
         self._held: dict[Partition, tuple[D, Hashable, Role, LeaderEpoch]] = {}
         self._is_closed = False
 

@@ -32,8 +32,8 @@ class Question(NamedTuple):
 
     client: Client
     authorizer: Authorizer
-    resource: str  # its name
-    argument: str = ""
+    resource: str  # the name of the topic, group, broker or other resource
+    argument: str = ""  # the argument that follows the report's name in the request
 
 
 class Reporter:

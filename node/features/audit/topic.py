@@ -32,7 +32,7 @@ CREATION_TIMEOUT_S = 5.0
 RETRY_S = 1.0
 LOG_INTERVAL_S = 60.0
 LAST_TIMEOUT_S = 2.0
-HOPELESS = frozenset({ErrorCode.message_too_large, ErrorCode.invalid_record})
+HOPELESS = frozenset({ErrorCode.message_too_large, ErrorCode.invalid_record})  # a retry cannot succeed
 
 
 class AuditTopic:

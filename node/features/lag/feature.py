@@ -39,7 +39,7 @@ from .remainders import Remainders
 
 READERS_MAX = 2_000
 PARTITIONS_MAX = 20_000
-ITEM_PARTITIONS_MAX = 500  # so that an item of a report fits into one value
+ITEM_PARTITIONS_MAX = 500  # with the next limit, an item of a report fits into one value
 ITEM_NAME_MAX = 1_000
 REPORT_PAUSE_S = 0.5  # between two measurements for reports
 LABELS = ("group", "topic")
@@ -76,11 +76,11 @@ class Lag(Feature):
         self._clock = parts.leading.clock
         self._is_fresh = parts.is_fresh
         self._remainders = Remainders(parts)
-        self._lags: list[TopicLag] = []
-        self._omitted = 0
+        self._lags: list[TopicLag] = []  # the result of the last measurement
+        self._omitted = 0  # the readers that the last measurement left out because of the limits
         self._losses: dict[tuple[str, str], Loss] = {}  # by group and topic
         self._reporting = asyncio.Lock()
-        self._reported_at = float("-inf")
+        self._reported_at = float("-inf")  # when the measurement in `_reported` began
         self._reported: list[TopicLag] = []
 
     async def measure(self) -> None:

@@ -19,9 +19,9 @@ class TopicLag:
         self.group_id = reader.group_id
         self.topic = reader.topic.name
         self.is_share = reader.is_share
-        self.by_partition: dict[int, int] = {}  # records
-        self.retention_used = 0.0
-        self.deleted = self.deleted_at_ms = 0
+        self.by_partition: dict[int, int] = {}  # the lag in records; only for partitions whose leader has responded
+        self.retention_used = 0.0  # the largest ratio of a partition's lag in time to its `retention.ms`
+        self.deleted = self.deleted_at_ms = 0  # offsets deleted before a share group finished them, and when last noticed
         self._ages_ms: list[int] = []
         topic_id = reader.topic.topic_id.bytes
         self._questions = [_question(reader, topic_id, bookmark) for bookmark in reader.bookmarks()]
@@ -84,8 +84,8 @@ class Question(NamedTuple):
     """
 
     bookmark: Bookmark
-    oldest: Cursor
-    unread: Cursor
+    oldest: Cursor  # gives the age if there are unfinished records before the bookmark
+    unread: Cursor  # gives the number of records from the bookmark on
 
 
 def _question(reader: Reader, topic_id: bytes, bookmark: Bookmark) -> Question:

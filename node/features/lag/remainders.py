@@ -25,10 +25,10 @@ from .tally import Tally
 
 METHOD = "MeasureLag"
 CALL_TIMEOUT_S = 1.5  # besides the time for reading
-SEARCH_S = 1.0  # of one call: to find the first records, and to count further ones
-COUNT_S = 0.2
+SEARCH_S = 1.0  # per call, to find the first record after each cursor
+COUNT_S = 0.2  # per call, to count further records
 READ_BYTES = 64 << 10
-COUNTED_READS = 8
+COUNTED_READS = 8  # per tally; offsets beyond these reads count as one record each
 CURSORS_PER_TURN = 500
 PARTIAL_TALLIES_MAX = 20_000
 
@@ -42,8 +42,8 @@ class Cursor(NamedTuple):
     topic_id: bytes
     partition: int
     offset: Offset
-    is_committed: bool
-    counts_open: bool
+    is_committed: bool  # leave out aborted and open transactions
+    counts_open: bool  # with `is_committed`: also count all records from the last stable offset on
 
 
 class Count(NamedTuple):
@@ -53,8 +53,8 @@ class Count(NamedTuple):
     view: View
     end: Offset
     tally: Tally
-    is_new: bool
-    remainder: Remainder
+    is_new: bool  # the previous request had no tally for this range, for example because the group has advanced
+    remainder: Remainder  # the cursor's result in the response, which its ranges share
 
 
 class Remainders:
@@ -66,7 +66,7 @@ class Remainders:
         self._peers = parts.peers
         self._is_fresh = parts.is_fresh
         self._scans = parts.leading.scans.on(parts.cold_reads)
-        self._tallies: dict[NodeId, dict[Hashable, Tally]] = {}  # of the last call of each coordinator
+        self._tallies: dict[NodeId, dict[Hashable, Tally]] = {}  # by coordinator: the tallies of its last call
         self._partial_tallies: dict[Hashable, Tally] = {}  # of calls for single groups
         parts.peers.serve_call(METHOD, self._on_call)
 

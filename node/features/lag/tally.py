@@ -19,10 +19,10 @@ class Tally:
     The leader keeps it while a group stays at that offset, so that no batch is read twice for the group.
     """
 
-    offset: Offset  # the next one to examine
-    records: int = 0
-    first_ms: int = -1  # the timestamp of the first record
-    reads: int = 0  # from that record on
+    offset: Offset  # the next offset to read
+    records: int = 0  # counted from the starting offset up to `offset`
+    first_ms: int = -1  # the timestamp of the first record; -1 until one is found
+    reads: int = 0  # the number of reads, from the one that found the first record on
 
     def add(self, read: ReadResult) -> None:
         """Count the records of a read that are at or after `offset`, without control batches and aborted ones, and advance."""

@@ -34,6 +34,7 @@ METHOD = "ExchangeStoredBytes"
 ROUND_S = 1.0
 CALL_TIMEOUT_S = 0.5
 IDLE_S = 3600.0
+# Up to this multiple of the limit, a cancellation is accepted even if it finds no record, or has a replacement.
 CANCELLING_FACTOR = 2
 
 
@@ -49,10 +50,10 @@ class TenantStorage(Feature, Step):
     )
 
     def __init__(self, parts: Parts) -> None:
-        self.usage: dict[str, Usage] = {}  # by tenant, as the next two
-        self.refused = Counter[str]()  # batches
-        self._taken = Counter[str]()  # since the last round
-        self._on_disks: dict[NodeId, dict[str, int]] = {}
+        self.usage: dict[str, Usage] = {}  # by tenant, from the last round
+        self.refused = Counter[str]()  # by tenant: batches refused at the limit
+        self._taken = Counter[str]()  # by tenant: accepted here, times the replicas, and not in `usage` yet
+        self._on_disks: dict[NodeId, dict[str, int]] = {}  # by node: its last known bytes of each tenant
         self._tenants = Tenants(())
         self._changed = asyncio.Event()
         self._schedule = PartitionSchedule(parts.changes)
