@@ -40,7 +40,10 @@ TARGETS_MAX = DELAYED_MAX  # a leader ends its search when it has found more
 
 
 class Cancellations:
-    """Owned by the feature. Its methods raise a ClusterError after which producers send their batch again."""
+    """The client and the server of the calls that find and cancel delayed records in all partitions of a topic.
+
+    The feature `Delays` owns it. Its methods raise a retriable ClusterError, after which producers resend their batch.
+    """
 
     def __init__(self, parts: Parts, runners: PartitionTasks[Runner]) -> None:
         self._node_id, self._peers, self._is_fresh = parts.config.node_id, parts.peers, parts.is_fresh
@@ -53,7 +56,10 @@ class Cancellations:
             parts.peers.serve_call(method, serve)
 
     async def find(self, partition: Partition, keyed: Sequence[tuple[bytes, bytes]], first_at: float) -> list[Target]:
-        """The records with these ids and keys from before `first_at`. If they are more than TARGETS_MAX, some may be missing."""
+        """Search all partitions of the topic for waiting records with these (id, key) pairs that arrived before `first_at`.
+
+        If there are more than TARGETS_MAX, some may be missing from the result.
+        """
         wanted = [pb.DelayedSearch.Cancellation(id=name, key=key) for name, key in keyed]
         topic_id, own = partition.topic_id.bytes, partition.tp.partition
         age_s = (self._leading.clock.now() - first_at) * (1 - DRIFT)
@@ -64,6 +70,7 @@ class Cancellations:
         return await self._call_all(partition, FIND, requests)
 
     async def cancel(self, partition: Partition, targets: Sequence[Target]) -> None:
+        """Have the leaders of the topic's partitions cancel these waiting records, and wait until that is committed."""
         requests, by_number = {}, _by_partition(targets)
         for leader, numbers in self._by_leader(partition).items():
             if encoded := encode_targets(one for number in numbers for one in by_number.get(number, ())):
@@ -71,6 +78,7 @@ class Cancellations:
         await self._call_all(partition, CANCEL, requests)
 
     def _by_leader(self, partition: Partition) -> dict[NodeId, list[int]]:
+        """Return the numbers of all partitions of this partition's topic, grouped by their leader."""
         topic, numbers = self._leading.cluster.image.topic(partition.tp.topic), defaultdict(list)
         for number, state in sorted(topic.partitions.items()) if topic is not None else ():
             numbers[state.leader].append(number)
@@ -79,6 +87,7 @@ class Cancellations:
     async def _call_all(
         self, partition: Partition, method: str, requests: Mapping[NodeId, pb.DelayedSearch | pb.DelayedRecords]
     ) -> list[Target]:
+        """Send each leader its request, and return the targets of all responses. Raises ClusterError if one fails."""
         calls = (self._call(leader, method, request.SerializeToString()) for leader, request in requests.items())
         responses = await asyncio.gather(*calls)
         if error := next((one.error for one in responses if one.error), None):
@@ -87,6 +96,7 @@ class Cancellations:
         return [target for one in responses for target in decode_targets(one.targets)]
 
     async def _call(self, leader: NodeId, method: str, request: bytes) -> pb.DelayedRecords:
+        """Send a request to one leader, which may be this node. A failure is returned in the `error` of the response."""
         if leader == NO_LEADER:
             return pb.DelayedRecords(error="one of them has no leader")
         if leader == self._node_id:
@@ -99,6 +109,7 @@ class Cancellations:
     # --- on each leader
 
     async def _serve(self, kind: Any, work: Callable[[Any], Awaitable[list[Target]]], _source: NodeId, request: bytes) -> bytes:
+        """Parse a request as the message type `kind`, run `work` with a timeout, and respond with its targets or its error."""
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 response = pb.DelayedRecords(targets=encode_targets(await work(parsed(kind, request))))
@@ -110,6 +121,7 @@ class Cancellations:
         return response.SerializeToString()
 
     async def _find_here(self, search: pb.DelayedSearch) -> list[Target]:
+        """Return the waiting records that match a search in the partitions that this node leads, once they are committed."""
         keys, found = defaultdict[bytes, set[bytes]](set), list[Target]()
         for one in search.cancellations:
             keys[one.id].add(one.key)
@@ -123,6 +135,10 @@ class Cancellations:
         return found
 
     async def _search(self, runner: Runner, name: bytes, keys: set[bytes], first_at: float, most: int) -> list[Target]:
+        """Return one partition's waiting records with this id and one of the keys that arrived before `first_at`.
+
+        The search stops when it has more than `limit` records.
+        """
         found, after, end = list[Target](), -1, runner.end_at(first_at)
         while len(found) <= most:
             items = [one for one in islice((await self._table(runner)).by_id(name, after), READ_AT_ONCE_MAX) if one.origin < end]
@@ -134,6 +150,7 @@ class Cancellations:
         return found
 
     async def _cancel_here(self, request: pb.DelayedRecords) -> list[Target]:
+        """Cancel the requested records that still wait on this node, and wait for the commit. Return an empty list."""
         targets = _by_partition(decode_targets(request.targets))
         runners = self._runners_of(request.topic_id, targets)
         for number, runner in runners.items():
@@ -145,7 +162,10 @@ class Cancellations:
         return []
 
     def _runners_of(self, topic_id: bytes, numbers: Iterable[int]) -> dict[int, Runner]:
-        """Of those partitions that have delayed records. A deposed leader must not respond, because it may lack some."""
+        """Return the runners of those partitions that have delayed records, by partition number.
+
+        Raises ClusterError unless this node surely leads all the partitions: a deposed leader may lack some records.
+        """
         runners = {}
         for number in numbers:
             partition = self._leading.replicas.find((UUID(bytes=topic_id), number))
@@ -159,6 +179,7 @@ class Cancellations:
         return runners
 
     async def _table(self, runner: Runner) -> Table:
+        """Wait until the runner's table has replayed the whole log, and return it. Raises ClusterError at a leader change."""
         while True:
             self._check_leads(runner)
             if (table := runner.current_table()) is not None:
@@ -166,13 +187,17 @@ class Cancellations:
             await sleep(REPLAY_S)
 
     async def _committed(self, runners: Iterable[Runner]) -> None:
-        """A response waits for the entries that it has seen: a failover could otherwise undo a cancellation."""
+        """Wait until all entries that the runners have replayed are committed.
+
+        If a response were sent earlier, a failover could undo a cancellation that it depends on.
+        """
         for runner, end in [(one, (await self._table(one)).position.offset) for one in runners]:
             self._check_leads(runner)
             if runner.partition.high_watermark < end:
                 await self._leading.replicas.committed.reached(runner.partition.tp, end)
 
     def _check_leads(self, runner: Runner) -> None:
+        """Raise NOT_LEADER_OR_FOLLOWER if the runner was closed or replaced, as it is in a new leader epoch."""
         if self._runners.get(runner.partition) is not runner:
             raise ClusterError(ErrorCode.not_leader_or_follower, f"{runner.partition.tp} has a new leader")
 

@@ -1,7 +1,7 @@
-"""The time for delayed records, from the clocks of several nodes, so that one wrong clock makes no record early.
+"""The time for delayed records, from the clocks of several nodes, so that one wrong clock delivers no record early.
 
 While a node has a replica with delayed records, it reads the wall clocks of two others every second. Between two readings it
-continues them with its monotonic clock, so a jump of its own wall clock is noticed at once.
+extrapolates them with its monotonic clock, so a jump of its own wall clock is noticed at once.
 
     earliest_ms    the lower of its own clock and the median: a record is delivered when this has reached its time
     latest_ms      the higher of the two: a delay counts from this
@@ -33,21 +33,26 @@ JUMP_MS = 400
 
 
 class Reading(NamedTuple):
-    """Another node's clock showed `wall_ms` between these times of the monotonic clock here."""
+    """One reading of another node's wall clock, with the local monotonic times of the request and the response."""
 
     wall_ms: int
     sent_at: float
     received_at: float
 
     def least_ms(self, now: float) -> int:
+        """Return the lowest time that the other node's clock can show at the local monotonic time `now`."""
         return self.wall_ms + math.floor((now - self.received_at) * 1000)
 
     def most_ms(self, now: float) -> int:
+        """Return the highest time that the other node's clock can show at the local monotonic time `now`."""
         return self.wall_ms + math.ceil((now - self.sent_at) * 1000)
 
 
 class Clocks:
-    """Owned by the feature, which calls `read_once` in a loop while it needs the time."""
+    """An estimate of the wall time from this node's clock and those of up to two other nodes.
+
+    The feature `Delays` owns it, and calls `read_once` in a loop while it needs the time.
+    """
 
     def __init__(self, node_id: NodeId, clock: Clock, peers: Peers, cluster: ClusterView) -> None:
         self._node_id, self._clock, self._peers, self._cluster = node_id, clock, peers, cluster
@@ -60,19 +65,27 @@ class Clocks:
         cluster.subscribe(self._on_image)
 
     def earliest_ms(self) -> int:
+        """Return a low estimate of the current time, which decides whether a record is due.
+
+        It is the lower of this node's clock and the median, unless this node's clock is far behind.
+        """
         own_ms, now = self._clock.wall_ms(), self._clock.now()
         times = sorted([own_ms, *(one.least_ms(now) for one in self._readings.values())])
         median_ms = times[(len(times) - 1) // 2]
         return own_ms if -EQUAL_MS <= median_ms - own_ms <= OUTVOTED_MS else median_ms
 
     def latest_ms(self) -> int:
+        """Return a high estimate of the current time, from which a new record's delay counts.
+
+        It is the higher of this node's clock and the median, unless this node's clock is far ahead.
+        """
         own_ms, now = self._clock.wall_ms(), self._clock.now()
         times = sorted([own_ms, *(one.most_ms(now) for one in self._readings.values())])
         median_ms = times[len(times) // 2]
         return 1 + (own_ms if -OUTVOTED_MS <= median_ms - own_ms <= EQUAL_MS else median_ms)  # clocks round down
 
     def take_jump(self) -> bool:
-        """Whether the wall clock or `earliest_ms` has jumped or drifted since this was last true."""
+        """Return whether the wall clock or `earliest_ms` has jumped or drifted since this method last returned True."""
         now_ms = 1000 * self._clock.now()
         offsets_ms = self._clock.wall_ms() - now_ms, self.earliest_ms() - now_ms
         if has_jumped := math.dist(offsets_ms, self._offsets_ms) > JUMP_MS:
@@ -80,21 +93,22 @@ class Clocks:
         return has_jumped
 
     def forget(self) -> None:
-        """Read the clocks again before the time is used."""
+        """Discard the readings of other nodes' clocks, so that they are read again before the time is used."""
         self._readings.clear()
         self.is_known.clear()
         self._is_outdated.set()
 
     def _on_image(self, _old: Image, image: Image, _records: object) -> None:
-        """A node trusts its own clock only while it is alone."""
+        """Mark the time as unknown when another node joins a node without readings: it trusts its own clock only while alone."""
         if self.is_known.is_set() and not self._readings and self._others_in(image):
             self.forget()
 
     def _others_in(self, image: Image) -> list[NodeId]:
+        """Return the ids of the other brokers that are not fenced."""
         return [one for one, broker in sorted(image.brokers.items()) if one != self._node_id and not broker.fenced]
 
     async def read_once(self) -> None:
-        """Read the clocks, and wait until the next reading is due."""
+        """Read the clocks of up to two other nodes, and wait until the next reading is due."""
         self._is_outdated.clear()
         others, since = self._others_in(self._cluster.image), self._clock.now() - VALID_S
         self._readings = {one: reading for one, reading in self._readings.items() if reading.received_at > since}
@@ -107,11 +121,12 @@ class Clocks:
         await wait_at_most(self._is_outdated, INTERVAL_S if self.is_known.is_set() else INTERVAL_S / 10)
 
     async def _read(self, node_id: NodeId) -> None:
+        """Read one node's clock and store the reading. Keep its previous reading instead if that is recent and more exact."""
         sent_at = self._clock.now()
         try:
             wall_ms = parsed(pb.WallClock, await self._peers.call(node_id, METHOD, b"", TIMEOUT_S)).ms
         except PeerGone:
-            self._failed_at[node_id] = sent_at  # its last reading stays, until another node has responded in its place
+            self._failed_at[node_id] = sent_at  # its last reading stays until another node has responded instead
             return
         now = self._clock.now()
         new, old = Reading(wall_ms, sent_at, now), self._readings.pop(node_id, None)

@@ -36,6 +36,8 @@ REPORT_S = 10.0
 
 
 class Delays(Feature, Step, Listener):
+    """The feature that admits delayed records and cancellations, and keeps the runners that deliver records when due."""
+
     TITLE = "Delayed records"
     METRICS = (
         gauge("delays.waiting", "Delayed records that wait in a partition led by this node", labels=PARTITION),
@@ -58,6 +60,7 @@ class Delays(Feature, Step, Listener):
         leading.writes.add_step(lambda partition: self if partition.config.quorumlog_delay_enable else None)
 
     def _begin(self, partition: Partition) -> Runner:
+        """Create the runner of a replica, and start to read other nodes' clocks if that is not running yet."""
         if not self._is_reading_clocks:
             self._is_reading_clocks = True
             self._leading.tasks.spawn(self._read_clocks(), "clocks of other nodes")
@@ -65,15 +68,20 @@ class Delays(Feature, Step, Listener):
         return Runner(partition, lasting, self._leading, self.clocks, self._on_change, self._cancellations.cancel)
 
     def _on_change(self, partition: Partition) -> None:
+        """Notify the node that a partition's waiting records have changed, and close its runner if it needs none any more."""
         self._changes.note(partition)  # tenants count the waiting records
         self.runners.review(partition)
 
     def on_follower_flushed(self, partition: Partition) -> None:
-        """A replica that catches up can get its first entry after the setting was switched off."""
+        """Create the runner of a follower that has just copied its first entry of delayed records.
+
+        A replica that catches up can get that entry after the setting was switched off.
+        """
         if partition.has_delayed_records and self.runners.get(partition) is None:
             self.runners.review(partition)
 
     async def _read_clocks(self) -> None:
+        """Read other nodes' clocks and wake the runners periodically, as long as this node has a runner."""
         waking = self._leading.tasks.spawn(self._wake_runners(), "changes for delayed records")
         while self.runners:
             await self.clocks.read_once()
@@ -82,7 +90,10 @@ class Delays(Feature, Step, Listener):
         self._is_reading_clocks = False
 
     async def _wake_runners(self) -> None:
-        """A runner sleeps until a commit or its next deadline. Settings, new segments and clocks can move that deadline."""
+        """Wake the runners of changed partitions every second, and all runners after a jump of the clocks.
+
+        A runner sleeps until a commit or its next deadline. Settings, new segments and clocks can move that deadline.
+        """
         while True:
             await sleep(CHECK_S)
             if self.clocks.take_jump():
@@ -99,15 +110,21 @@ class Delays(Feature, Step, Listener):
     # --- the step of a batch
 
     def examine(self, partition: Partition, batch: Inspected) -> Inspected | None:
+        """Return the batch, or None if it must wait for other nodes' clocks or for a search of the records that it cancels."""
         is_ready = batch.split is None or (self.clocks.is_known.is_set() and not _cancels_by_key(partition, batch))
         return self._reported(batch) if is_ready else None
 
     async def examine_slowly(self, partition: Partition, batch: Inspected) -> Inspected:
+        """Wait a limited time for other nodes' clocks if the batch has delayed records or cancellations, and return it."""
         if batch.split is not None:
             await wait_at_most(self.clocks.is_known, TIMEOUT_S)
         return self._reported(batch)
 
     async def prepare(self, partition: Partition, batch: Inspected) -> Inspected:
+        """Search all partitions of the topic for the records that the batch cancels by key, and return the batch with them.
+
+        If the search fails, the returned batch has a refusal.
+        """
         if batch.split is None or not _cancels_by_key(partition, batch):
             return batch
         if self._leading.writes.has_stored(partition, batch):  # a search could find newer records
@@ -123,7 +140,11 @@ class Delays(Feature, Step, Listener):
         return batch
 
     async def _searched(self, partition: Partition, batch: Inspected, split: Split, first_at: float) -> Inspected:
-        """Cancel its targets now. A transaction stores them, and its runner cancels them after the commit."""
+        """Find the waiting records that the batch cancels by key, and return the batch with these targets.
+
+        Outside a transaction, the targets are cancelled now. A transaction stores them, and the runner cancels them after the
+        commit. `first_at` is the time of the batch's first attempt. Raises ClusterError.
+        """
         targets, is_transactional = (
             await self._cancellations.find(partition, split.keyed, first_at),
             batch.header.is_transactional,
@@ -141,7 +162,7 @@ class Delays(Feature, Step, Listener):
         return batch
 
     def admit(self, partition: Partition, batch: Inspected) -> Inspected:
-        """The batch with the time from which its delays count, or with a refusal."""
+        """Return the batch with the time from which its delays count, or with a refusal, for example at the waiting limit."""
         if batch.refusal is not None or batch.split is None:
             return batch
         if (runner := self.runners.get(partition)) is None or not self.clocks.is_known.is_set():
@@ -161,7 +182,10 @@ class Delays(Feature, Step, Listener):
         return replace(batch, accepted_ms=self.clocks.latest_ms())
 
     def on_refused(self, partition: Partition, batch: Inspected) -> None:
-        """A limit does not stop the cancellations that a client has batched with other records."""
+        """Append the cancellations of a batch that a limit has refused, and track the retry that a refusal may cause.
+
+        A limit must not stop the cancellations that a client has batched with other records.
+        """
         split, header = batch.split, batch.header
         if split is None or batch.refusal is None or header.is_transactional:
             return
@@ -178,13 +202,17 @@ class Delays(Feature, Step, Listener):
                 )
 
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
+        """Notify the partition's runner of newly parked records, and stop waiting for a retry of this batch."""
         if batch.split is not None and (runner := self.runners.get(partition)) is not None:
             runner.on_parked(batch.split.delayed_count)
             if _can_overtake(partition, batch):
                 self._retries.end(partition.tp, batch.header, batch.split)
 
     def _reported(self, batch: Inspected) -> Inspected:
-        """Log a refusal now and then: most clients do not show the reason to their users. Later steps log their own."""
+        """Log the batch's refusal, if any, at most once per `REPORT_S`, and return the batch unchanged.
+
+        Most clients do not show the reason to their users. Later steps log their own refusals.
+        """
         if batch.refusal is not None and (now := self._leading.clock.now()) >= self._report_at:
             self._report_at = now + REPORT_S
             logger.warning("a batch for a topic with delayed records is refused: %s", batch.refusal)
@@ -193,12 +221,15 @@ class Delays(Feature, Step, Listener):
     # --- for others
 
     async def release(self, partition: Partition, offset: Offset) -> None:
-        """Return when no waiting record needs the log below `offset`, or another node leads. The caller limits the time."""
+        """Have the waiting records below `offset` moved to the end of the log, so that the log can be deleted up to there.
+
+        Returns when no waiting record needs that part, or when another node leads. The caller limits the time.
+        """
         if (runner := self.runners.get(partition)) is not None:
             await runner.release(offset)
 
     def on_time_jumped(self) -> None:
-        """The test kit has advanced all clocks."""
+        """Discard the clock readings and wake all runners, after the test kit has advanced all clocks."""
         self.clocks.forget()
         for runner in self.runners:
             runner.wake()
@@ -230,18 +261,22 @@ class Delays(Feature, Step, Listener):
 
 
 def _cancels_by_key(partition: Partition, batch: Inspected) -> bool:
+    """Return whether the batch has cancellations with a key, for which all partitions of the topic must be searched."""
     if batch.split is None or batch.refusal is not None or partition.mirror is not None:
         return False
     return bool(partition.config.declared[CANCEL_BY_KEY] and batch.split.keyed)
 
 
 def _can_overtake(partition: Partition, batch: Inspected) -> bool:
-    """Whether a failed search can change the order of this producer's batches."""
+    """Return whether a failed search can reorder this producer's batches: it is not idempotent, and the topic cancels by key."""
     return batch.header.producer_id < 0 and bool(partition.config.declared[CANCEL_BY_KEY])
 
 
 def _refusal_at_limit(runner: Runner, split: Split, is_transactional: bool) -> ClusterError | None:
-    """A batch may use the room that its cancellations free, unless its transaction can still abort them."""
+    """Return the error for a batch that would exceed the partition's limit of waiting records, or None if it fits.
+
+    A batch may use the room that its cancellations free, unless its transaction can still abort them.
+    """
     tp, count, most = runner.partition.tp, split.delayed_count, int(runner.partition.config.declared[DELAY_WAITING_MAX])
     if not count or runner.waiting + count <= most:
         return None
@@ -255,4 +290,5 @@ def _refusal_at_limit(runner: Runner, split: Split, is_transactional: bool) -> C
 
 
 def _may_have_records(partition: Partition) -> bool:
+    """Return whether a partition has delayed records or can get some, so that it needs a runner."""
     return partition.config.quorumlog_delay_enable or partition.has_delayed_records or partition.mirror is not None

@@ -26,6 +26,8 @@ TIME_MAX = 1 << 61
 
 
 class WaitingReports:
+    """The reports about a topic's waiting delayed records: their counts per partition, and pages of the records."""
+
     def __init__(self, leading: Leading, runners: PartitionTasks[Runner], clocks: Clocks) -> None:
         self._replicas, self._cluster, self._runners, self._clocks = leading.replicas, leading.cluster, runners, clocks
 
@@ -36,6 +38,7 @@ class WaitingReports:
         ]
 
     def _counts(self, question: Question) -> list[Waiting]:
+        """Report the number, size and next due time of the topic's waiting records, for each partition led here."""
         counts, now_ms = [], self._clocks.latest_ms()
         for partition in self._replicas.of_topic(question.resource, self._cluster.image):
             if partition.role is Role.LEADER:
@@ -45,6 +48,7 @@ class WaitingReports:
         return counts
 
     def _page(self, question: Question) -> list[WaitingRecord]:
+        """Report one page of a partition's waiting records, by id or by due time. The client needs READ on the topic."""
         question.authorizer.require(question.client, Operation.READ, ResourceType.TOPIC, question.resource)
         number, name, due_ms, offset = _parsed(question.argument)
         table = self._table(self._replicas.get(TopicPartition(question.resource, number), self._cluster.image))
@@ -58,6 +62,10 @@ class WaitingReports:
         return page
 
     def _table(self, partition: Partition) -> Table | None:
+        """Return the table of a partition's waiting records, or None if it has none.
+
+        Raises ClusterError if this node does not lead the partition, or the replica is damaged or loading.
+        """
         partition.status.check_leads()
         partition.status.check_sound()
         runner = self._runners.get(partition)
@@ -65,7 +73,10 @@ class WaitingReports:
 
 
 def _parsed(text: str) -> tuple[int, bytes, int, Offset]:
-    """The partition, the id, and the due time and the offset after which a page begins. Raises INVALID_REQUEST."""
+    """Parse the JSON query for a page into the partition, the id, and the due time and offset after which the page begins.
+
+    Raises INVALID_REQUEST.
+    """
     try:
         query = json.loads(text)
         number, name = int(query["partition"]), bytes.fromhex(query.get("id", ""))
@@ -78,6 +89,7 @@ def _parsed(text: str) -> tuple[int, bytes, int, Offset]:
 
 
 def _described(item: Item) -> WaitingRecord:
+    """Convert a waiting record to an item of the report, with its id and the beginning of its key in hexadecimal."""
     key = key_of(item)
     shown = None if key is None else key[:KEY_BYTES_MAX].hex()
     return {"offset": item.origin, "due_ms": item.due_ms, "id": item.id.hex(), "key": shown, "bytes": len(item.body)}

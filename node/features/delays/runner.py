@@ -37,14 +37,17 @@ ARRIVALS_MAX = 4_096
 
 @dataclass(slots=True)
 class Lasting:
-    """What the runners of one replica pass on from epoch to epoch."""
+    """The state of a replica's delayed records that outlasts a leader epoch, and passes from one runner to the next."""
 
     table: Table | None = None
     delivered: int = 0  # records
 
 
 class Runner(PartitionTask):
-    """Lives for one leader epoch of a replica. It has a task from the time when the log has an entry."""
+    """The partition task that replays a replica's delayed records into their table, and on the leader delivers the due ones.
+
+    It lives for one leader epoch. Its asyncio task starts when the log has an entry of delayed records.
+    """
 
     def __init__(
         self,
@@ -55,7 +58,11 @@ class Runner(PartitionTask):
         on_change: Callable[[Partition], None],
         cancel: Callable[[Partition, Sequence[Target]], Awaitable[None]],
     ) -> None:
-        """`on_change` is called when the size of the waiting records has changed, or the log has lost its last entry."""
+        """Create the runner, and start its loop if the log has an entry of delayed records.
+
+        `on_change` is called when the size of the waiting records has changed, or the log has lost its last entry. `cancel`
+        cancels records in any partitions of the topic.
+        """
         self.partition, self.lasting, self._schedule = partition, lasting, Schedule(partition, lasting.table)
         lasting.table = self._schedule.table
         self._leading, self._clock, self._clocks, self._on_change = leading, leading.clock, clocks, on_change
@@ -82,6 +89,7 @@ class Runner(PartitionTask):
 
     @property
     def waiting(self) -> int:
+        """The number of delayed records that wait in the partition, including admitted ones that are not replayed yet."""
         return self._admitted + (self._schedule.table.count if self.partition.has_delayed_records else 0)
 
     @property
@@ -90,18 +98,24 @@ class Runner(PartitionTask):
 
     @property
     def is_finished(self) -> bool:
-        """Whether no record waits, and none would wait again after a failover."""
+        """Whether no delayed record waits, and none would wait again after a failover."""
         replayed_to = self._schedule.table.position.offset if self.partition.has_delayed_records else 0
         return self._is_current and not self.waiting and self.partition.high_watermark >= replayed_to
 
     def table(self) -> Table | None:
-        """None if the log has no entry. Raises a ClusterError that may pass."""
+        """Return the table of waiting records as replayed so far, or None if the log has no entry of delayed records.
+
+        Raises a retriable ClusterError until the first replay has finished.
+        """
         if not self._is_current:
             raise ClusterError(ErrorCode.leader_not_available, f"{self.partition.tp}: its leader is loading the delayed records")
         return self._schedule.table if self.partition.has_delayed_records else None
 
     def current_table(self) -> Table | None:
-        """The leader's table with all entries of its log. None if their replay takes longer."""
+        """Replay the leader's latest entries without waiting, and return the up-to-date table of waiting records.
+
+        Return None if the replay needs more time, or the log is damaged.
+        """
         if not self.partition.has_delayed_records and not self._schedule.table.count:
             return self._schedule.table
         try:
@@ -114,14 +128,20 @@ class Runner(PartitionTask):
         return None
 
     def count_cancelled(self, split: Split, most: int) -> int | None:
-        """How many records the batch would cancel in this partition. None if that is not known yet."""
+        """Return how many waiting records of this partition a batch would cancel, or None if the table is not up to date.
+
+        The search by id may stop when it has counted `most`.
+        """
         if (table := self.current_table()) is None:
             return None
         found = sum(table.has(one) for one in split.targets or () if one.partition == self.partition.tp.partition)
         return found + table.count_cancelled(split.items(self.partition.log_end_offset + 1, 0), most)
 
     def is_relieved_by(self, batch: Inspected) -> bool:
-        """Whether it cancels a record, and no fewer than it adds."""
+        """Return whether the batch cancels at least one waiting record, and no fewer than it adds.
+
+        Also returns True if that is not known yet.
+        """
         if (split := batch.split) is None:
             return False
         needed = max(1, split.delayed_count)
@@ -129,38 +149,47 @@ class Runner(PartitionTask):
         return here is None or here + len(split.targets or ()) >= needed
 
     def cancel(self, origins: Sequence[Offset]) -> None:
-        """Raises ClusterError."""
+        """Append a CANCELLED entry for the waiting records with these original offsets. Raises ClusterError."""
         decision = Decision(Entry(Kind.CANCELLED, offsets=origins))
         self._leading.writes.write_decided(self.partition, partial(self._schedule.append, decision))
         self.wake()
 
     def note_arrival(self) -> None:
+        """Remember the current time and log end offset for an arriving batch, so that `end_at` can map times to offsets."""
         self._arrivals.append((self._clock.now(), self.partition.log_end_offset))
 
     def end_at(self, time: float) -> Offset:
-        """The records from this origin on have arrived after that time. It is too high if the time is long ago."""
+        """Return the log end offset as of a monotonic time: delayed records from this offset on have arrived later.
+
+        The result is too high if the time is older than the remembered arrivals.
+        """
         index = bisect(self._arrivals, time, key=lambda one: one[0])
         return self._arrivals[index][1] if index < len(self._arrivals) else self.partition.log_end_offset
 
     def on_parked(self, count: int) -> None:
+        """Count newly appended delayed records as waiting until the table has them, and wake the loop."""
         self._admitted += count
         self.wake()
 
     async def release(self, offset: Offset) -> None:
-        """Return when no waiting record needs the log below `offset`, or another node leads. The caller limits the time."""
+        """Move the waiting records below `offset` to the end of the log, so that the log can be deleted up to there.
+
+        Returns when no waiting record needs that part, or when another node leads. The caller limits the time.
+        """
         self._schedule.wanted_start, self._tidy_at = max(self._schedule.wanted_start, offset), 0.0
         self.wake()
         while self.partition.role is Role.LEADER and self.partition.kept_from < offset:
             await sleep(RETRY_S / 5)
 
     async def _run(self) -> None:
+        """Keep the table up to date with the log, and on the leader append the entries that are due, until cancelled."""
         partition, reported = self.partition, None
         while True:
             self._woken.clear()
             wait_s = CHECK_S
             if await self._replay():
                 self._admitted, self._is_current, self.next_due_ms = 0, True, self._schedule.table.next_due_ms()
-                if partition.role is Role.LEADER and partition.mirror is None:  # until then, the source decides
+                if partition.role is Role.LEADER and partition.mirror is None:  # in a mirror, the source decides
                     wait_s = self._lead()
                 elif partition.high_watermark >= partition.log_end_offset:
                     wait_s = IDLE_S
@@ -173,7 +202,7 @@ class Runner(PartitionTask):
                 await sleep(RETRY_S)  # a follower replays many entries at a time
 
     async def _replay(self) -> bool:
-        """True when the table is up to date. Nothing is awaited after the last check."""
+        """Replay the log into the table, and return whether the table is up to date. Nothing is awaited after the last check."""
         try:
             await self._leading.scans.repeat(self.partition, self._replay_next)
         except ClusterError:  # the disk is slow, or the log is damaged
@@ -181,12 +210,13 @@ class Runner(PartitionTask):
         return self.partition.damage is None
 
     def _replay_next(self, prefetched: Prefetched) -> bool | CacheMiss:
+        """Replay the next part of the log, and return False if nothing is left. A follower replays only what is committed."""
         partition = self.partition
         end = partition.log_end_offset if partition.role is Role.LEADER else partition.high_watermark
         return partition.damage is None and self._schedule.replay_next(min(end, partition.log_end_offset), prefetched)
 
     def _lead(self) -> float:
-        """Append the next entry, if one is due. Returns the seconds after which to look again."""
+        """Append the leader's next entry if one is due, such as a delivery. Return the seconds until the next check."""
         if self.partition.high_watermark < self._awaited:
             return CHECK_S
         if not self._clocks.is_known.is_set():
@@ -207,7 +237,10 @@ class Runner(PartitionTask):
         return min(due_s, max(CHECK_S, min(IDLE_S, move_s, due_s - CHECK_S)))
 
     async def _cancel_owed(self) -> None:
-        """It runs beside the deliveries, which must not wait for other partitions."""
+        """Cancel the records that committed transactions have named as targets, and retry until all are cancelled.
+
+        This runs as its own task, because deliveries must not wait for other partitions.
+        """
         while owed := self._schedule.owed:
             for location, targets in owed.items():
                 try:
@@ -220,6 +253,7 @@ class Runner(PartitionTask):
         self._cancelling = None
 
     def _tidy(self) -> Decision | None:
+        """Return a decision that frees old parts of the log, by moving records or raising the floor; None if none is due."""
         if self._clock.now() < self._tidy_at:
             return None
         decision = self._schedule.tidy(self._clock.wall_ms(), is_compaction_requested=self.partition.compaction.is_waiting)
@@ -228,6 +262,7 @@ class Runner(PartitionTask):
         return decision
 
     def _append(self, decision: Decision) -> float:
+        """Append a decision to the log. Return the seconds until the next check: 0, or a pause if the append was refused."""
         delivered, append = decision.delivered or (), partial(self._schedule.append, decision)
         new_bytes, moved_bytes = (sum(len(item.body) for item in items) for items in (delivered, decision.entry.items))
         try:

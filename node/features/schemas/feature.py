@@ -11,6 +11,8 @@ from .validation import SchemaChecks
 
 
 class Schemas(Feature):
+    """The feature that runs the schema registry on a node, and validates produced records against their schemas."""
+
     TITLE = "Schema registry"
     METRICS = (
         gauge("registry.subjects", "Subjects, also deleted ones that can be restored (leader of `_schemas` only)"),

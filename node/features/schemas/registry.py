@@ -1,10 +1,10 @@
-"""The schema registry of the cluster. Each node answers requests; the leader of the topic `_schemas` decides them.
+"""The schema registry of the cluster. Every node accepts requests, and the leader of the topic `_schemas` executes them.
 
-    request -> serve -> here, or a call to the leader -> a thread decides about the present state
-      -> LedSchemas.submit -> the records are logged and committed -> answer
+    request -> serve -> (gRPC, if another node is the leader) -> a thread decides from the current state
+      -> LedSchemas.submit -> the records are logged and committed -> response
 
-An id is given once: the next leader has each committed record in its log, and an id is not answered before its record is
-committed. Reads have threads of their own, and do not wait for a large schema.
+No schema id is assigned twice: an id is returned only after its record is committed, and the next leader has every committed
+record. Reads have their own threads, so they do not wait for the registration of a large schema.
 """
 
 import asyncio
@@ -45,16 +45,19 @@ FIRST_RECORD_BYTES_MAX = 1 << 20  # until there is a topic with its own limit
 
 
 class SchemaRegistry(Coordinator[LedSchemas]):
-    """Owned by the node; lives as long as it."""
+    """A node's schema registry, which executes requests if the node leads `_schemas`, and else forwards them to the leader.
+
+    The feature `Schemas` owns it, and it lives as long as the node.
+    """
 
     def __init__(self, parts: Parts) -> None:
-        """Workers decide, because a schema of a client can take long. They are closed with the registry."""
+        """Create the registry and its worker threads, which `close` ends. A client's schema can take long to process."""
         super().__init__(new_schemas_topic(parts.config), parts.config, parts.leading, parts.controller)
         self._peers, self._is_fresh = parts.peers, parts.is_fresh
         self._worker = parts.host.make_worker("schemas")
         self._readers = {cost: parts.host.make_worker(f"schemas-{cost.value}") for cost in (Cost.READS, Cost.PARSES)}
         self._is_closed = False
-        self._turn = asyncio.Lock()  # one decision at a time: each is about the state that the last one left
+        self._turn = asyncio.Lock()  # one write at a time: each starts from the state that the previous one left
         parts.peers.serve_call(METHOD, self._on_call)
 
     def close(self) -> None:
@@ -64,10 +67,14 @@ class SchemaRegistry(Coordinator[LedSchemas]):
             worker.close()
 
     def partition_of(self, _key: str) -> int | None:
-        """Always the first one, also if another program has made the topic with more."""
+        """Return the partition of `_schemas` for any key: 0, or None if the topic does not exist.
+
+        This also holds if another program has created the topic with more partitions.
+        """
         return 0 if TOPIC in self._cluster.image.topics else None
 
     def make_led(self, partition: Partition) -> LedSchemas:
+        """Create the object that loads and serves the partition of `_schemas` while this node leads it."""
         if partition.config.is_deleting:
             logger.warning("%s loses schemas by its age and size: set its cleanup.policy to compact", partition.tp)
         led = LedSchemas(
@@ -80,14 +87,20 @@ class SchemaRegistry(Coordinator[LedSchemas]):
         return led
 
     def held(self) -> State | None:
-        """What the registry holds; None if this node does not lead it, or loads it. Callable on any thread."""
+        """Return the registry's state, or None if this node does not lead `_schemas` or is still loading it.
+
+        Safe to call from any thread.
+        """
         try:
             return next((led.loaded().state for led in self.served()), None)
         except ClusterError:
             return None
 
     async def serve(self, request: Request) -> Answer:
-        """The answer for a client of this node, also while another node takes over. An error is an answer, too."""
+        """Execute a client's request at the registry's leader, and return the response.
+
+        Retries for up to `SERVE_TIMEOUT_S`, for example during a failover. An error is returned as a response, and is not raised.
+        """
         deadline = self._clock.now() + SERVE_TIMEOUT_S
         while (answer := await self._try(request)) is None:
             if self._clock.now() >= deadline or self._is_closed:
@@ -96,7 +109,7 @@ class SchemaRegistry(Coordinator[LedSchemas]):
         return answer
 
     async def _try(self, request: Request) -> Answer | None:
-        """None if nothing was done, or if the request can be repeated."""
+        """Make one attempt to execute the request, here or at the leader. Return None if it is safe to try again."""
         leader = self._cluster.image.leader_of(TOPIC, 0)
         if leader == NO_LEADER:
             return await self._begin(request)
@@ -113,7 +126,10 @@ class SchemaRegistry(Coordinator[LedSchemas]):
         return Answer(answer.status, answer.body, about) if answer.status else None
 
     async def _begin(self, request: Request) -> Answer | None:
-        """While there is no topic, the registry is empty. The first schema creates it."""
+        """Handle a request while `_schemas` has no leader. Return None if the caller must try again.
+
+        If the topic does not exist, the response comes from an empty registry. The first request that writes creates the topic.
+        """
         if TOPIC in self._cluster.image.topics or not self._is_fresh() or self._is_closed:
             return None
         answer, records = await self._readers.get(request.cost, self._worker).run(self._decision(State(), request))
@@ -123,7 +139,7 @@ class SchemaRegistry(Coordinator[LedSchemas]):
         return None
 
     def _decision(self, state: State, request: Request) -> Callable[[], tuple[Answer, tuple[Record, ...]]]:
-        """For the worker."""
+        """Return a function for a worker thread that computes the request's response and the records to log."""
         now_ms, image = self._clock.wall_ms(), self._cluster.image
         bytes_max = next((led.record_bytes_max for led in self.served()), FIRST_RECORD_BYTES_MAX)
 
@@ -144,18 +160,22 @@ class SchemaRegistry(Coordinator[LedSchemas]):
     # --- on the leader
 
     async def _on_call(self, _source: NodeId, data: bytes) -> bytes:
+        """Execute a request that another node has forwarded. Status 0 in the response means that it should try again."""
         one = parsed(pb.RegistryRequest, data)
         answer = await self._answer(Request(one.method, one.path, one.query, one.takes_all, one.body)) or Answer(0, b"")
         about = [subject.encode(errors="surrogatepass") for subject in answer.about]
         return pb.RegistryAnswer(status=answer.status, about=about, body=answer.body).SerializeToString()
 
     async def _answer(self, request: Request) -> Answer | None:
-        """None if nothing was done, or if the request can be repeated."""
+        """Execute a request on the leader, as a read or as a possible write. Return None if it is safe to try again."""
         reader = self._readers.get(request.cost)
         return await (self._decide(request) if reader is None else self._read(request, reader))
 
     async def _read(self, request: Request, reader: Worker) -> Answer | None:
-        """Beside the decisions that change the state. The answer waits until the state that it has seen is committed."""
+        """Execute a read-only request on a reader thread, concurrently with writes. Return None if it must be tried again.
+
+        The response waits until the state that it has seen is committed.
+        """
         if self._is_closed:
             return None
         try:
@@ -171,7 +191,10 @@ class SchemaRegistry(Coordinator[LedSchemas]):
         return answer if not isinstance(outcome, ClusterError) and self._is_fresh() else None
 
     async def _decide(self, request: Request) -> Answer | None:
-        """None if nothing was done, or if the request can be repeated."""
+        """Execute a request that may change the registry, one at a time, and wait until its records are committed.
+
+        Return None if it is safe to try again: nothing was done, or the request is repeatable.
+        """
         if self._is_closed:
             return None
         try:
@@ -188,7 +211,7 @@ class SchemaRegistry(Coordinator[LedSchemas]):
         except ClusterError as error:
             logger.debug("the registry cannot serve yet: %s", error)
             return None
-        except StorageError as error:  # as for a producer's batch that cannot be appended: this node must stop
+        except StorageError as error:  # a failed write stops the node, as it does for a producer's batch
             self._tasks.on_fatal(error)
             raise
         outcome = await logged
@@ -204,5 +227,6 @@ class SchemaRegistry(Coordinator[LedSchemas]):
 
 
 def new_schemas_topic(config: NodeConfig) -> NewTopic:
+    """Return the definition of the topic `_schemas`: one compacted partition, without unclean elections."""
     configs = {"cleanup.policy": "compact", "unclean.leader.election.enable": "false"}
     return internal_topic(TOPIC, partitions=1, replication_factor=config.offsets_replication_factor, configs=configs)

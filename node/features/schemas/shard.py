@@ -20,7 +20,10 @@ from ...coordination.shard_log import record_bytes_max
 
 
 class SchemaShard:
-    """Owned by the led partition, and replaced by a new one when it is loaded again."""
+    """The state machine of the schema registry, replayed from the records of `_schemas`.
+
+    `LedSchemas` owns it, and replaces it when it loads the partition again.
+    """
 
     is_settled = True
 
@@ -30,7 +33,11 @@ class SchemaShard:
         self._record_bytes_max = sys.maxsize
 
     def log(self, before: State, answer: Answer, records: Sequence[Record], waiter: Waiter) -> Result:
-        """What was decided about the state `before`, which must be the present one if there are records."""
+        """Apply the records of a decided request to the state, and return them for logging, with the reply for `waiter`.
+
+        If there are records, `before`, the state from which they were decided, must be the current one. If a record is too large,
+        nothing is applied, and the reply is an error.
+        """
         assert not records or self.state is before, "the caller has just compared them"
         if any(len(key) + len(value or b"") > self._record_bytes_max for key, value in records):
             return Result(replies=(Reply(waiter, {"answer": Answer.of_error(too_large(self._record_bytes_max))}),))
@@ -45,14 +52,17 @@ class SchemaShard:
         self.state = self.state.replay(key, value)
 
     def replay_for(self, producer_id: int, key: bytes, value: bytes | None) -> None:
+        """Buffer a record of a producer's transaction until the transaction's marker."""
         self._in_transactions[producer_id].append((key, value))
 
     def replay_end(self, producer_id: int, *, is_commit: bool) -> None:
+        """Apply the buffered records of a producer's transaction if it commits, and else discard them."""
         for key, value in self._in_transactions.pop(producer_id, ()):
             if is_commit:
                 self.replay(key, value)
 
     def limit_records(self, bytes_max: int) -> None:
+        """Set the maximum size of a record that `log` accepts."""
         self._record_bytes_max = bytes_max
 
     def on_loaded(self, _image: Image, _now: float, _wall_ms: int) -> Result:
@@ -69,7 +79,10 @@ class SchemaShard:
 
 
 class LedSchemas(LedShard[SchemaShard]):
-    """Owned by the schema registry, as long as this node leads the partition."""
+    """The partition of `_schemas` on its leader, which notices records that other programs have appended to it.
+
+    The schema registry owns it as long as this node leads the partition.
+    """
 
     _known_end = 0  # the log up to here is in the state
 
@@ -78,7 +91,10 @@ class LedSchemas(LedShard[SchemaShard]):
         return record_bytes_max(self.partition.batch_bytes_max)
 
     def present(self) -> State:
-        """What the log says now. Raises the ClusterError for a shard that cannot serve."""
+        """Return the registry's state as of the end of the log.
+
+        If another program has appended records, start a reload. Raises ClusterError while the shard cannot serve.
+        """
         state = self.loaded().state
         if self.partition.log_end_offset != self._known_end:
             self._drop_and_reload("another program wrote to it")

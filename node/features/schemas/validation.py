@@ -1,12 +1,11 @@
-"""Examines the batches for topics with `quorumlog.schema.validation` before they are appended.
+"""Validates the batches for topics with `quorumlog.schema.validation` before they are appended.
 
-    examine        -> Examination.run: a small batch with known schemas is finished here
-    examine_slowly -> (thread) Examination.run -> questions to the leader of `_schemas` -> (thread) Examination.run -> ...
+    examine        -> Examination.run: a small batch with cached schemas is finished here
+    examine_slowly -> (thread) Examination.run -> lookups at the leader of `_schemas` -> (thread) Examination.run -> ...
 
-This node remembers the schemas of the records that it has received. But it refuses no record because of what it remembers: the
-schema may have been registered a millisecond ago. It requests the present state first. If there is no answer, the client gets
-an error after which it sends the batch again. Every `REFRESH_S`, the node requests everything that it remembers: schemas can be
-deleted.
+This node caches the schemas of the records that it has received. It never refuses a record because of the cache alone, since the
+schema may have been registered a millisecond ago: it requests the current state first. If the registry does not respond, the
+client gets a retriable error. Every `REFRESH_S`, the node refreshes the whole cache, because schemas can be deleted.
 """
 
 import asyncio
@@ -45,10 +44,13 @@ RunInThread = Callable[[Callable[[], None]], Awaitable[None]]
 
 
 class SchemaChecks(Step):
-    """Owned by the feature."""
+    """The write step that validates produced records against their schemas, with a cache of the registry's schemas.
+
+    The feature `Schemas` owns it.
+    """
 
     def __init__(self, serve: Callable[[Request], Awaitable[Answer]], clock: Clock, run_in_thread: RunInThread) -> None:
-        """`serve` is that of the schema registry."""
+        """Create the step with an empty cache. `serve` sends a request to the schema registry."""
         self._serve, self._clock, self._run_in_thread = serve, clock, run_in_thread
         self._known = Facts()  # only of schemas that exist
         self._question = Question()
@@ -59,7 +61,10 @@ class SchemaChecks(Step):
     # --- for produced batches
 
     def examine(self, partition: Partition, batch: Inspected) -> Inspected | None:
-        """The batch, with a refusal if its records do not fit their schemas. None if that needs `examine_slowly`."""
+        """Validate a batch on the event loop with cached schemas, and return it, with a refusal if a record is invalid.
+
+        Return None if the batch needs `examine_slowly`, because it takes too much work or needs a lookup.
+        """
         if batch.refusal is not None:
             return batch
         try:
@@ -70,6 +75,10 @@ class SchemaChecks(Step):
         return None if examination.question else self._judged(partition, batch, examination)
 
     async def examine_slowly(self, partition: Partition, batch: Inspected) -> Inspected:
+        """Validate a batch in a worker thread, and look up missing schemas in the registry.
+
+        The returned batch has a refusal if a record is invalid, or if the registry does not respond in time.
+        """
         if batch.refusal is not None:
             return batch
         most = max(partition.settings.decompressed_bytes_max, GROWTH_ALLOWED * batch.config.max_message_bytes)
@@ -100,6 +109,7 @@ class SchemaChecks(Step):
         )
 
     def _judged(self, partition: Partition, batch: Inspected, examination: Examination) -> Inspected:
+        """Return the batch, with a refusal if the finished examination has found errors. Log a refusal now and then."""
         if not examination.errors:
             return batch
         refusal = RecordsRefused.of(partition.tp, ErrorCode.invalid_record, tuple(examination.errors))
@@ -111,7 +121,10 @@ class SchemaChecks(Step):
     # --- questions to the leader of `_schemas`
 
     async def _answer_to(self, question: Question, timeout_s: float) -> Facts | None:
-        """The answer to a request that is sent from now on; None if there is none in time."""
+        """Queue a lookup of schemas for the next request to the registry, and wait for the result.
+
+        The result never comes from a request that was sent before this call. Return None if there is none in time.
+        """
         if len(self._question.schemas) > REMEMBERED_MAX:
             return None  # the registry has not responded for a while
         answer: asyncio.Future[Facts | None] = asyncio.get_running_loop().create_future()
@@ -125,7 +138,10 @@ class SchemaChecks(Step):
             return None
 
     async def run(self) -> None:
-        """One request at a time, with the questions of all batches that wait."""
+        """Send the queued lookups of all waiting batches to the registry, one request at a time, until cancelled.
+
+        Every `REFRESH_S`, the request also refreshes the cache.
+        """
         refresh_at = self._clock.now() + REFRESH_S
         while True:
             has_question = await wait_at_most(self._has_question, max(0.0, refresh_at - self._clock.now()))
@@ -143,12 +159,12 @@ class SchemaChecks(Step):
                     answer.set_result(facts)
 
     def _all_known(self, question: Question) -> Question:
-        """What is remembered, but for that which the question contains already."""
+        """Return a lookup of all cached schemas and subjects. For a schema that `question` has too, its entry is kept."""
         schemas = {name: fact.guid for name, fact in self._known.schemas.items() if fact is not None}
         return Question(schemas | question.schemas, dict.fromkeys(self._known.subjects))
 
     async def _request(self, question: Question) -> Facts | None:
-        """If the registry does not respond, everything that is remembered stays valid."""
+        """Send a lookup to the registry, and cache and return the result. If it fails, return None and keep the cache."""
         answer = await self._serve(Request(QUESTION, "", body=question.encode()))
         if answer.status != OK:
             logger.warning("the schema registry does not respond: %s", answer.body.decode(errors="replace")[:200])
@@ -158,6 +174,7 @@ class SchemaChecks(Step):
         return facts
 
     def _remember(self, facts: Facts) -> None:
+        """Update the cache with the registry's facts, drop schemas that no longer exist, and evict the oldest entries."""
         schemas, subjects = self._known.schemas, self._known.subjects
         schemas.update(facts.schemas)
         for name in [name for name, fact in facts.schemas.items() if fact is None]:
@@ -172,7 +189,10 @@ class SchemaChecks(Step):
 
 
 def _examine(examination: Examination) -> None:
-    """In a thread. Raises BatchError."""
+    """Run an examination with the full work limit, and record an error in it if it exceeds the limit.
+
+    Runs in a worker thread. Raises BatchError.
+    """
     try:
         examination.run(Effort(UNITS_MAX), may_parse=True)
     except TooMuchWork:
