@@ -1,18 +1,24 @@
-"""The voters of the quorum, and the disk of each voter that counts.
+"""The voter set as the log records it: which nodes are voters, and which disk of each voter is admitted.
 
-A voter that lost its disk has forgotten its votes and the entries that it acknowledged. Under its old id it could elect a
-leader that lacks committed entries. Therefore the log contains the storage id of each voter that counts, and only a process on
-that storage votes and acknowledges. As with any change of Raft's voters, the newest entry applies as soon as it is appended,
-whether it is committed or not.
+A voter that lost its disk has forgotten its votes and the entries that it acknowledged. Under its old id it could elect a leader
+that lacks committed entries. The log therefore records one storage id for each voter: that disk is *admitted*. A voter *counts*
+in elections and commits only while it runs on its admitted disk. Otherwise it is treated as down.
 
-A disk is replaced in two entries, of which the second follows when the first is committed: one without the voter, and, when the
-new disk has caught up, one with the voter and its new storage id. Any majority before a change and any majority after it share
-a voter.
+Example: node 1 leads, its log ends at index 40, and voter 3 returns with the empty disk d instead of c.
 
-The same entry names the voters themselves, its *seats*. They also change one at a time (Ongaro's thesis, 4.1; KIP-853): a voter
-is added or removed by one entry, which is appended when the change before is committed.
+    entry   voter_ids   admitted disks        majority   the leader appends the entry when
+    2       1 2 3       1:a 2:b 3:c           2 of 3     the cluster begins
+    41      1 2 3       1:a 2:b               2 of 3     d answers, and c has been silent for an election timeout
+    42      1 2 3       1:a 2:b 3:d           2 of 3     entry 41 is committed, and d has copied the log up to it
+    43      1 2 3 4     1:a 2:b 3:d 4:e       3 of 4     an operator adds learner 4, and that has caught up
+    44        2 3 4         2:b 3:d 4:e       2 of 3     an operator removes voter 1
 
-A third kind of change gives a voter another address (UpdateRaftVoter). For Raft an address is text without a meaning.
+The newest of these entries applies as soon as it is appended, whether it is committed or not. Each one changes a single voter,
+and is appended only when the previous one is committed. Any majority before a change and any majority after it therefore share a
+voter (Ongaro's thesis, 4.1; KIP-853). This is why a replaced disk takes two entries. engine/membership.py appends entries such as
+2, 41 and 42; engine/changes.py handles requests such as 43 and 44.
+
+A third kind of change gives a voter another address (UpdateRaftVoter). Raft stores an address without interpreting it.
 """
 
 from collections.abc import Iterable, Mapping
@@ -29,44 +35,47 @@ ADDRESS_CHARACTERS_MAX = 300
 
 @dataclass(frozen=True, slots=True)
 class Admitted:
-    """The voters that count and their storage ids, by ascending voter. A seat that is missing among them counts as down."""
+    """One configuration of the quorum: the ids of all voters, the admitted disk of each, and their changed addresses."""
 
     voters: tuple[tuple[int, str], ...]
+    """(node id, storage id) of each voter that has an admitted disk, by ascending id. Any other voter is treated as down."""
     voter_ids: tuple[int, ...] = ()
-    """All voters, ascending. Empty: the ones that the disks were formatted for."""
+    """All voters, ascending; majorities are taken of these. Empty: the ones that the disks were formatted for."""
     addresses: tuple[tuple[int, str], ...] = ()
-    """Of the voters whose address was changed, by ascending voter."""
+    """(node id, address) of each voter whose address was changed, by ascending id. All of them are in `voter_ids`."""
 
     @classmethod
     def of(
         cls, storages: Mapping[int, str], voter_ids: Iterable[int] = (), addresses: Mapping[int, str] = MappingProxyType({})
     ) -> "Admitted":
+        """Build a configuration from the storage ids and the addresses by node id."""
         return cls(tuple(sorted(storages.items())), tuple(sorted(voter_ids)), tuple(sorted(addresses.items())))
 
     def storage_of(self, voter: int) -> str:
-        """Empty if the voter does not count."""
+        """Return the storage id that is admitted for the voter, or an empty string if there is none."""
         return dict(self.voters).get(voter, "")
 
     def without(self, voter: int) -> "Admitted":
-        """The voter keeps its seat, and its disk does not count."""
+        """Return a copy in which the voter has no admitted disk. The voter stays in `voter_ids`."""
         return replace(self, voters=tuple(pair for pair in self.voters if pair[0] != voter))
 
     def including(self, voter: int, storage: str) -> "Admitted":
+        """Return a copy in which `storage` is the admitted disk of the voter."""
         return replace(self, voters=tuple(sorted({**dict(self.voters), voter: storage}.items())))
 
     def with_voter_ids(self, voter_ids: Iterable[int]) -> "Admitted":
-        """With these seats. The disks and the addresses of other nodes do not count."""
+        """Return a copy with exactly these voter ids. It drops the disks and addresses of all other nodes."""
         held = set(voter_ids)
         voters, addresses = (tuple(pair for pair in pairs if pair[0] in held) for pairs in (self.voters, self.addresses))
         return Admitted(voters, tuple(sorted(held)), addresses)
 
     def at(self, voter: int, address: str) -> "Admitted":
-        """The voter has another address."""
+        """Return a copy in which the voter has the given address."""
         return replace(self, addresses=tuple(sorted({**dict(self.addresses), voter: address}.items())))
 
 
 def encode_admitted(admitted: Admitted, *, time_ms: int = 0) -> bytes:
-    """`time_ms` is the wall time at which the entry is appended."""
+    """Serialize a voter configuration as Protobuf. `time_ms` is the wall time at which its entry is appended."""
     return pb.Admitted(
         voters=[pb.Admitted.Voter(node_id=voter, storage=storage) for voter, storage in admitted.voters],
         voter_ids=admitted.voter_ids,
@@ -76,12 +85,12 @@ def encode_admitted(admitted: Admitted, *, time_ms: int = 0) -> bytes:
 
 
 def time_of(data: bytes) -> int:
-    """The time with which the voters were encoded; 0 if there was none. `data` was parsed before."""
+    """Return the wall time in ms of an encoded voter configuration, or 0 if it has none. `data` must be valid."""
     return pb.Admitted.FromString(data).time_ms
 
 
 def parse_admitted(data: bytes) -> Admitted:
-    """Raises ValueError."""
+    """Parse and validate an encoded voter configuration. Raises ValueError."""
     try:
         parsed = pb.Admitted.FromString(data)
     except DecodeError as error:

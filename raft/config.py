@@ -1,11 +1,11 @@
-"""The settings of one node of the metadata quorum, checked once."""
+"""The settings of one node of the metadata quorum, and their validation."""
 
 from dataclasses import dataclass
 
 from quorumlog.wire.ids import NodeId
 
 ENTRY_OVERHEAD_BYTES = 16
-"""The bytes of an entry in a frame beside its command: tags, lengths and the term."""
+"""The bytes that an entry takes in a frame in addition to its command: tags, lengths and the term."""
 FRAME_OVERHEAD_BYTES = 4096
 _LIMITS = (
     "snapshot_every_entries",
@@ -22,21 +22,22 @@ _LIMITS = (
 
 @dataclass(frozen=True, slots=True)
 class QuorumConfig:
-    """Times in seconds, sizes in bytes. `voters` begin a new cluster; later ones are in the log.
+    """The Raft settings of one node: timeouts in seconds, and limits in entries or bytes.
 
-    Raises ValueError naming the setting that does not fit.
+    The constructor raises a ValueError that names the first invalid setting.
     """
 
     node_id: NodeId
     voters: tuple[NodeId, ...]
+    """The voters with which a new cluster begins. Later voter sets are in the log."""
     election_timeout_min_s: float = 0.5
     election_timeout_max_s: float = 1.0
     heartbeat_s: float = 0.1
     early_election_step_s: float = 0.05
-    """After the leader's process has ended, the other voters stand for election one after the other, with this interval."""
+    """After the leader's process has ended, the other voters start elections one after the other, with this interval."""
     snapshot_every_entries: int = 5000
     trailing_entries: int = 1000
-    """Entries kept before a snapshot. A follower that lacks only some of them needs no snapshot."""
+    """How many entries the log keeps before a snapshot. A follower that lacks only some of them needs no snapshot."""
     command_bytes_max: int = 1 << 20
     append_batch_bytes: int = (1 << 20) + (1 << 16)
     in_flight_commands_max: int = 10_000
@@ -52,6 +53,7 @@ class QuorumConfig:
             raise ValueError(complaint)
 
     def _complaints(self) -> list[str]:
+        """Return an error message for each invalid setting."""
         low, high = self.election_timeout_min_s, self.election_timeout_max_s
         rules = (
             (bool(self.voters), "voters must name at least one node"),
@@ -74,7 +76,7 @@ class QuorumConfig:
 
     @property
     def peers(self) -> tuple[NodeId, ...]:
-        """The other voters, ascending."""
+        """The ids of the initial voters other than this node, in ascending order."""
         return tuple(sorted(voter for voter in self.voters if voter != self.node_id))
 
     @property

@@ -23,10 +23,12 @@ Call = Callable[[], None]
 
 
 class QuorumDriver(ABC):
-    """Owns a Quorum from `start` to `stop`. In between, all calls go through this class.
+    """The bridge between an event loop and a Quorum: it queues calls, runs them in rounds, and delivers their results.
+
+    The driver owns the Quorum from `start` to `stop`. In between, all calls go through this class.
 
     `deliver` is called in a round and runs its argument elsewhere, in order. `on_fatal` is called in a round, once, as the last
-    step: it must stop the process. `on_bad_frame` is delivered.
+    step: it must stop the process. `on_bad_frame` and all `done` callbacks run through `deliver`.
     """
 
     def __init__(
@@ -44,26 +46,30 @@ class QuorumDriver(ABC):
         self._inbox: list[Call] = []
         self._lock = threading.Lock()
         self._stopping = False
-        self._results: list[Call] = []
+        self._results: list[Call] = []  # the callbacks that the current round delivers when it ends
         self._status = quorum.status()
 
     @abstractmethod
-    def start(self) -> None: ...
+    def start(self) -> None:
+        """Begin to run rounds."""
 
     @abstractmethod
     def stop(self, timeout_s: float) -> bool:
-        """Process the inbox, answer all calls that wait, close the quorum. False if that did not end in time."""
+        """Process the inbox, answer all pending calls, and close the quorum. Return False if that did not finish in time."""
 
     @abstractmethod
     def _wake(self) -> None:
-        """Let a round run soon, since the inbox is not empty. Called with the lock held."""
+        """Schedule a round soon, because the inbox has work. Called with the lock held."""
 
     def status(self) -> QuorumStatus:
-        """As of the last round. Any thread may call this."""
+        """Return the quorum's status as of the last round. Safe to call from any thread."""
         return self._status
 
     def post(self, function: Callable[..., None], *arguments: Any, wakes: bool = True) -> bool:
-        """Run in a round, in order. False, and certainly not run, if the inbox is full or the driver stops."""
+        """Queue a call of `function` for the next round. Calls run in order; without `wakes`, this one triggers no round.
+
+        Returns False if the inbox is full or the driver is stopping. The function is then never called.
+        """
         with self._lock:
             if self._stopping or len(self._inbox) >= self._inbox_calls_max:
                 return False
@@ -73,7 +79,7 @@ class QuorumDriver(ABC):
         return True
 
     def on_message(self, sender: NodeId, frame: bytes) -> bool:
-        """A frame from a peer. It is lost if the inbox is full; Raft sends again."""
+        """Queue a frame from a peer. If the inbox is full, drop the frame and return False; Raft resends it."""
         return self.post(self._receive, sender, frame)
 
     def on_peer_connected(self, peer: NodeId) -> bool:
@@ -83,17 +89,20 @@ class QuorumDriver(ABC):
         return self.post(partial(self._quorum.on_peer_disconnected, peer, process_gone=process_gone))
 
     def propose(self, command: bytes, done: ProposeDone, *, term: Term | None = None) -> None:
-        """As Quorum.propose; `done` is delivered."""
+        """Queue a call of `Quorum.propose`. `done` runs through `deliver`, with BUSY if the call cannot be queued."""
         if not self.post(partial(self._quorum.propose, command, partial(self._answer, done), term=term)):
             self._deliver(partial(done, ProposeOutcome.BUSY, 0))
 
     def read_barrier(self, done: ReadDone, *, is_urgent: bool = True) -> None:
-        """As Quorum.read_barrier; `done` is delivered. One that is not urgent causes no round either."""
+        """Queue a call of `Quorum.read_barrier`. `done` runs through `deliver`, with False if the call cannot be queued.
+
+        A barrier that is not urgent triggers no round.
+        """
         if not self.post(partial(self._quorum.read_barrier, partial(self._answer, done), is_urgent=is_urgent), wakes=is_urgent):
             self._deliver(partial(done, False))
 
     def change_voters(self, change: VoterChange, done: ChangeDone, *, timeout_s: float) -> None:
-        """As Quorum.change_voters; `done` is delivered."""
+        """Queue a call of `Quorum.change_voters`. `done` runs through `deliver`, with BUSY if the call cannot be queued."""
         if not self.post(partial(self._quorum.change_voters, change, partial(self._answer, done), timeout_s=timeout_s)):
             self._deliver(partial(done, ChangeOutcome.BUSY, "too many calls wait for the quorum"))
 
@@ -101,13 +110,16 @@ class QuorumDriver(ABC):
         return self.post(self._quorum.transfer_leadership)
 
     def snapshot_soon(self) -> bool:
-        """As Quorum.snapshot_soon."""
+        """Queue a request for a snapshot at the next tick. Return False if it cannot be queued."""
         return self.post(self._quorum.snapshot_soon)
 
-    # In a round.
+    # The methods below run inside a round.
 
     def _round(self) -> bool:
-        """Process the inbox, then tick once. True after the last round, and if the quorum failed and `on_fatal` was called."""
+        """Run the queued calls, tick once, and deliver the results.
+
+        Returns True if no more rounds may run: the driver has stopped, or the quorum has failed and `on_fatal` was called.
+        """
         try:
             calls, last = self._take_calls()
             for call in calls:
@@ -118,13 +130,14 @@ class QuorumDriver(ABC):
                 self._quorum.close()
             self._hand_over_results()
         except BaseException as error:
-            # Whatever the error is: the state of a quorum that stopped half way is unknown. Only its owner can end the process.
+            # After any error, the state of the interrupted quorum is unknown. Only its owner can end the process.
             log.critical("the raft quorum ends: %r", error)
             self._on_fatal(_fatal(error))
             return True
         return last
 
     def _take_calls(self) -> tuple[list[Call], bool]:
+        """Empty the inbox. Return its calls, and whether the driver is stopping."""
         with self._lock:
             calls, self._inbox = self._inbox, []
             return calls, self._stopping
@@ -137,6 +150,7 @@ class QuorumDriver(ABC):
             self._results.append(partial(self._on_bad_frame, sender, error))
 
     def _answer(self, done: Callable[..., None], *result: object) -> None:
+        """Defer the call `done(*result)` until the results of this round are delivered."""
         self._results.append(partial(done, *result))
 
     def _hand_over_results(self) -> None:
@@ -146,6 +160,7 @@ class QuorumDriver(ABC):
 
 
 def _fatal(error: BaseException) -> Fatal:
+    """Wrap an error in a Fatal, unless it is one already."""
     if isinstance(error, Fatal):
         return error
     fatal = Fatal(f"the raft quorum cannot go on: {error!r}")

@@ -5,7 +5,7 @@ Therefore storage is formatted once, explicitly, and a quorum refuses storage wi
 
     b"raft/identity" -> JSON {"cluster_id", "node_id", "storage_id", "voters", "only_new_cluster", "generation"}
 
-While segments depend on the journal of small batches (`partitions/journal/`), a sentence stands before the JSON. Versions without
+While segments depend on the journal of small batches (`partitions/journal/`), a sentence precedes the JSON. Versions without
 that journal cannot read the record then: they refuse the storage, and print the sentence.
 """
 
@@ -30,16 +30,15 @@ GENERATION = 3
 
 @dataclass(frozen=True, slots=True)
 class StorageIdentity:
-    """Written once by `format_quorum`. `voters` are the ids that elect the first controller; the node itself need not be one.
-    Later voters are in the log.
-
-    With `only_new_cluster` an empty voter may begin a new cluster with the others, but does not join an old one.
-    """
+    """The record that ties a data directory to a cluster and a node, and gives it a storage id. `format_quorum` writes it."""
 
     cluster_id: str
     node_id: int
+    # Identifies this disk. It changes only if the disk turns out to be an older copy (`renew_storage_id`).
     storage_id: str
+    # The ids that elect the first controller; the node itself need not be one. Later voter sets are in the log.
     voters: tuple[int, ...]
+    # If true, a voter with an empty log may begin a new cluster with the others, but does not join an existing one.
     only_new_cluster: bool = False
     generation: int = GENERATION
 
@@ -54,7 +53,9 @@ def format_quorum(
     storages: Mapping[int, str] | None = None,
     only_new_cluster: bool = False,
 ) -> StorageIdentity:
-    """Make an empty store a node's storage, durably. Raises StorageRefused if it is formatted already.
+    """Format an empty store for a node: durably write its identity and an empty Raft journal.
+
+    Raises StorageRefused if the store is formatted already.
 
     `storages` are the storage ids of all voters of a new cluster, where one program formats them all. Otherwise its voters
     learn them from each other, and the cluster begins when all of them have met.
@@ -72,7 +73,7 @@ def format_quorum(
 
 
 def read_identity(store: KVStore) -> StorageIdentity | None:
-    """The record of the format step, or None if the store was never formatted. Raises StorageRefused if it is unreadable."""
+    """Return the identity of a store, or None if it was never formatted. Raises StorageRefused if the record is unreadable."""
     value = store.get(IDENTITY_KEY)
     if value is None:
         return None
@@ -84,7 +85,7 @@ def read_identity(store: KVStore) -> StorageIdentity | None:
             fields["storage_id"],
             tuple(fields["voters"]),
             fields.get("only_new_cluster", False),
-            fields.get("generation", 2 if "only_new_cluster" in fields else FIRST_GENERATION),  # neither of the two wrote it
+            fields.get("generation", 2 if "only_new_cluster" in fields else FIRST_GENERATION),  # 1 and 2 omit this field
         )
     except (ValueError, KeyError, TypeError) as error:
         raise StorageRefused(f"the storage's identity record is unreadable: {value[:100]!r}") from error
@@ -99,31 +100,33 @@ def adopt_voters(store: KVStore, voters: Sequence[int]) -> StorageIdentity:
 
 
 def allow_old_cluster(store: KVStore) -> None:
-    """Take `only_new_cluster` back, durably."""
+    """Durably clear the identity's `only_new_cluster` flag, so that the node may join an existing cluster."""
     held = read_identity(store)
     if held is not None and held.only_new_cluster:
         _rewrite(store, replace(held, only_new_cluster=False))
 
 
 def renew_storage_id(store: KVStore, storage_id: str) -> None:
-    """Let the disk count as another one from now on, durably: its content is not what it was."""
+    """Durably replace the storage id of a disk that was rolled back, so that the cluster treats it as another disk."""
     held = read_identity(store)
     assert held is not None, "only a formatted disk can have been set back"
     _rewrite(store, replace(held, storage_id=storage_id))
 
 
 def needs_journal(store: KVStore) -> bool:
+    """Return whether the storage is flagged as depending on the journal of small batches (`partitions/journal/`)."""
     return (store.get(IDENTITY_KEY) or b"").startswith(_NEEDS_JOURNAL)
 
 
 def set_needs_journal(store: KVStore, *, is_needed: bool) -> None:
-    """Durable on return."""
+    """Durably set or clear the flag that makes versions without the journal of small batches refuse this storage."""
     value = store.get(IDENTITY_KEY)
     if value is not None and needs_journal(store) != is_needed:
         _put(store, _NEEDS_JOURNAL + value if is_needed else value.removeprefix(_NEEDS_JOURNAL))
 
 
 def _rewrite(store: KVStore, identity: StorageIdentity) -> StorageIdentity:
+    """Durably replace the identity record, keep its `needs_journal` flag, and return `identity`."""
     _put(store, (_NEEDS_JOURNAL if needs_journal(store) else b"") + _encode(identity))
     return identity
 
@@ -136,7 +139,7 @@ def _put(store: KVStore, value: bytes) -> None:
 
 
 def require_identity(store: KVStore, *, node_id: int) -> StorageIdentity:
-    """The store's identity if it is this node's. Raises StorageRefused saying what differs."""
+    """Return the store's identity. Raise StorageRefused if the store is not formatted, or belongs to another node."""
     identity = read_identity(store)
     if identity is None:
         raise StorageRefused(f"the storage of node {node_id} is not formatted")
@@ -146,7 +149,10 @@ def require_identity(store: KVStore, *, node_id: int) -> StorageIdentity:
 
 
 def require_voters(identity: StorageIdentity, configured: Sequence[int]) -> None:
-    """Before a new cluster begins, its voters must agree on who they are. Raises StorageRefused."""
+    """Raise StorageRefused if this node is an initial voter, and the configured voters differ from the formatted ones.
+
+    Before a new cluster begins, its voters must agree on who they are.
+    """
     if identity.node_id in identity.voters and set(identity.voters) != set(configured):
         raise StorageRefused(f"the storage was formatted for the voters {sorted(identity.voters)}, not for {sorted(configured)}")
 

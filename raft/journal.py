@@ -5,7 +5,7 @@
     b"raft/admitted"            ->  proto Admitted | crc u32            voters that count at the first entry kept; empty: unknown
     b"raft/committed"           ->  index u64 | index u64 | crc u32     the commit index, the last index that all voters have
 
-If `raft/admitted` is absent, the log is older than that key.
+If `raft/admitted` is absent, the log was begun by a version that did not have that key.
 
 Changes are collected in memory and become durable together at `barrier`: one atomic batch, one sync. Nothing may leave the
 process between a change and its barrier. If the journal refuses a change, an invariant of Raft is broken, so it raises Fatal.
@@ -19,10 +19,10 @@ from quorumlog.host.ports import KVStore, StorageError, WriteBatch
 from quorumlog.raft.admitted import Admitted, encode_admitted, parse_admitted
 from quorumlog.raft.errors import Fatal
 
-COMMAND = 0
-NO_OP = 1
-ADMITTED = 2
-"""The first byte of an entry's command. For the state machine; a leader's first entry; the voters that count."""
+# The first byte of an entry's command is its kind.
+COMMAND = 0  # a command for the state machine follows
+NO_OP = 1  # a new leader's empty entry; its commit also commits all earlier entries (Raft, sections 5.4.2 and 8)
+ADMITTED = 2  # a voter configuration follows (admitted.py)
 
 _ENTRY_PREFIX = b"raft/entry/"
 _ENTRY_END = b"raft/entry0"
@@ -38,7 +38,7 @@ _NO_VOTE = -1
 
 
 class Entry(NamedTuple):
-    """One entry of the log. The order of the fields is the core's."""
+    """One entry of the Raft log. The fields are in the order that pysyncobj expects."""
 
     command: bytes
     index: int  # type: ignore[assignment]  # hides tuple.index, which entries do not need
@@ -57,30 +57,37 @@ def begin_journal(batch: WriteBatch, admitted: Admitted | None = None) -> None:
 
 
 def admitted_entry(admitted: Admitted, *, index: int, term: int, time_ms: int = 0) -> Entry:
-    """The entry after which only these voters count. `time_ms` is the wall time now."""
+    """Return the log entry that makes `admitted` the voter configuration. `time_ms` is the current wall time."""
     return Entry(bytes([ADMITTED]) + encode_admitted(admitted, time_ms=time_ms), index, term)
 
 
 def holds_log(store: KVStore) -> bool:
-    """Whether a quorum has written entries to the store. In that case the node may be a voter, whatever is configured."""
+    """Return whether the store has a Raft log beyond the initial entry. The node may then be a voter, whatever is configured."""
     last = store.floor(_ENTRY_END, _ENTRY_PREFIX)
     return last is not None and last[0] != _entry_key(FIRST_ENTRY.index)
 
 
 class Journal:
-    """Log, term and vote of one voter, mirrored in memory. Owned by its Quorum; the store outlives it."""
+    """The persistent Raft state of one voter (log, term and vote), mirrored in memory.
+
+    Changes become durable at `barrier`. Owned by its Quorum; the store outlives it.
+    """
 
     def __init__(self, store: KVStore) -> None:
         self._store = store
         self._batch = WriteBatch()
         self._term, self._vote = _load_vote(store)
+        # Never empty. The indexes are consecutive, and the terms neither decrease nor exceed `_term`.
         self._entries = _load_entries(store)
         self._refuse_broken_log()
+        # (index, voter configuration), ascending. The first pair is the configuration in effect at the first entry that is kept;
+        # each later pair comes from an ADMITTED entry. The last one applies now.
         self._admissions = [(self.first.index, _load_admitted(store)), *_admissions_in(self._entries[1:])]
-        self._is_older = store.get(_ADMITTED_KEY) is None
+        self._is_older = store.get(_ADMITTED_KEY) is None  # the log was begun by a version that did not record disks
         self._committed, self._held_by_all = self._saved = _load_committed(store)
 
     def _refuse_broken_log(self) -> None:
+        """Raise Fatal if the loaded log is empty, has a gap, or has terms that decrease or exceed the current term."""
         if not self._entries:
             raise Fatal("the raft journal holds no entry at all")
         for before, after in zip(self._entries, self._entries[1:], strict=False):
@@ -91,15 +98,17 @@ class Journal:
 
     @property
     def term(self) -> int:
+        """The latest term that this voter has seen. It never decreases."""
         return self._term
 
     @property
     def vote(self) -> int | None:
+        """The candidate that this voter has voted for in the current term, or None."""
         return self._vote
 
     @property
     def first(self) -> Entry:
-        """The oldest entry kept. It is committed by construction: it is the very first or one that a snapshot covers."""
+        """The oldest entry that the log keeps. It is always committed: it is the initial entry, or a snapshot covers it."""
         return self._entries[0]
 
     @property
@@ -108,26 +117,29 @@ class Journal:
 
     @property
     def is_blank(self) -> bool:
-        """Nothing was ever written here: a new cluster's voter, or one whose disk was replaced."""
+        """Whether the log has only its initial entry and admits no disks, as in a new cluster or on a replaced disk."""
         return self.last.index == FIRST_ENTRY.index and self.admitted is None
 
     @property
     def is_partial(self) -> bool:
-        """An incomplete copy of a log: the entry that names the voters has not arrived yet. Nothing can be decided by it."""
+        """Whether the log is an incomplete copy that has entries, but not yet the one that names the voters.
+
+        A voter with such a log does not know whether its own disk is admitted.
+        """
         return self.admitted is None and not self.is_blank and not self._is_older
 
     @property
     def admitted(self) -> Admitted | None:
-        """The voters that count, by the newest entry that names them, committed or not. None if there is no such entry yet."""
+        """The current voter configuration, from the newest entry that has one, committed or not. None if there is none yet."""
         return self._admissions[-1][1]
 
     @property
     def admitted_index(self) -> int:
-        """The entry that `admitted` is known from."""
+        """The log index of the current voter configuration. If its entry is not in the log, the index of the first entry."""
         return self._admissions[-1][0]
 
     def admitted_at(self, index: int) -> Admitted | None:
-        """The voters that counted when the log ended at `index`, which must be kept."""
+        """Return the voter configuration that was in effect at log index `index`, which must not have been trimmed."""
         return next((admitted for at, admitted in reversed(self._admissions) if at <= index), self._admissions[0][1])
 
     @property
@@ -136,30 +148,33 @@ class Journal:
         return self._committed
 
     def on_committed(self, index: int) -> None:
-        """Saved with the next change, or by `save_committed`."""
+        """Raise the recorded commit index to `index`. It is saved with the next change, or by `save_committed`."""
         self._committed = max(self._committed, index)
 
     @property
     def held_by_all(self) -> int:
-        """All voters have had the log up to here, and it is committed. A voter that lacks some of it is on an older copy of its
-        disk.
+        """The highest committed index that every voter is known to have stored.
+
+        A voter whose log ends below it runs on an older copy of its disk.
         """
         return self._held_by_all
 
     def on_held_by_all(self, index: int) -> None:
-        """Saved together with the commit index."""
+        """Record that every voter has stored the log up to `index`. This is saved together with the commit index."""
         self._held_by_all = max(self._held_by_all, index)
 
     def forget_held_by_all(self) -> None:
-        """Empty disks will count from now on."""
+        """Reset the index that all voters are known to have stored, so that voters with empty disks can count again."""
         self._held_by_all = 0
         self.save_committed()
 
     @property
     def has_unsaved_commits(self) -> bool:
+        """Whether `committed` or `held_by_all` has changed since `save_committed` was last called."""
         return (self._committed, self._held_by_all) != self._saved
 
     def save_committed(self) -> None:
+        """Add `committed` and `held_by_all` to the changes that the next `barrier` makes durable."""
         self._batch.put(_COMMITTED_KEY, _with_crc(_COMMITTED.pack(self._committed, self._held_by_all)))
         self._saved = (self._committed, self._held_by_all)
 
@@ -171,11 +186,11 @@ class Journal:
     @overload
     def __getitem__(self, position: slice) -> list[Entry]: ...
     def __getitem__(self, position: int | slice) -> Entry | list[Entry]:
-        """By position in what is kept, not by log index."""
+        """Return entries by their position among those that are kept (0 is `first`), not by log index."""
         return self._entries[position]
 
     def entry(self, index: int) -> Entry | None:
-        """The entry at a log index, or None if it is not kept or does not exist."""
+        """Return the entry at a log index, or None if it was trimmed or does not exist yet."""
         position = index - self._entries[0].index
         return self._entries[position] if 0 <= position < len(self._entries) else None
 
@@ -188,7 +203,7 @@ class Journal:
             self._admissions += _admissions_in([entry])
 
     def truncate_from(self, index: int) -> None:
-        """Drop the entries at `index` and behind it. The first entry stays: it is committed."""
+        """Drop the entry at `index` and all later ones. Raises Fatal if that includes the first entry, which is committed."""
         if index <= self.first.index:
             self._refuse(f"truncating from {index} would drop the committed entry {self.first.index}")
         if index <= self.last.index:
@@ -198,7 +213,7 @@ class Journal:
                 del self._admissions[-1]
 
     def trim_before(self, index: int) -> None:
-        """Drop the entries before `index`, which must be kept. The caller holds a durable snapshot that covers them."""
+        """Drop the entries before `index`, which must be in the log. The caller has a durable snapshot that covers them."""
         position = index - self.first.index
         if not 0 <= position < len(self._entries):
             self._refuse(f"cannot trim to {index}: the log holds {self.first.index} to {self.last.index}")
@@ -209,12 +224,13 @@ class Journal:
             self._begin_admissions(index, admitted, [(at, later) for at, later in self._admissions if at > index])
 
     def _begin_admissions(self, index: int, admitted: Admitted | None, later: "list[tuple[int, Admitted | None]]") -> None:
+        """Record `admitted` as the voter configuration at the log's new first index, followed by the `later` ones."""
         if admitted != self._admissions[0][1]:
             self._batch.put(_ADMITTED_KEY, _admitted_value(admitted))
         self._admissions = [(index, admitted), *later]
 
     def restart_at(self, index: int, term: int, admitted: Admitted | None = None) -> None:
-        """Drop the log. A durable snapshot that ends at `index` replaces it."""
+        """Replace the whole log by one no-op with `index` and `term`. The caller has a durable snapshot that ends there."""
         self._delete_keys(self.first.index, self.last.index)
         entry = Entry(bytes([NO_OP]), index, term)
         self._entries = [entry]
@@ -222,7 +238,7 @@ class Journal:
         self._begin_admissions(index, admitted, [])
 
     def set_vote(self, term: int, vote: int | None) -> None:
-        """Enter a term, or record the one vote that this voter has in it."""
+        """Set the current term and the vote in it. Raises Fatal if the term would decrease, or its vote would change."""
         if term < self._term:
             self._refuse(f"the term would go back from {self._term} to {term}")
         if term == self._term and self._vote is not None and vote != self._vote:
@@ -279,6 +295,7 @@ def _parse_entry(key: bytes, value: bytes) -> Entry:
 
 
 def _admissions_in(entries: list[Entry]) -> "list[tuple[int, Admitted | None]]":
+    """Return the index and the parsed voter configuration of each ADMITTED entry. Raises Fatal if one is invalid."""
     try:
         return [(entry.index, parse_admitted(entry.command[1:])) for entry in entries if entry.command[0] == ADMITTED]
     except ValueError as error:
@@ -299,6 +316,7 @@ def _load_admitted(store: KVStore) -> Admitted | None:
 
 
 def _load_committed(store: KVStore) -> tuple[int, int]:
+    """Read the saved commit index and `held_by_all` from the store. Raises Fatal if the record is damaged."""
     value = store.get(_COMMITTED_KEY) or _with_crc(_COMMITTED.pack(FIRST_ENTRY.index, 0))
     if len(value) != _COMMITTED.size + _CRC.size or _with_crc(value[: _COMMITTED.size]) != value:
         raise Fatal("raft journal: the record of the committed index fails its checksum")

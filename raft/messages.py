@@ -1,4 +1,4 @@
-"""The messages between voters, as frozen values, and their bytes.
+"""The Raft messages between nodes as frozen values, and their Protobuf encoding (proto/raft.proto).
 
 `decode` checks each frame. A message that it returns is well formed and within bounds, and is not checked again.
 """
@@ -21,65 +21,84 @@ NUMBER_MAX = 1 << 62
 
 
 class PreVote(Value, frozen=True):
+    """A request that asks whether the receiver would vote for the sender in the next term (Ongaro's thesis, 9.6).
+
+    It changes no term and no vote. The fields describe the last entry of the sender's log.
+    """
+
     last_log_index: int
     last_log_term: Term
 
 
 class PreVoteReply(Value, frozen=True):
+    """The answer to a PreVote: whether the sender would vote for the candidate in `proposed_term`."""
+
     proposed_term: Term
     granted: bool
 
 
 class RequestVote(Value, frozen=True):
+    """A candidate's request for a vote in its term, with the last entry of its log (Raft, sections 5.2 and 5.4.1)."""
+
     last_log_index: int
     last_log_term: Term
 
 
 class Vote(Value, frozen=True):
-    pass
+    """A vote for the receiver in the envelope's term. There is no message for a refused vote."""
 
 
 class AppendEntries(Value, frozen=True):
-    prev_index: int
+    """A leader's request to append entries to a follower's log (Raft, section 5.3). Without entries it is a heartbeat."""
+
+    prev_index: int  # the entry before `entries`; the follower must have it, with the term `prev_term`
     prev_term: Term
-    commit_index: int
+    commit_index: int  # the leader's
     entries: tuple[Entry, ...]
 
 
 class AppendOutcome(IntEnum):
-    MATCHES = 1
-    MISSING = 2
-    CONFLICTS = 3
+    """The result of a follower's comparison of its log with the leader's AppendEntries."""
+
+    MATCHES = 1  # all entries before `next_index` are the same as the leader's
+    MISSING = 2  # the follower lacks the entry at `prev_index`
+    CONFLICTS = 3  # the follower's entry at `prev_index` has another term
 
 
 class AppendReply(Value, frozen=True):
+    """A follower's answer to entries or to a complete snapshot: whether its log matches, and which entry it needs next."""
+
     next_index: int
     outcome: AppendOutcome
 
 
 class Heartbeat(Value, frozen=True):
-    pass
+    """A leader's keepalive to a follower that is receiving a snapshot. Other followers get an empty AppendEntries instead."""
 
 
 class SnapshotChunk(Value, frozen=True):
-    index: int
-    snapshot_term: Term
-    offset: int
+    """One part of a snapshot file, for a follower that needs entries which the leader has trimmed (Raft, section 7)."""
+
+    index: int  # the last entry that the snapshot covers
+    snapshot_term: Term  # the term of that entry
+    offset: int  # the position of `data` in the file
     total_bytes: int
     data: bytes
 
 
 class SnapshotReply(Value, frozen=True):
+    """A follower's report of how many bytes it has received of the snapshot at `index` (0: it is receiving none)."""
+
     index: int
     received_bytes: int
 
 
 class HigherTerm(Value, frozen=True):
-    pass
+    """The answer to a leader or candidate of an old term. It makes the receiver adopt the envelope's newer term."""
 
 
 class TimeoutNow(Value, frozen=True):
-    pass
+    """A leader's request that the receiver start an election at once, to transfer leadership (Ongaro's thesis, 3.10)."""
 
 
 Message = (
@@ -98,20 +117,24 @@ Message = (
 
 
 class Envelope(Value, frozen=True):
-    """One frame. `term` is the sender's current term; `round` ties acknowledgments to read barriers.
-
-    `storage` is the sender's storage id. `expects` is the one that the sender's log admits for the receiver: empty if none, None
-    if the log admits nobody yet. `last_index` is where the sender's log ends. A leader says up to where all voters have the log.
-    """
+    """A Raft message together with the header that every frame has: sender, receiver, term and storage ids."""
 
     source: NodeId
     destination: NodeId
+    # The sender's current term.
     term: Term
+    # A leader's counter, which followers echo in their replies. It shows that a reply answers a frame that was sent after a given
+    # event, such as the start of a read barrier. It is 0 in the messages of elections.
     round: int
     message: Message
+    # The sender's storage id.
     storage: str = ""
+    # The storage id that the sender's log admits for the receiver. Empty: it admits no disk of this voter. None: the log admits
+    # no disks yet, or the receiver is not one of its voters.
     expects: str | None = None
+    # The last index of the sender's log.
     last_index: int = 0
+    # The leader's `Journal.held_by_all`: the committed index up to which all voters have had the log. Other senders put 0.
     held_by_all: int = 0
 
 
@@ -131,7 +154,7 @@ _FIELD_IN_ENVELOPE: dict[type[Message], str] = {
 
 
 def encode(envelope: Envelope) -> bytes:
-    """The fields of the envelope and of each message have the same names as in the protobuf schema."""
+    """Serialize an envelope as a Protobuf frame. The fields of the values have the same names as in the schema."""
     fields = asdict(envelope)
     message = fields.pop("message")
     body = fields[_FIELD_IN_ENVELOPE[type(message)]] = asdict(message)
@@ -141,7 +164,7 @@ def encode(envelope: Envelope) -> bytes:
 
 
 def decode(frame: bytes, sender: NodeId, config: QuorumConfig) -> Envelope:
-    """Parse and check a frame that `sender` (as its connection proved) sent to us. Raises BadFrame."""
+    """Parse and validate a frame from `sender`, the node that the connection has authenticated. Raises BadFrame."""
     _require(len(frame) <= config.frame_bytes_max, f"{len(frame)} bytes, at most {config.frame_bytes_max} are allowed")
     try:
         parsed = pb.Envelope.FromString(frame)
@@ -172,6 +195,7 @@ def decode(frame: bytes, sender: NodeId, config: QuorumConfig) -> Envelope:
 
 
 def _message(frame: pb.Envelope, config: QuorumConfig) -> Message:
+    """Return the validated message inside a parsed envelope. Raises BadFrame."""
     match frame.WhichOneof("message"):
         case "pre_vote":
             return PreVote(*_log_end(frame.pre_vote, frame.term))
@@ -202,11 +226,13 @@ def _message(frame: pb.Envelope, config: QuorumConfig) -> Message:
 
 
 def _log_end(vote: pb.PreVote | pb.RequestVote, term: Term) -> tuple[int, int]:
+    """Return the validated last log index and last log term of a vote or pre-vote request."""
     index = _number("last log index", vote.last_log_index, lowest=1)
     return index, _number("last log term", vote.last_log_term, highest=term)
 
 
 def _append(frame: pb.AppendEntries, term: Term, config: QuorumConfig) -> AppendEntries:
+    """Convert a parsed AppendEntries, and check that its terms neither decrease nor exceed `term`. Raises BadFrame."""
     prev_index = _number("previous index", frame.prev_index, lowest=1)
     prev_term = _number("previous term", frame.prev_term, highest=term)
     entries = tuple(Entry(entry.command, prev_index + place, entry.term) for place, entry in enumerate(frame.entries, start=1))
@@ -218,6 +244,7 @@ def _append(frame: pb.AppendEntries, term: Term, config: QuorumConfig) -> Append
 
 
 def _require_command(entry: Entry, config: QuorumConfig) -> None:
+    """Raise BadFrame unless the entry is a no-op, a valid voter set, or a command within the size limit."""
     size, kind = len(entry.command), entry.command[:1]
     if kind == bytes([ADMITTED]):
         _require_admitted(entry)
@@ -253,6 +280,7 @@ def _snapshot_chunk(frame: pb.SnapshotChunk, term: Term, config: QuorumConfig) -
 
 
 def _number(name: str, value: int, lowest: int = 0, highest: int = NUMBER_MAX) -> int:
+    """Return `value` if it is within the bounds; otherwise raise BadFrame."""
     _require(lowest <= value <= min(highest, NUMBER_MAX), f"{name} is {value}, {lowest} to {highest} are allowed")
     return value
 

@@ -1,4 +1,4 @@
-"""What the owner of a quorum provides: a state machine and a listener. The results that it receives."""
+"""The interfaces that the owner of a quorum implements (state machine, listener), and the requests and results of calls."""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
@@ -11,14 +11,17 @@ from quorumlog.wire.values import Value
 
 
 class StateMachine(Protocol):
-    """The state that results from the committed log. Called on the quorum's thread, in log order."""
+    """The application state that committed commands are applied to. Called on the quorum's thread, in log order."""
 
     def apply(self, index: int, term: Term, command: bytes) -> None:
-        """Apply one committed command. Deterministic. An exception is Fatal, since all voters would raise it."""
+        """Apply one committed command, deterministically. An exception is Fatal, since all voters would raise it."""
         ...
 
     def dump(self) -> Iterator[bytes]:
-        """The whole state as it is at this call, in small pieces for a snapshot. Commands are applied while they are read."""
+        """Serialize the whole state as of this call, in small pieces for a snapshot.
+
+        Later commands are applied while the iterator is read. They must not affect the pieces.
+        """
         ...
 
     def restore(self, index: int, data: bytes) -> None:
@@ -27,59 +30,68 @@ class StateMachine(Protocol):
 
 
 class QuorumListener(Protocol):
-    """Is notified of changes of leadership and of the voters. Called on the quorum's thread; an exception is Fatal."""
+    """The callbacks for changes of leadership and of the voter set. Called on the quorum's thread; an exception is Fatal."""
 
     def on_active(self, term: Term) -> None:
-        """This voter leads, and the no-op of its term is applied: the state includes everything that was ever committed."""
+        """Handle this voter becoming the active leader of `term`.
+
+        The no-op of its term is applied, so the state includes everything that was ever committed.
+        """
         ...
 
     def on_inactive(self) -> None:
-        """This voter does not lead any more. Proposals that were under way have been answered with UNKNOWN."""
+        """Handle the loss of this voter's active leadership. Pending proposals have been answered with UNKNOWN."""
         ...
 
     def on_leader(self, leader: NodeId | None, term: Term) -> None:
-        """The leader as far as this node knows. This is a hint: only the log is reliable."""
+        """Handle a change of the leader or term that this node knows. This is a hint: only the log is reliable."""
         ...
 
     def on_voters(self, voters: tuple[int, ...], addresses: Mapping[int, str]) -> None:
-        """The log of this node names other voters than before, or other addresses: at first, than the disk was formatted for.
-        `addresses` are those of the voters whose address was changed. The change may not be committed yet.
+        """Handle a change of the voters or their addresses in this node's log. The change may not be committed yet.
+
+        Also called at the start, if the log differs from the voters that the disk was formatted for. `addresses` contains only
+        the voters whose address was changed.
         """
         ...
 
     def on_voters_committed(self, index: int, time_ms: int, before: Admitted | None, after: Admitted) -> None:
-        """The entry at `index`, which names the voters, is committed. `time_ms` is the wall time at which it was appended."""
+        """Handle the commit of the entry at `index`, which changes the voters or their disks from `before` to `after`.
+
+        `time_ms` is the wall time at which the leader appended the entry.
+        """
         ...
 
 
 class ProposeOutcome(Enum):
-    """The outcome of a proposal."""
+    """The result of proposing a command to the quorum: committed, certainly not committed, or unknown."""
 
     COMMITTED = "committed"
     """Committed and applied here."""
     NOT_LEADER = "not leader"
     """Certainly not appended."""
     DISCARDED = "discarded"
-    """Certainly not committed: another entry took its place."""
+    """Certainly not committed: another entry was committed at its index."""
     UNKNOWN = "unknown"
     """Appended, and leadership was lost: it may or may not become committed."""
     BUSY = "busy"
-    """Certainly not appended: too many proposals are under way."""
+    """Certainly not appended: too many proposals are pending."""
     TOO_LARGE = "too large"
     """Certainly not appended: over `command_bytes_max`."""
 
 
 ProposeDone = Callable[[ProposeOutcome, int], None]
-"""Called once with the outcome and the log index (0 if nothing was appended)."""
+"""The callback of a proposal. It is called once, with the outcome and the log index (0 if nothing was appended)."""
 ReadDone = Callable[[bool], None]
-"""Called once: True if everything committed before the request is applied here."""
+"""The callback of a read barrier. It is called once, with True if all that was committed before the request is applied here."""
 
 
 @dataclass(frozen=True, slots=True)
 class AddVoter:
-    """Make a learner a voter. With another storage id than the one that it has, the request is refused; empty: with any.
+    """A request to promote a learner to a voter.
 
-    The log names the address, if there is one: other nodes may have no configuration with it.
+    If `storage` is not empty, the request is refused unless the learner has that storage id. If `address` is not empty, the log
+    records it, because other nodes may not have it in their configuration.
     """
 
     node_id: int
@@ -88,14 +100,20 @@ class AddVoter:
 
 
 class RemoveVoter(Value, frozen=True):
-    """Make a voter a learner. With another storage id than the one that counts, the request is refused; empty: with any."""
+    """A request to demote a voter to a learner.
+
+    If `storage` is not empty, the request is refused if the log admits another storage id for the voter.
+    """
 
     node_id: int
     storage: str = ""
 
 
 class UpdateVoter(Value, frozen=True):
-    """Give a voter another address. With another storage id than the one that counts, the request is refused; empty: with any."""
+    """A request to change the address of a voter.
+
+    If `storage` is not empty, the request is refused if the log admits another storage id for the voter.
+    """
 
     node_id: int
     storage: str = ""
@@ -106,7 +124,7 @@ VoterChange = AddVoter | RemoveVoter | UpdateVoter
 
 
 class ChangeOutcome(Enum):
-    """The outcome of a change of the voters. Only COMMITTED and UNKNOWN have changed anything."""
+    """The result of a request to add, remove or update a voter. Only COMMITTED and UNKNOWN can have changed anything."""
 
     COMMITTED = "committed"
     NOT_LEADER = "not leader"
@@ -123,33 +141,39 @@ class ChangeOutcome(Enum):
 
 
 ChangeDone = Callable[[ChangeOutcome, str], None]
-"""Called once with the outcome and its reason, a sentence."""
+"""The callback of a change of the voters. It is called once, with the outcome and a sentence that gives the reason."""
 
 
 class Role(Enum):
+    """The Raft role of a node in its current term (Raft, section 5.1)."""
+
     FOLLOWER = "follower"
     CANDIDATE = "candidate"
     LEADER = "leader"
 
 
 class QuorumStatus(Value, frozen=True):
-    """The state of a voter."""
+    """A read-only view of one node's Raft state: its term, role, log indexes and voters."""
 
     term: Term
     role: Role
     active: bool
+    """True if this node leads and has applied the no-op of its term."""
     leader: NodeId | None
     commit_index: int
     applied_index: int
+    """The last entry that was applied to the state machine. It is never above `commit_index`."""
     first_log_index: int
+    """The oldest entry that the log still has. Earlier ones are only in the snapshot."""
     last_log_index: int
     snapshot_index: int
+    """The last entry that the durable snapshot covers; 0 if there is no snapshot."""
     matched: tuple[tuple[NodeId, int], ...]
-    """Of a leader: each other voter and learner, and up to which index its log is known to be the same (0: not known yet)."""
+    """The match index of each other voter and learner (0: not known yet). Empty unless this node leads."""
     voters: tuple[NodeId, ...]
     """All voters, ascending."""
     learners: tuple[tuple[NodeId, str], ...]
-    """Of a leader: the nodes that receive the log and are no voters, with their storage ids."""
+    """The nodes that receive the log without being voters, with their storage ids. Empty unless this node leads."""
     admitted: Admitted | None
     """The voters that count, with their storage ids; None while a new cluster has no leader yet."""
     lack: str | None

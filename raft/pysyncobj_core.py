@@ -3,6 +3,21 @@
 The library runs the election timer, counts votes, keeps the next and the match index of each follower, applies the commit rule,
 and ends the leadership of a voter that no majority answers. The engine does everything else.
 
+The commit rule (Raft, sections 5.3 and 5.4.2): at each tick, the leader commits the highest entry of its own term that a majority
+of the voters has, and with it all earlier entries. Example: voter 1 of three leads in term 4, and its commit index is 5.
+
+    index   5   6   7   8
+    term    2   2   4   4        entry 7 is the leader's no-op
+
+    match index of
+    voter 2   voter 3   commit index
+    6         0         5        a majority has entry 6, but a later leader could still replace it (Raft, figure 8)
+    7         0         7        a majority has entry 7 of term 4, which commits entry 6 too
+    7         8         8        voters 1 and 3 have entry 8
+
+The leader always counts itself, so it syncs its journal before it applies or sends anything. A follower's match index rises only
+by acknowledgments from the current term and from its admitted disk (`Leader.on_reply`).
+
 The library calls its private methods through its instance, so a function that is assigned there replaces the method of that name.
 pysyncobj_guard.py makes sure that the names belong to the code that this file was written for.
 """
@@ -27,20 +42,20 @@ _FOLLOWER, _CANDIDATE, _LEADER = range(3)
 
 
 class CoreOwner(Protocol):
-    """What the core leaves to the engine. The core calls it while `tick` or a method for a message runs."""
+    """The callbacks through which the Raft core uses the engine. They run inside `Core.tick` and the core's message handlers."""
 
     def send(self, peer: int, message: Message) -> bool: ...
 
     def may_stand(self) -> bool:
-        """Whether to become a candidate. Called at each tick after the election timer has fired."""
+        """Return whether this voter may become a candidate now. Called at each tick after the election timer has fired."""
         ...
 
     def on_elected(self) -> None:
-        """This voter leads. The first entry of its term is appended after this call."""
+        """Handle this voter's election as the leader. The no-op of its term is appended after this call."""
         ...
 
     def on_deposed(self) -> None:
-        """This voter does not lead any more."""
+        """Handle this voter's loss of leadership."""
         ...
 
     def replicate(self) -> None:
@@ -48,18 +63,18 @@ class CoreOwner(Protocol):
         ...
 
     def apply_committed(self) -> bool:
-        """Apply the committed entries. True if there were any: the followers get the new commit index at once."""
+        """Apply the committed entries. Return True if there were any: the followers then get the new commit index at once."""
         ...
 
     def compact_log(self) -> None:
-        """Take a snapshot if it is time. Called at the end of each tick."""
+        """Take a snapshot and trim the log, if that is due. Called at the end of each tick."""
         ...
 
 
 class Core:
-    """The state of one voter in its term, and the rules that the library applies to it. Owned by the Engine.
+    """The typed wrapper of pysyncobj that holds one voter's term, role and indexes, and runs elections and the commit rule.
 
-    Every call runs inside `pysyncobj_guard.entered`.
+    Owned by the Engine. Every call runs inside `pysyncobj_guard.entered`.
     """
 
     def __init__(self, config: QuorumConfig, journal: Journal, clock: Clock, owner: CoreOwner) -> None:
@@ -70,19 +85,25 @@ class Core:
         self._library: _Library = SyncObj(self._own, self._nodes.values(), settings, transport=transport)
         self._take_over(journal)
         self.next_index: dict[int, int] = self._library._SyncObj__raftNextIndex
-        """Of a leader: the entry that each follower is sent next."""
+        """Leader only: the index of the next entry to send to each follower (nextIndex in Raft, figure 2).
+
+        It advances when entries are sent, before they are acknowledged, and moves back when the follower rejects them.
+        """
         self.match_index: dict[int, int] = self._library._SyncObj__raftMatchIndex
-        """Of a leader: up to where the log of each follower is known to be the same, and counts for a commit."""
+        """Leader only: the index up to which each follower's log is known to equal ours (matchIndex in Raft, figure 2).
+
+        The commit rule reads it. It is reset to 0 at an election, and when the follower's disk is replaced or rolled back.
+        """
         self.answered_at: dict[int, float] = self._library._SyncObj__lastResponseTime
-        """Of a leader: when each follower answered last. A leader without answers from a majority steps down."""
+        """Leader only: when each follower last answered. A leader without recent answers from a majority steps down."""
         self.connected: set[int] = self._library._SyncObj__connectedNodes
         """The nodes that frames can be sent to. The engine adds and removes them."""
 
     def set_voters(self, voters: Collection[int]) -> None:
-        """Let majorities be majorities of these voters from now on.
+        """Set the voters whose majority decides elections and commits.
 
-        The library always counts its own node. If that is no voter (a leader that is being removed), it also becomes one of the
-        others, which never answers: of n voters and twice this node, more than half are then more than half of the voters.
+        The library always counts its own node. If that is no voter (a leader that is being removed), it is also added as a peer
+        that never answers. Of these n + 2 nodes, a majority is then the leader plus a majority of the n voters.
         """
         others = {self._node(voter) for voter in voters if voter != self._own}
         for added in others - self._library._SyncObj__otherNodes:
@@ -94,7 +115,7 @@ class Core:
         self._library._SyncObj__otherNodes = others
 
     def know(self, peer: int) -> None:
-        """A node that a leader may send the log to, a voter or not."""
+        """Give a peer, voter or learner, a next index and a match index if it has none, so that a leader can send it the log."""
         self.next_index.setdefault(peer, self._library._SyncObj__raftLog[-1].index + 1)
         self.match_index.setdefault(peer, 0)
 
@@ -102,11 +123,11 @@ class Core:
         return self._nodes.setdefault(peer, LibraryNode(peer))
 
     def _send(self, peer: int, message: Message) -> bool:
-        """A node that is no voter is one of its own others: see `set_voters`."""
+        """Send a message of the library to a peer. Drop it if it is for this node, which `set_voters` can list as a peer."""
         return peer != self._own and self._owner.send(peer, message)
 
     def _take_over(self, journal: Journal) -> None:
-        """Put our parts in the place of the library's."""
+        """Replace the library's log, poller and private methods by our journal and the owner's callbacks."""
         library, owner = self._library, self._owner
         library._poller = NothingToPoll()
         library._SyncObj__raftLog = LibraryLog(journal)
@@ -127,7 +148,10 @@ class Core:
             self._owner.on_deposed()
 
     def _replicate(self) -> None:
-        """The library's own loop does not end while a snapshot is on its way."""
+        """Schedule the next heartbeat, and let the owner send to the followers.
+
+        This replaces the library's send loop, which does not end while a snapshot is being sent.
+        """
         self._library._SyncObj__newAppendEntriesTime = self._clock.now() + self._heartbeat_s
         self._owner.replicate()
 
@@ -147,7 +171,7 @@ class Core:
 
     @property
     def leader(self) -> int | None:
-        """The leader of the term as far as this voter knows."""
+        """The id of the current term's leader, or None if this voter knows none."""
         node = self._library._SyncObj__raftLeader
         return None if node is None else node.id
 
@@ -170,34 +194,34 @@ class Core:
     # Time.
 
     def tick(self) -> None:
-        """Let time pass: elections, the commit rule, then the owner's `apply_committed`, `replicate` and `compact_log`."""
+        """Run the election timer and the commit rule, then the owner's `apply_committed`, `replicate` and `compact_log`."""
         self._library._onTick()
 
     @property
     def timer(self) -> float:
-        """The time of a leader's next heartbeat, or at which the election timer of another voter fires."""
+        """The time of the next scheduled event: the heartbeat if this voter leads, otherwise its election timeout."""
         return self._library._SyncObj__newAppendEntriesTime if self.is_leader else self._library._SyncObj__raftElectionDeadline
 
     def replicate_soon(self) -> None:
-        """Do not wait for the next heartbeat: a leader's next tick calls `replicate`."""
+        """Make a leader's next tick send to the followers, without waiting for the next heartbeat."""
         self._library._SyncObj__newAppendEntriesTime = AT_ONCE
 
     def stand_by(self, deadline: float) -> None:
-        """Let the election timer fire at the deadline if it would fire later."""
+        """Make the election timer fire at `deadline` at the latest."""
         self._library._SyncObj__raftElectionDeadline = min(self._library._SyncObj__raftElectionDeadline, deadline)
 
     def forget_leader(self) -> None:
         self._library._SyncObj__raftLeader = None
 
     def resign(self) -> None:
-        """Do not lead any more."""
+        """Step down from leader to follower, in the same term."""
         self._library._SyncObj__setState(_FOLLOWER)
         self.forget_leader()
 
     # Messages. Terms were compared before: see Engine.receive.
 
     def adopt_term(self, term: int) -> bool:
-        """Follow in the term of a message if it is newer than ours. False if it is not."""
+        """Become a follower in `term` if that is newer than the current term (Raft, section 5.1). Return whether it was newer."""
         if term <= self.term:
             return False
         self._library._SyncObj__setCurrentTerm(term, None)
@@ -206,20 +230,26 @@ class Core:
         return True
 
     def on_vote_request(self, candidate: int, term: int, request: RequestVote) -> None:
-        """Sends a Vote if the candidate's log is complete enough and this voter has not voted in the term."""
+        """Grant a candidate's request if its log is at least as up to date as ours, and this voter has not voted in the term.
+
+        This is the election restriction (Raft, section 5.4.1). A refusal sends nothing.
+        """
         last_log = {"last_log_index": request.last_log_index, "last_log_term": request.last_log_term}
         self._receive(candidate, {"type": "request_vote", "term": term, **last_log})
 
     def on_vote(self, voter: int) -> None:
-        """Each call counts: the caller leaves out a vote that comes twice."""
+        """Count one vote for this candidate, which becomes the leader at a majority. The caller must filter out duplicates."""
         self._receive(voter, {"type": "response_vote", "term": self.term})
 
     def on_heartbeat(self, leader: int, term: int, commit_index: int) -> None:
-        """The leader is alive, and our log is the same as the leader's at least up to `commit_index`."""
+        """Follow `leader` in `term`: reset the election timer, and advance the commit index to `commit_index`.
+
+        The caller guarantees that our log equals the leader's at least up to `commit_index`.
+        """
         self._receive(leader, {"type": "append_entries", "term": term, "commit_index": commit_index})
 
     def on_append(self, leader: int, term: int, commit_index: int, previous: Entry, entries: Sequence[Entry]) -> None:
-        """Replace everything behind `previous` by the entries, and acknowledge them."""
+        """Replace all entries after `previous` by the leader's `entries`, acknowledge them, and advance the commit index."""
         core_message = {
             "type": "append_entries",
             "term": term,
@@ -231,7 +261,7 @@ class Core:
         self._receive(leader, core_message)
 
     def on_append_reply(self, follower: int, next_index: int, *, matches: bool) -> None:
-        """The follower needs `next_index`. If its log `matches`, it has all entries before."""
+        """Record a follower's reply: if its log `matches`, it has all entries before `next_index`; if not, resend from it."""
         self._receive(follower, {"type": "next_node_idx", "next_node_idx": next_index, "reset": not matches, "success": matches})
 
     def _receive(self, sender: int, core_message: dict[str, Any]) -> None:
@@ -240,24 +270,24 @@ class Core:
     # Leadership transfer.
 
     def transfer_leadership(self) -> bool:
-        """Send TimeoutNow to the follower with the longest log. False, and nothing sent, while none has the whole log."""
+        """Send TimeoutNow to the follower with the longest log. Return False, and send nothing, if none has the whole log."""
         reasons: list[int] = []
         self._library.transferLeadership(None, lambda _, reason: reasons.append(reason))
         return reasons == [FAIL_REASON.SUCCESS]
 
     def on_timeout_now(self) -> None:
-        """Stand at the next tick, although the leader is alive."""
+        """Start an election at the next tick, because the leader is transferring its leadership to this voter."""
         self._library._SyncObj__raftElectionDeadline = AT_ONCE
         self._library._SyncObj__transferInProgress = True
 
     @property
     def takes_over(self) -> bool:
-        """The leader has requested this voter to stand."""
+        """Whether the leader has requested this voter to start an election (TimeoutNow), and it has not done so yet."""
         return self._library._SyncObj__transferInProgress
 
 
 class _Library(Protocol):
-    """The private names that this file uses."""
+    """The types of the attributes and methods of pysyncobj's SyncObj, mostly private ones, that this file uses."""
 
     _poller: "NothingToPoll"
     _SyncObj__raftLog: "LibraryLog"

@@ -1,4 +1,4 @@
-"""pysyncobj, checked and disarmed: importing this module makes the library safe to use.
+"""Verifies and patches pysyncobj at import, so that the library is safe to use.
 
 The library must be version 0.3.17, unchanged, since pysyncobj_core.py uses its private names. Its pickle is replaced by a stub
 that raises. It reads time and random numbers through names in its module. One process can run several quorums with different
@@ -27,14 +27,14 @@ _SHA256 = "e8bdf06797085d734df86e24ab4802fe87893dff77268565ec036f7ad4a1cfe4"
 
 
 def check_library(version: str, source: bytes) -> None:
-    """Raises ImportError unless this is the library whose private names pysyncobj_core.py uses."""
+    """Raise ImportError unless pysyncobj has the exact version and source whose private names pysyncobj_core.py uses."""
     seen = hashlib.sha256(source).hexdigest()
     if version != _VERSION or seen != _SHA256:
         raise ImportError(f"quorumlog.raft needs pysyncobj {_VERSION} unchanged; found {version} with syncobj.py {seen[:16]}")
 
 
 class NoPickle:
-    """Replaces pickle in the library: to unpickle a peer's message would run the peer's code."""
+    """A stub that replaces pickle in pysyncobj and always raises, because unpickling a peer's message would run its code."""
 
     @staticmethod
     def loads(*_: Any, **__: Any) -> NoReturn:
@@ -44,6 +44,8 @@ class NoPickle:
 
 
 class _Entered(threading.local):
+    """The clock and the random generator of the quorum that is running on the current thread."""
+
     clock: Clock
     rng: random.Random
 
@@ -56,6 +58,8 @@ def _now() -> float:
 
 
 class _EnteredRandom:
+    """A replacement for the `random` module in pysyncobj, which draws from the generator of the running quorum."""
+
     @staticmethod
     def random() -> float:
         return _entered.rng.random()
@@ -63,7 +67,10 @@ class _EnteredRandom:
 
 @contextmanager
 def entered(clock: Clock, rng: random.Random) -> Iterator[None]:
-    """Run the library on this clock and this generator. Nests: a synchronous send may enter another quorum on the same thread."""
+    """Make pysyncobj use this clock and this random generator on the current thread, until the context ends.
+
+    Contexts can nest, because a synchronous send may enter another quorum on the same thread.
+    """
     before = dict(_entered.__dict__)
     _entered.clock, _entered.rng = clock, rng
     try:
@@ -74,12 +81,13 @@ def entered(clock: Clock, rng: random.Random) -> Iterator[None]:
 
 
 def _take_over() -> None:
+    """Verify pysyncobj, and replace its clock, random numbers and pickle."""
     check_library(VERSION, Path(library.__file__).read_bytes())
     library.monotonicTime = _now
     library.random = _EnteredRandom
     for module in (library, pysyncobj.serializer, pysyncobj.tcp_connection):
         module.pickle = NoPickle
-    # Its import replaces these functions for the whole process, with ones that work only with Python 2 on Windows.
+    # Importing pysyncobj replaces these functions for the whole process, with ones that work only with Python 2 on Windows.
     socket.inet_ntop, socket.inet_pton = _socket.inet_ntop, _socket.inet_pton
 
 

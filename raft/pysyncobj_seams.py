@@ -1,4 +1,4 @@
-"""What pysyncobj sees in place of its own parts: our journal, our way to the other voters, no sockets, and our settings."""
+"""Adapters that replace pysyncobj's own log, transport and poller, and the settings that the library runs with."""
 
 from collections.abc import Callable
 from typing import Any
@@ -14,13 +14,13 @@ from quorumlog.raft.messages import AppendOutcome, AppendReply, Message, Request
 
 
 class LibraryNode(int, Node):  # type: ignore[misc]
-    """A voter as the library sees it. It equals its id, which therefore finds it in the library's sets and dictionaries."""
+    """A node id in the form of a pysyncobj Node. It equals the plain id, so that can be the key in the library's collections."""
 
     __str__ = int.__repr__
 
 
 class LibraryLog:
-    """The journal as the library calls it."""
+    """An adapter that gives our Journal the interface of pysyncobj's log."""
 
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
@@ -49,7 +49,7 @@ class LibraryLog:
 
 
 class LibraryTransport(Transport):  # type: ignore[misc]
-    """The way of the library's messages to the engine."""
+    """A pysyncobj transport that converts the library's outgoing messages to ours, and passes them to the engine."""
 
     def __init__(self, send: Callable[[int, Message], bool]) -> None:
         super().__init__(None, None, None)
@@ -60,13 +60,14 @@ class LibraryTransport(Transport):  # type: ignore[misc]
 
 
 class NothingToPoll:
-    """The library's poller: there are no sockets."""
+    """A replacement for pysyncobj's socket poller that does nothing, because the library has no sockets here."""
 
     def poll(self, _: float) -> None:
         pass
 
 
 def _message_of(core_message: dict[str, Any]) -> Message:
+    """Convert a message of pysyncobj to one of ours. Raises Fatal if our protocol has no such message."""
     match core_message:
         case {"type": "request_vote"}:
             return RequestVote(core_message["last_log_index"], core_message["last_log_term"])
@@ -81,6 +82,7 @@ def _message_of(core_message: dict[str, Any]) -> Message:
 
 
 def library_settings(config: QuorumConfig, on_role_changed: Callable[[int, int], None]) -> SyncObjConf:
+    """Return the pysyncobj settings for a quorum: our timeouts, and no threads, files or forks of the library's own."""
     return SyncObjConf(
         autoTick=False,
         dynamicMembershipChange=False,
@@ -93,7 +95,7 @@ def library_settings(config: QuorumConfig, on_role_changed: Callable[[int, int],
         onStateChanged=on_role_changed,
         raftMinTimeout=config.election_timeout_min_s,
         raftMaxTimeout=config.election_timeout_max_s,
-        # A leader that gets no answers from a majority for as long as an election of the others takes does not lead any more.
+        # A leader steps down if no majority answers it for an election timeout (Ongaro's thesis, 6.2).
         leaderFallbackTimeout=config.election_timeout_max_s,
         connectionTimeout=max(3.5, config.election_timeout_max_s),
         appendEntriesPeriod=config.heartbeat_s,

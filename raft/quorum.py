@@ -27,7 +27,9 @@ from quorumlog.wire.ids import NodeId, Term
 
 
 class Quorum:
-    """One voter or learner. `store` and `disk` are borrowed; everything under "raft/" in them is the quorum's.
+    """One node's member of the Raft quorum, a voter or a learner: it takes proposals, peers' frames and clock ticks.
+
+    `store` and `disk` are borrowed; everything under "raft/" in them belongs to the quorum.
 
     Raises StorageRefused if the store is unformatted or another node's, and Fatal if what it holds is damaged.
     The machine must be empty: its state is restored from the latest snapshot here and replayed by ticks.
@@ -59,7 +61,10 @@ class Quorum:
 
     @contextmanager
     def _entered(self) -> Iterator[None]:
-        """Run on our clock and random numbers. After Fatal nothing runs any more: the memory may differ from what is durable."""
+        """Guard a call into the engine: give pysyncobj this quorum's clock and random numbers, and stop for good on Fatal.
+
+        After Fatal every call raises, because the memory may differ from what is durable. SetBack also renews the storage id.
+        """
         if self._stopped_by is not None:
             raise Fatal(f"the quorum has stopped: {self._stopped_by}")
         try:
@@ -72,28 +77,28 @@ class Quorum:
             raise
 
     def tick(self) -> None:
-        """Let time pass and process what has arrived."""
+        """Do the work that is due: start elections, commit and apply entries, send to followers, and take snapshots."""
         with self._entered():
             self._engine.tick()
 
     def rest_s(self) -> float:
-        """For how many seconds no tick is needed, unless another method is called."""
+        """Return for how many seconds the quorum needs no tick, unless another method is called."""
         return self._engine.rest_s()
 
     def on_message(self, sender: NodeId, frame: bytes) -> None:
-        """A frame from a peer, as authenticated by its connection. A bad one raises BadFrame and changes nothing."""
+        """Process a frame from a peer that its connection has authenticated. A bad frame raises BadFrame and changes nothing."""
         envelope = decode(frame, sender, self.config)
         with self._entered():
             self._engine.receive(envelope)
             self._engine.announce_leader()
 
     def on_peer_connected(self, peer: NodeId) -> None:
-        """Frames can be sent to the peer from now on."""
+        """Record that frames can be sent to the peer from now on."""
         with self._entered():
             self._engine.peer_connected(self._require_peer(peer))
 
     def on_peer_disconnected(self, peer: NodeId, *, process_gone: bool) -> None:
-        """The connection is gone. If the leader's whole process is, an election starts without waiting for the timeout."""
+        """Record the loss of the connection to a peer. If the leader's process has ended, start an election early."""
         with self._entered():
             self._engine.peer_disconnected(self._require_peer(peer), process_gone=process_gone)
             self._engine.announce_leader()
@@ -109,22 +114,26 @@ class Quorum:
             self._engine.propose(command, done, term)
 
     def read_barrier(self, done: ReadDone, *, is_urgent: bool = True) -> None:
-        """Call back with True when all that is committed now is applied here and this voter still led; else with False.
+        """Wait for a linearizable read: call `done(True)` when all that is committed now is applied, and leadership is confirmed.
 
-        A barrier that is not urgent causes no messages: it waits for the next heartbeat.
+        `done` gets False if this voter is not the active leader, loses leadership, or has too many pending reads. A barrier that
+        is not urgent causes no messages: it waits for the next heartbeat.
         """
         with self._entered():
             self._engine.read_barrier(done, is_urgent=is_urgent)
 
     def transfer_leadership(self) -> None:
-        """Before a clean stop: hand over to the voter with the longest log. Refuses proposals until then, or until a timeout."""
+        """Begin to hand leadership to the voter with the longest log, as before a clean stop.
+
+        Proposals are refused until the transfer succeeds or times out.
+        """
         with self._entered():
             self._engine.transfer_leadership()
 
     def change_voters(self, change: VoterChange, done: ChangeDone, *, timeout_s: float) -> None:
-        """Add or remove one voter, or change its address, if this one is the active leader. `done` is called once.
+        """Add or remove one voter, or change its address, if this node is the active leader. `done` is called once.
 
-        After the timeout nothing begins.
+        The timeout limits only the wait before the change is appended to the log.
         """
         with self._entered():
             self._engine.change_voters(change, done, timeout_s)
@@ -138,7 +147,7 @@ class Quorum:
         return self._engine.status()
 
     def close(self) -> None:
-        """Answer all calls that wait, with UNKNOWN or False. The store and the disk stay open: the owner closes them."""
+        """Stop the quorum, and answer all pending calls as after a loss of leadership. The store and the disk stay open."""
         if self._stopped_by is None:
             with self._entered():
                 self._engine.close()
@@ -146,7 +155,7 @@ class Quorum:
 
 
 def _began_alone(identity: StorageIdentity, journal: Journal) -> bool:
-    """Whether the node is the only voter of its cluster, and has always been.
+    """Return whether the node is the only voter of its cluster, and has always been.
 
     If others are configured, it belongs to them, and has begun a cluster of its own by mistake: it must not disturb them.
     """

@@ -16,19 +16,20 @@ from quorumlog.raft.journal import Journal, admitted_entry
 
 @dataclass(frozen=True, slots=True)
 class StoredVoter:
-    """The content of a stopped voter's disk."""
+    """A summary of a stopped voter's disk: its identity, the end of its log, and the voters that the log names."""
 
     identity: StorageIdentity
     voters: tuple[int, ...]
-    """All of them, by the newest entry that names them."""
+    """All voter ids, from the newest entry that names them, or else from the identity."""
     last_index: int
     last_term: int
     committed: int
+    """The last commit index that was saved. The true one may be higher."""
     admitted: Admitted | None
 
 
 def stored_voter(store: KVStore) -> StoredVoter:
-    """Raises StorageRefused if the disk is not a voter's."""
+    """Read the summary of a stopped voter from its store. Raises StorageRefused if the store is not a voter's."""
     identity = read_identity(store)
     journal = None if identity is None else Journal(store)
     if identity is None or journal is None or identity.node_id not in _voters(identity, journal):
@@ -39,12 +40,16 @@ def stored_voter(store: KVStore) -> StoredVoter:
 
 
 def _voters(identity: StorageIdentity, journal: Journal) -> tuple[int, ...]:
+    """Return the ids of the voters that the log names, or else of those that the disk was formatted for."""
     admitted = journal.admitted
     return admitted.voter_ids if admitted is not None and admitted.voter_ids else identity.voters
 
 
 def admit_disks(store: KVStore, storages: Mapping[int, str], *, dry_run: bool = False) -> Admitted:
-    """Let only this voter and the named ones count from now on, with these storage ids. Raises StorageRefused."""
+    """Force a new set of admitted disks into a stopped voter's log: its own disk, and `storages` (storage ids by voter).
+
+    Returns the new configuration. With `dry_run`, nothing is written. Raises StorageRefused.
+    """
     voter = stored_voter(store)
     identity, voters = voter.identity, voter.voters
     if unknown := sorted(set(storages) - set(voters)):
@@ -56,7 +61,7 @@ def admit_disks(store: KVStore, storages: Mapping[int, str], *, dry_run: bool = 
     admitted = Admitted.of({**storages, identity.node_id: identity.storage_id}, held.voter_ids, dict(held.addresses))
     if dry_run:
         return admitted
-    # A term of its own: no other leader can have written another entry of this term at this place.
+    # Use a new term, so that no other leader can have written a different entry with this term and index.
     journal.set_vote(journal.term + 1, identity.node_id)
     journal.append(admitted_entry(admitted, index=journal.last.index + 1, term=journal.term))
     journal.forget_held_by_all()

@@ -29,7 +29,7 @@ HEADER_BYTES = _FIELDS.size + _CRC.size
 
 
 class Snapshot(Value, frozen=True):
-    """The state right after the entry at `index`, which had `term`."""
+    """The serialized state machine (`body`) and the voter configuration right after the entry with `index` and `term`."""
 
     index: int
     term: int
@@ -45,7 +45,7 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
 
 
 def parse_snapshot(blob: bytes) -> Snapshot:
-    """Raises ValueError saying what is wrong with the bytes."""
+    """Parse the content of a snapshot file and verify its checksum. Raises a ValueError that says what is wrong."""
     if len(blob) < HEADER_BYTES:
         raise ValueError(f"a snapshot of {len(blob)} bytes has no whole header ({HEADER_BYTES})")
     fields, content = blob[: _FIELDS.size], blob[HEADER_BYTES:]
@@ -62,15 +62,18 @@ def parse_snapshot(blob: bytes) -> Snapshot:
 
 
 class SnapshotStore:
-    """The latest durable snapshot of one voter. Owned by its Quorum; the disk outlives it."""
+    """The file with the latest durable snapshot of one voter. Owned by its Quorum; the disk outlives it."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self.durable_index = 0
-        """Everything up to here may be dropped from the log."""
+        """The last entry that the snapshot on the disk covers (0: none). The log may be trimmed up to here, and no further."""
 
     def load(self) -> Snapshot | None:
-        """The snapshot on the disk. Raises Fatal if it is damaged: the log before it is gone, so nothing can replace it."""
+        """Read the snapshot from the disk, or return None if there is none.
+
+        Raises Fatal if it is damaged: the log before it is gone, so nothing can replace it.
+        """
         try:
             snapshot = parse_snapshot(self._disk.read_file(_PATH))
         except FileNotFoundError:
@@ -81,7 +84,7 @@ class SnapshotStore:
         return snapshot
 
     def save(self, snapshot: Snapshot) -> None:
-        """Durable when it returns."""
+        """Replace the snapshot file atomically and durably. Raises Fatal if the disk fails."""
         try:
             self._disk.make_directory(_DIRECTORY)
             self._disk.write_atomic(_PATH, encode_snapshot(snapshot))
@@ -92,15 +95,20 @@ class SnapshotStore:
 
 @dataclass(slots=True)
 class _Transfer:
+    """The progress of sending one snapshot to one follower. Invariant: acknowledged_bytes <= sent_bytes <= len(blob)."""
+
     snapshot: Snapshot
-    blob: bytes
+    blob: bytes  # the encoded snapshot
     sent_bytes: int
     acknowledged_bytes: int
-    progress_at: float
+    progress_at: float  # when the transfer began, or `acknowledged_bytes` last rose
 
 
 class SnapshotSender:
-    """Sends a leader's snapshot to followers that need it. A few chunks are sent before the first one is acknowledged."""
+    """The leader's side of snapshot transfers: it splits the snapshot into chunks for each follower that needs it.
+
+    At most `chunks_in_flight` chunks are unacknowledged. A transfer without progress for `stall_s` begins again.
+    """
 
     def __init__(self, store: SnapshotStore, *, chunk_bytes: int, chunks_in_flight: int, stall_s: float) -> None:
         self._store = store
@@ -110,7 +118,7 @@ class SnapshotSender:
         self._transfers: dict[int, _Transfer] = {}
 
     def next_chunk(self, follower: int, now: float) -> SnapshotChunk | None:
-        """The next chunk for a follower. None if the follower must acknowledge earlier ones first."""
+        """Return the next chunk to send to a follower, or None if the follower must acknowledge earlier ones first."""
         transfer = self._transfer(follower, now)
         if transfer.sent_bytes == len(transfer.blob) or transfer.sent_bytes - transfer.acknowledged_bytes >= self._window_bytes:
             return None
@@ -120,6 +128,7 @@ class SnapshotSender:
         return chunk
 
     def _transfer(self, follower: int, now: float) -> _Transfer:
+        """Return the transfer to a follower. Begin a new one if there is none, or if it has stalled."""
         transfer = self._transfers.get(follower)
         # No progress: chunks were lost, or the follower could not use them. Begin again with the newest snapshot.
         if transfer is None or now - transfer.progress_at > self._stall_s:
@@ -133,7 +142,7 @@ class SnapshotSender:
         return _Transfer(snapshot, encode_snapshot(snapshot), sent_bytes=0, acknowledged_bytes=0, progress_at=now)
 
     def on_acknowledged(self, follower: int, index: int, received_bytes: int, now: float) -> bool:
-        """True if this is progress, so that more chunks may be sent."""
+        """Record how many bytes of the snapshot a follower has. Return True if this is progress, so that more may be sent."""
         transfer = self._transfers.get(follower)
         if transfer is None or transfer.snapshot.index != index:
             return False
@@ -150,10 +159,10 @@ class SnapshotSender:
 
 
 class SnapshotReceiver:
-    """Joins a leader's chunks, in order, from one leader in one term at a time."""
+    """The follower's side of a snapshot transfer: it joins the chunks in order, from one leader and term at a time."""
 
     def __init__(self) -> None:
-        self._source: tuple[int, int, int] | None = None
+        self._source: tuple[int, int, int] | None = None  # the leader, its term, and the index of the snapshot
         self._received = bytearray()
 
     @property
@@ -162,7 +171,10 @@ class SnapshotReceiver:
         return (self._source[2], len(self._received)) if self._source else (0, 0)
 
     def on_chunk(self, leader: int, term: int, chunk: SnapshotChunk) -> bytes | None:
-        """The whole file when it is complete. A chunk out of order is ignored: the leader begins again."""
+        """Add a chunk to the snapshot being received. Return the whole file if it is now complete, otherwise None.
+
+        A chunk that is out of order is ignored: the leader begins again.
+        """
         source = (leader, term, chunk.index)
         if chunk.offset == 0:
             self._source, self._received = source, bytearray()
@@ -176,4 +188,5 @@ class SnapshotReceiver:
         return blob
 
     def forget(self) -> None:
+        """Discard the partly received snapshot."""
         self._source, self._received = None, bytearray()

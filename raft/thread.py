@@ -1,7 +1,7 @@
-"""A quorum on its own thread, as it runs in production.
+"""Runs a quorum on its own thread, as in production.
 
-The thread wakes when something arrives, and every `period_s` unless the quorum is at rest.
-`deliver` is `loop.call_soon_threadsafe`.
+The thread wakes when something arrives, and every `period_s` unless the quorum is idle (`Quorum.rest_s`).
+In production, `deliver` is `loop.call_soon_threadsafe`.
 """
 
 import threading
@@ -12,7 +12,7 @@ from quorumlog.raft.quorum import Quorum
 
 
 class QuorumThread(QuorumDriver):
-    """Runs the rounds on its thread: `deliver` and `on_fatal` are called there."""
+    """A driver that runs the quorum on a dedicated thread. `deliver` and `on_fatal` are called on that thread."""
 
     def __init__(self, quorum: Quorum, *, period_s: float = 0.01, **settings: Any) -> None:
         super().__init__(quorum, **settings)
@@ -40,6 +40,7 @@ class QuorumThread(QuorumDriver):
             self._wait()
 
     def _wait(self) -> None:
+        """Block until a call arrives, the driver stops, or the next tick is due."""
         with self._lock:
             if not self._inbox and not self._stopping:
                 self._arrived.wait(max(self._period_s, self._quorum.rest_s()))
