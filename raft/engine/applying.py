@@ -1,4 +1,4 @@
-"""The state machine of a voter: committed entries are applied to it, in order; snapshots of it replace the log's beginning."""
+"""Applies committed entries to the state machine in order, and replaces the start of the log by snapshots (Raft, section 7)."""
 
 import logging
 from collections.abc import Iterator
@@ -21,22 +21,25 @@ SAVE_COMMITTED_EVERY_S = 1.0
 
 @dataclass(slots=True)
 class _Dump:
-    """A snapshot in the making. A large one takes many ticks, because heartbeats must not wait for it."""
+    """A snapshot that is being serialized. A large one takes many ticks, because heartbeats must not wait for it."""
 
-    last: Entry
-    admitted: Admitted | None
+    last: Entry  # the last entry that the snapshot covers
+    admitted: Admitted | None  # the voter configuration at that entry
     pieces: Iterator[bytes]
     body: bytearray = field(default_factory=bytearray)
 
     def read(self, count: int | None) -> bool:
-        """Add so many pieces to the body, or all. True if it is complete."""
+        """Add the next `count` pieces of the state to the body (None: all of them). Return True if the body is complete."""
         pieces = list(islice(self.pieces, count))
         self.body += b"".join(pieces)
         return len(pieces) != count
 
 
 class Applying:
-    """Keeps the machine at the commit index. Owned by the Engine; the machine is the quorum's owner's."""
+    """The part of the engine that applies committed entries to the state machine, and takes and restores its snapshots.
+
+    Owned by the Engine. The state machine belongs to the owner of the quorum.
+    """
 
     def __init__(self, parts: Parts, core: Core, leadership: Leadership, proposals: Proposals) -> None:
         self._config, self._journal, self._snapshots = parts.config, parts.journal, parts.snapshots
@@ -49,7 +52,7 @@ class Applying:
     # Entries.
 
     def apply_committed(self) -> bool:
-        """True if there was an entry to apply."""
+        """Sync the journal, and apply all committed entries that are not applied yet. Return True if there were any."""
         self._journal.barrier()  # a leader counts itself: its entries are durable before they have any effect
         core = self._core
         before = core.applied_index
@@ -59,8 +62,9 @@ class Applying:
         return core.applied_index > before
 
     def _remember_committed(self) -> None:
-        """Write the commit index down with the next change, or soon. After a restart the voter refuses a leader whose log is
-        shorter.
+        """Record the commit index in the journal, which saves it with the next change, or after about a second.
+
+        After a restart, the saved index lets the voter refuse a leader that lacks committed entries.
         """
         self._journal.on_committed(self._core.commit_index)
         if self._journal.has_unsaved_commits and self._clock.now() >= self._save_committed_at:
@@ -68,6 +72,7 @@ class Applying:
             self._save_committed_at = self._clock.now() + SAVE_COMMITTED_EVERY_S
 
     def _apply_next(self) -> None:
+        """Apply the entry after the applied index, then notify the listener and the entry's proposer."""
         core = self._core
         entry = self._journal.entry(core.applied_index + 1)
         if entry is None:
@@ -92,7 +97,7 @@ class Applying:
     # Snapshots.
 
     def start(self) -> None:
-        """Restore the latest snapshot. The entries behind it are applied when they are known to be committed."""
+        """Restore the latest snapshot at startup. The entries after it are applied when they are known to be committed."""
         snapshot, first = self._snapshots.load(), self._journal.first.index
         if first > (snapshot.index if snapshot else 1):
             raise Fatal(f"the log begins at {first} and the snapshot ends at {snapshot.index if snapshot else 'nothing'}: a gap")
@@ -100,13 +105,13 @@ class Applying:
             return
         held = self._journal.entry(snapshot.index)
         if held is None or held.term != snapshot.term:
-            # The process ended after it had stored a leader's snapshot and before it had restarted the log behind it.
+            # The process ended after it had stored a leader's snapshot and before it had restarted the log there.
             self._journal.restart_at(snapshot.index, snapshot.term, snapshot.admitted)
         self.restore(snapshot)
 
     def restore(self, snapshot: Snapshot) -> None:
-        """Replace the machine's state."""
-        self._dump = None  # it is older
+        """Replace the state machine's state by the snapshot, and set the applied index and the commit index to its index."""
+        self._dump = None  # a snapshot in progress is older than this one
         try:
             self._machine.restore(snapshot.index, snapshot.body)
         except Exception as error:
@@ -115,10 +120,11 @@ class Applying:
 
     @property
     def is_dumping(self) -> bool:
+        """Whether a snapshot of the state machine is being serialized."""
         return self._dump is not None
 
     def snapshot_soon(self) -> None:
-        """Take a whole snapshot at the next tick, however few entries there are."""
+        """Request a whole snapshot at the next tick, provided that any entry was applied since the last snapshot."""
         self._snapshot_wanted = True
 
     def compact_log(self) -> None:
@@ -134,6 +140,7 @@ class Applying:
             self._save_snapshot(Snapshot(dump.last.index, dump.last.term, bytes(dump.body), dump.admitted))
 
     def _save_snapshot(self, snapshot: Snapshot) -> None:
+        """Save a snapshot, and trim the log to `trailing_entries` before it. A snapshot that is too large is only logged."""
         if len(encode_snapshot(snapshot)) > self._config.snapshot_bytes_max:
             log.error("no snapshot at %d: %d bytes exceed snapshot_bytes_max; the log grows", snapshot.index, len(snapshot.body))
             return

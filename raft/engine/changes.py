@@ -1,7 +1,14 @@
 """Changes of the voters that an operator requests: one at a time, each by one entry of the log (Ongaro's thesis, 4.1; KIP-853).
 
 A leader appends the entry only when an entry of its own term and the change before are committed: otherwise two leaders could
-work with sets of voters whose majorities do not meet. From then on the new voters count, before the entry is committed.
+work with sets of voters whose majorities do not overlap. The new voter set applies at once, before the entry is committed.
+
+Example: node 1 leads the voters 1, 2 and 3, its log ends at index 42, and learner 4 has caught up.
+
+    add voter 4       entry 43 has the voters 1 2 3 4. It is committed when three of these four have it.
+    remove voter 1    is answered with BUSY until entry 43 is committed. When it is requested again, entry 44 has the
+                      voters 2 3 4. Node 1 still leads, but no longer counts: two of the others must have the entry.
+                      After the commit, node 1 transfers its leadership (Ongaro's thesis, 4.2.2).
 """
 
 import logging
@@ -24,14 +31,16 @@ log = logging.getLogger(__name__)
 
 @dataclass(slots=True)
 class _Request:
+    """A pending request to change the voters, with its callback and the deadline for appending its entry."""
+
     change: VoterChange
     done: ChangeDone
     deadline: float
-    index: int | None = None  # of the entry, once it is appended
+    index: int | None = None  # the log index of its entry; None until that is appended
 
 
 class VoterChanges:
-    """The change that is requested from this leader. Owned by the Engine."""
+    """The leader's handler of requests to add, remove or update a voter, one at a time. Owned by the Engine."""
 
     def __init__(
         self,
@@ -47,10 +56,13 @@ class VoterChanges:
         self._core, self._voter_set, self._followers, self._learners = core, voter_set, followers, learners
         self._membership, self._transfer = membership, transfer
         self._request: _Request | None = None
-        self._is_leaving = False
+        self._is_leaving = False  # this leader's removal is committed, and it has begun to transfer leadership
 
     def request(self, change: VoterChange, done: ChangeDone, timeout_s: float) -> None:
-        """Called for an active leader. A change that has to wait, as for a learner that copies the log, waits for `timeout_s`."""
+        """Accept a request to change the voters, or answer BUSY if another one is pending. This node must be the active leader.
+
+        If the change cannot be appended yet, as when a learner is still copying the log, it waits for at most `timeout_s`.
+        """
         if self._request is not None:
             done(ChangeOutcome.BUSY, f"another change is under way: {_described(self._request.change)}")
             return
@@ -58,7 +70,10 @@ class VoterChanges:
         self.go_on()
 
     def go_on(self) -> None:
-        """Called at each tick of an active leader."""
+        """Advance the pending change of the voters: refuse it, append it, time it out, or report its commit.
+
+        Without a pending change, a leader that was removed hands over. Called at each tick of an active leader.
+        """
         request, committed = self._request, self._core.commit_index
         if request is None:
             self._leave_if_removed()
@@ -75,7 +90,7 @@ class VoterChanges:
                 self._answer(ChangeOutcome.TIMED_OUT, wait)
 
     def end(self) -> None:
-        """Leadership is lost."""
+        """Fail the pending change after a loss of leadership: with UNKNOWN if it was appended, otherwise with NOT_LEADER."""
         self._is_leaving = False
         if self._request is not None:
             is_appended = self._request.index is not None
@@ -83,6 +98,7 @@ class VoterChanges:
             self._answer(outcome, "another voter became the leader meanwhile")
 
     def _answer(self, outcome: ChangeOutcome, reason: str) -> None:
+        """Finish the pending request, and call its callback with the outcome."""
         request, self._request = self._request, None
         assert request is not None
         try:
@@ -93,6 +109,7 @@ class VoterChanges:
     # Decisions.
 
     def _refusal(self, change: VoterChange) -> tuple[ChangeOutcome, str] | None:
+        """Return the outcome and the reason if the change must be refused, or None if it is allowed."""
         node, voter_ids = change.node_id, self._voter_set.voter_ids
         if not isinstance(change, RemoveVoter) and (length := len(change.address)) > ADDRESS_CHARACTERS_MAX:
             return ChangeOutcome.REFUSED, f"an address of {length} characters; the log takes {ADDRESS_CHARACTERS_MAX} at most"
@@ -115,7 +132,7 @@ class VoterChanges:
         return None
 
     def _refusal_to_do_without(self, node: int) -> tuple[ChangeOutcome, str] | None:
-        """The voters that remain must be able to commit the change."""
+        """Return a refusal to remove `node` if the remaining voters would have no live majority; otherwise None."""
         left = set(self._voter_set.voter_ids) - {node}
         if not left:
             return ChangeOutcome.REFUSED, f"node {node} is the only voter: add another one first"
@@ -128,6 +145,7 @@ class VoterChanges:
         )
 
     def _reason_to_wait(self, change: VoterChange) -> str | None:
+        """Return why the change cannot be appended yet, or None if it can be appended now."""
         if self._journal.admitted_index > self._core.commit_index:
             return "the change of the voters before is not committed yet"
         node = change.node_id
@@ -144,14 +162,17 @@ class VoterChanges:
         return f"node {node} still copies the metadata log: it lacks {missing} entries" if missing else None
 
     def _may_be_up(self, voter: int) -> bool:
-        """It counts, is connected, and has answered lately or since the election."""
+        """Return whether a voter seems alive: it is this node, or it is connected, has an admitted disk, and is not silent."""
         if voter == self._node_id:
             return True
         is_connected = voter in self._core.connected and not self._membership.is_silent(voter)
         return is_connected and bool(self._admitted.storage_of(voter))
 
     def _has_answered(self, voter: int) -> bool:
-        """A new leader takes all for live at first."""
+        """Return whether a voter is this node, or has replied to it in this term.
+
+        `_may_be_up` does not show this, because a new leader presumes at first that all voters are alive.
+        """
         return voter == self._node_id or self._followers.confirmations((voter,), self._core.term, 0) == 1
 
     @property
@@ -161,7 +182,7 @@ class VoterChanges:
         return admitted
 
     def _append(self, change: VoterChange) -> int:
-        """Returns the index of the entry."""
+        """Append the voter configuration that results from the change, and return the index of its entry."""
         voter_ids, node = set(self._voter_set.voter_ids), change.node_id
         if isinstance(change, UpdateVoter):
             return self._append_address(node, change.address)
@@ -177,6 +198,7 @@ class VoterChanges:
         return self._journal.last.index
 
     def _append_address(self, node: int, address: str) -> int:
+        """Append a configuration with the voter's new address, unless it is unchanged. Return the index of its entry."""
         after = self._admitted.with_voter_ids(self._voter_set.voter_ids).at(node, address)
         if after != self._admitted:  # otherwise the entry before, which is committed, says the same
             log.warning("the address of voter %d is %s from now on", node, address)
@@ -184,7 +206,7 @@ class VoterChanges:
         return self._journal.admitted_index
 
     def _leave_if_removed(self) -> None:
-        """A leader that was removed leads until that is committed, then hands over to a voter."""
+        """Transfer leadership once this leader's own removal is committed, and resign if the transfer times out."""
         if self._voter_set.is_voter or self._journal.admitted_index > self._core.commit_index or self._transfer.is_under_way:
             return
         if self._is_leaving:  # no voter has taken over in time

@@ -1,4 +1,4 @@
-"""One voter's Raft, put together: what happens at each tick, and which part takes each message.
+"""Assembles the parts of one node's Raft: what runs at each tick, and which part handles each message.
 
 The core runs the election timer, counts votes and acknowledgments, and applies the commit rule. It receives a message only after
 the parts here have checked it.
@@ -42,7 +42,10 @@ from quorumlog.raft.pysyncobj_core import AT_ONCE, Core
 
 
 class Engine:
-    """One voter's Raft. Not thread safe; every call runs inside `pysyncobj_guard.entered`. Owned by its Quorum."""
+    """The Raft implementation of one node, which routes ticks, calls and messages to its parts.
+
+    Owned by its Quorum. Not thread safe; every call runs inside `pysyncobj_guard.entered`.
+    """
 
     def __init__(self, parts: Parts) -> None:
         config = parts.config
@@ -69,12 +72,13 @@ class Engine:
         self._changes = VoterChanges(parts, core, voter_set, followers, learners, self._membership, self._transfer)
         self._leader = Leader(parts, core, transmitter, voter_set, followers, learners)
         self._follower = Follower(parts, core, transmitter, voter_set, self._applying)
-        self._voters = config.voters
+        self._voters = config.voters  # with `_addresses`: what the core and the listener were last given
         self._addresses: tuple[tuple[int, str], ...] = ()
         core.set_voters(voter_set.voter_ids)  # the core counts this node as a voter at first, which it may not be
         self._follow_voters()
         if not voter_set.others and not parts.journal.is_blank:
-            core.stand_by(AT_ONCE)  # with an empty disk it may belong to an old cluster, whose leader will send soon
+            # A sole voter need not wait. With an empty disk it does: it may belong to an existing cluster with a leader.
+            core.stand_by(AT_ONCE)
         self._applying.start()
         self._journal.barrier()
 
@@ -98,7 +102,7 @@ class Engine:
         )
 
     def close(self) -> None:
-        """Answer all calls that wait. The other voters are not notified."""
+        """Sync the journal, and answer all pending calls as after a loss of leadership. The other voters are not notified."""
         if self._journal.has_unsaved_commits:
             self._journal.save_committed()
         self._journal.barrier()
@@ -107,9 +111,9 @@ class Engine:
     # Time and connections.
 
     def tick(self) -> None:
-        """Let time pass: elections, commits, applies, sends, snapshots, read barriers."""
+        """Do the work that is due: elections, commits, applying entries, replication, snapshots, voter changes and reads."""
         core, transmitter = self.core, self._transmitter
-        for _ in range(2):  # twice: what callbacks of the first one proposed or confirmed leaves with the second
+        for _ in range(2):  # the second pass sends what the callbacks of the first one have proposed or requested
             self._follow_voters()
             self._journal.barrier()
             if transmitter.must_send and core.is_leader:
@@ -128,7 +132,7 @@ class Engine:
         self.announce_leader()
 
     def rest_s(self) -> float:
-        """For how many seconds no tick is needed, unless something arrives. Slow timeouts may be late by two heartbeats."""
+        """Return for how many seconds no tick is needed, unless something arrives. Slow timeouts may be two heartbeats late."""
         core = self.core
         has_work = core.applied_index < self._journal.last.index or self._transmitter.must_send or self._transfer.is_under_way
         if has_work or self._applying.is_dumping or core.leader is None:
@@ -137,7 +141,10 @@ class Engine:
         return max(0.0, min(2 * self._heartbeat_s, core.timer - self._clock.now()))
 
     def _follow_voters(self) -> None:
-        """The newest entry that names the voters applies, committed or not. It may also have been truncated."""
+        """Pass the log's current voters and addresses to the core and the listener, if they have changed.
+
+        The newest entry that names the voters applies, committed or not. A truncation can also bring an earlier one back.
+        """
         voters, addresses = self._voter_set.voter_ids, self._voter_set.addresses
         if (voters, addresses) == (self._voters, self._addresses):
             return
@@ -147,6 +154,7 @@ class Engine:
         self._leadership.announce_voters(voters, dict(addresses))
 
     def announce_leader(self) -> None:
+        """Notify the listener if the leader or the term has changed."""
         self._leadership.announce_leader()
 
     def peer_connected(self, peer: int) -> None:
@@ -189,8 +197,12 @@ class Engine:
     # Messages.
 
     def receive(self, envelope: Envelope) -> None:
-        """A newer term ends what this voter does in its own, except on a pre-vote: its sender has not entered the term yet."""
-        self._follow_voters()  # an entry that came before may have changed them
+        """Pass a peer's message to the part that handles it.
+
+        A message of a newer term makes this node a follower in that term (Raft, section 5.1). The exceptions are a pre-vote, a
+        TimeoutNow, and a message of a candidate or leader that the voter set rejects.
+        """
+        self._follow_voters()  # an earlier message may have changed the voters
         self._standing.on_message(envelope.source, envelope.expects)
         core, term, message = self.core, envelope.term, envelope.message
         match message:
@@ -217,6 +229,10 @@ class Engine:
                 assert_never(message)
 
     def _on_leader_message(self, envelope: Envelope) -> None:
+        """Check the term of a leader's entries, heartbeat or snapshot chunk, and pass the message to the Follower.
+
+        A leader of an old term gets HigherTerm. A second leader in our own term is Fatal.
+        """
         leader, term = envelope.source, self.core.term
         if envelope.term < term:
             self._transmitter.send(leader, HigherTerm())
@@ -227,7 +243,7 @@ class Engine:
         if self._voter_set.may_follow(envelope):
             self._follower.on_leader_message(envelope)
 
-    # What the core leaves to its owner.
+    # The callbacks of the core (CoreOwner).
 
     def send(self, peer: int, message: Message) -> bool:
         return self._transmitter.send(peer, message)

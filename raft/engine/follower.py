@@ -1,4 +1,4 @@
-"""A follower and its leader: entries and snapshots that arrive, and what the follower acknowledges of them."""
+"""The follower's side of log replication: it stores and acknowledges entries and snapshots (Raft, sections 5.3 and 7)."""
 
 import logging
 from itertools import dropwhile
@@ -17,17 +17,17 @@ log = logging.getLogger(__name__)
 
 
 class Follower:
-    """What a voter does while another one leads. Owned by the Engine."""
+    """The part of the engine that handles the leader's entries, heartbeats and snapshots. Owned by the Engine."""
 
     def __init__(self, parts: Parts, core: Core, transmitter: Transmitter, voter_set: VoterSet, applying: Applying) -> None:
         self._node_id, self._storage_id = parts.config.node_id, parts.identity.storage_id
         self._journal, self._snapshots = parts.journal, parts.snapshots
         self._core, self._transmitter, self._voter_set, self._applying = core, transmitter, voter_set, applying
         self._receiver = SnapshotReceiver()
-        self._newest_round = (0, 0)  # of a leader's messages: the term, and the round in it
+        self._newest_round = (0, 0)  # the highest (term, round) in any leader's message so far
 
     def on_leader_message(self, envelope: Envelope) -> None:
-        """Of the current term or a later one."""
+        """Process and answer a leader's entries, heartbeat or snapshot chunk. Its term must be the current or a later one."""
         self._require_own_disk(envelope)
         self._journal.on_held_by_all(envelope.held_by_all)
         self._transmitter.echoed_round = envelope.round
@@ -43,8 +43,9 @@ class Follower:
             self._transmitter.send(leader, SnapshotReply(*self._receiver.progress))
 
     def _require_own_disk(self, envelope: Envelope) -> None:
-        """Raises SetBack if the leader does not count a disk any more that our log admits. A frame that comes late proves
-        nothing.
+        """Raise SetBack if our own log admits this disk, but the leader no longer does.
+
+        A frame of an earlier term or round than the newest one proves nothing, and is not checked.
         """
         sent = (envelope.term, envelope.round)
         is_late, self._newest_round = sent < self._newest_round, max(sent, self._newest_round)
@@ -58,7 +59,11 @@ class Follower:
     # Entries.
 
     def _on_append_entries(self, leader: int, term: int, append: AppendEntries) -> None:
-        """Truncate on a conflict only: what follows a matching entry may have been acknowledged already (Raft, figure 2)."""
+        """Append the leader's new entries if our log has the preceding one, and reply with the outcome.
+
+        The log is truncated only on a conflict: what follows a matching entry may have been acknowledged already (Raft, figure
+        2).
+        """
         core, journal = self._core, self._journal
         previous = journal.entry(append.prev_index)
         if previous is None or previous.term != append.prev_term:
@@ -78,6 +83,7 @@ class Follower:
         core.on_append(leader, term, append.commit_index, last_held, fresh)
 
     def _holds(self, entry: Entry) -> bool:
+        """Return whether our log has an entry with the same index and term."""
         return self._term_at(entry.index) == entry.term
 
     def _term_at(self, index: int) -> int | None:
@@ -85,7 +91,10 @@ class Follower:
         return None if entry is None else entry.term
 
     def _mismatch(self, leader: int, held: Entry | None) -> AppendReply:
-        """Where the leader should go on: behind our log, or before the term that conflicts."""
+        """Return the rejection of an AppendEntries, given our entry at its `prev_index` (None if we have none).
+
+        The leader is to continue after the end of our log, or at the first uncommitted entry of the conflicting term.
+        """
         if held is None:
             return AppendReply(self._journal.last.index + 1, AppendOutcome.MISSING)
         self._require_uncommitted(leader, held.index)
@@ -95,7 +104,7 @@ class Follower:
         return AppendReply(next_index, AppendOutcome.CONFLICTS)
 
     def _require_uncommitted(self, leader: int, index: int) -> None:
-        """The leader's log has another entry at `index`. Raises Fatal if ours is committed: it must not be dropped."""
+        """Raise Fatal if our entry at `index`, which conflicts with the leader's log, is committed and so must not be dropped."""
         if index <= max(self._core.commit_index, self._journal.committed):
             raise Fatal(
                 f"leader {leader} does not have the committed entry {index}, which this voter has: most voters work on disks "
@@ -105,6 +114,7 @@ class Follower:
     # Snapshots.
 
     def _on_snapshot_chunk(self, leader: int, term: int, chunk: SnapshotChunk) -> None:
+        """Store a chunk of the leader's snapshot and report the progress. After the last chunk, install the snapshot."""
         if chunk.index <= self._core.commit_index:
             # The logs are the same up to there, and only that is acknowledged.
             self._receiver.forget()
@@ -117,7 +127,10 @@ class Follower:
             self._transmitter.send(leader, AppendReply(chunk.index + 1, AppendOutcome.MATCHES))
 
     def _install(self, leader: int, blob: bytes, last_chunk: SnapshotChunk) -> bool:
-        """Take a leader's snapshot. False if it is damaged: without an acknowledgment the leader sends it again."""
+        """Replace our log and state by a complete snapshot from the leader, unless the log already has its last entry.
+
+        Returns False if the snapshot is damaged. It is then not acknowledged, so the leader sends it again.
+        """
         try:
             snapshot = parse_snapshot(blob)
             if (snapshot.index, snapshot.term) != (last_chunk.index, last_chunk.snapshot_term):

@@ -1,40 +1,49 @@
-"""What a leader knows about its followers, beside the core's next and match index: probes, doubts and confirmations."""
+"""A leader's state for each follower, apart from the core's next and match index: probes, suspicions and confirmations."""
 
 from collections.abc import Iterable
 
 
 class Followers:
-    """One leader's view, reset at each election. Followers are the other voters and the learners; times are the clock's seconds.
+    """A leader's record of which followers it is probing, suspects of a rolled-back disk, or has confirmations from.
 
-    A leader sends a follower the whole rest of the log. If the end of the follower's log is unknown, the follower refuses each
-    frame, and each refusal would cause the next frames, without end. Such a follower is therefore *probed*: it gets one frame a
-    period, from a place that only moves back until one matches.
+    Followers are the other voters and the learners. Times are the clock's seconds. Each election resets probes and suspicions.
+
+    A leader normally sends a follower the whole rest of the log. If the end of the follower's log is unknown, the follower would
+    reject each frame, and each rejection would cause more frames, without end. Such a follower is therefore *probed*: it gets one
+    frame per period or rejection, from an index that moves back until the logs match.
     """
 
     def __init__(self, period_s: float) -> None:
         self._period_s = period_s
+        # When each probed follower was last sent a probe; -inf if the next one may be sent at once. A follower is a key exactly
+        # while it is being probed.
         self._probed_at: dict[int, float] = {}
+        # The highest index from which to send to a follower that has reported a conflict. A later MISSING reply must not move the
+        # next index beyond the conflict again. It is removed when the logs match.
         self._bounds: dict[int, int] = {}
+        # The highest (term, round) that each voter has echoed from its admitted disk. It never decreases. Reads wait for it.
         self._confirmed: dict[int, tuple[int, int]] = {}
+        # For each follower whose reply lacked acknowledged entries: the first round that was sent after that reply. Only a second
+        # such reply, to this round or a later one, proves that its disk was rolled back.
         self._suspected: dict[int, int] = {}
 
     def begin_term(self, peers: Iterable[int]) -> None:
-        """This voter was elected. It knows nothing about the logs of the others."""
+        """Begin to probe all peers after this voter's election, because it knows nothing about their logs."""
         self._bounds.clear()
         self._suspected.clear()
         for peer in peers:
             self.probe(peer)
 
     def probe(self, follower: int) -> None:
-        """The end of its log is unknown. The next frame may leave at once."""
+        """Begin to probe a follower whose log end is unknown. The first probe may be sent at once."""
         self._probed_at[follower] = float("-inf")
 
     def probe_after(self, follower: int, now: float) -> None:
-        """The end of its log is unknown. The next frame may leave in a period."""
+        """Begin to probe a follower whose log end is unknown. The first probe may be sent one period after `now`."""
         self._probed_at[follower] = now
 
     def may_send(self, follower: int, now: float) -> bool:
-        """Whether log entries may be sent now. If they are a probe, its period begins."""
+        """Return whether entries may be sent to the follower now. For a probed follower, True uses up this period's probe."""
         probed_at = self._probed_at.get(follower)
         if probed_at is None:
             return True
@@ -44,20 +53,26 @@ class Followers:
         return True
 
     def on_match(self, follower: int) -> None:
+        """Stop probing and suspecting a follower, because its log matches the leader's."""
         self._bounds.pop(follower, None)
         self._suspected.pop(follower, None)
         self._probed_at.pop(follower, None)
 
     def on_mismatch(self, follower: int, next_index: int, *, conflicts: bool, match_index: int) -> int:
-        """Where to send from: never behind an entry that conflicted, never before the entries that are known to match."""
+        """Begin to probe a follower that has rejected entries, and return the index from which to send next.
+
+        That is the follower's `next_index`, lowered to its last reported conflict, but always above `match_index`.
+        """
         if conflicts:
             self._bounds[follower] = next_index
         self.probe(follower)
         return max(min(next_index, self._bounds.get(follower, next_index)), match_index + 1)
 
     def suspect(self, follower: int, answered_round: int, next_round: int) -> bool:
-        """The follower's answer contradicts its acknowledgments. True if it answers a frame that was sent after the first such
-        answer. False if not: then the next frames carry `next_round`.
+        """Record that a follower's reply lacks entries which it has acknowledged. Return whether its data loss is now proven.
+
+        The first such reply only makes it a suspect; the caller must then send its frames with `next_round`. The proof is another
+        such reply that answers that round or a later one.
         """
         if follower in self._suspected:
             return answered_round >= self._suspected[follower]
@@ -66,15 +81,16 @@ class Followers:
         return False
 
     def is_suspected(self, follower: int) -> bool:
+        """Return whether the follower is suspected of having lost entries that it acknowledged."""
         return follower in self._suspected
 
     def clear_suspicion(self, follower: int) -> None:
         self._suspected.pop(follower, None)
 
     def on_confirmed(self, follower: int, term: int, round_: int) -> None:
-        """It answered a frame of this term and read round: it followed this leader then."""
+        """Record that a follower has answered a frame of this term and round, and so still followed this leader then."""
         self._confirmed[follower] = max(self._confirmed.get(follower, (0, 0)), (term, round_))
 
     def confirmations(self, voters: Iterable[int], term: int, round_: int) -> int:
-        """How many of these voters have confirmed this leader in this read round or a later one."""
+        """Return how many of these voters have answered this leader in the given term and round, or later."""
         return sum(1 for peer in voters if self._confirmed.get(peer, (0, 0)) >= (term, round_))

@@ -1,4 +1,7 @@
-"""A leader and its followers: the log's way to each of them, and what their answers prove."""
+"""The leader's side of log replication: it sends entries and snapshots, and processes the replies (Raft, sections 5.3 and 7).
+
+Replies advance the match indexes, from which the core commits. pysyncobj_core.py has an example of the commit rule.
+"""
 
 import logging
 
@@ -17,7 +20,7 @@ log = logging.getLogger(__name__)
 
 
 class Leader:
-    """What a voter does while it leads. Owned by the Engine."""
+    """The part of the engine that replicates the log to the followers while this node leads. Owned by the Engine."""
 
     def __init__(
         self,
@@ -38,9 +41,11 @@ class Leader:
             chunks_in_flight=config.snapshot_chunks_in_flight,
             stall_s=config.election_timeout_min_s,
         )
+        # The last log index at the election. It is None after the first `replicate` of the term has used it.
         self._elected_at: int | None = None
 
     def begin_term(self) -> None:
+        """Reset what is known about followers, learners and snapshot transfers, after this node was elected."""
         self._followers.begin_term(self._peers)
         self._learners.begin_term()
         self._snapshots.cancel_all()
@@ -49,10 +54,13 @@ class Leader:
     def end_term(self) -> None:
         self._snapshots.cancel_all()
 
-    # The log's way to the followers.
+    # Sending to the followers.
 
     def replicate(self) -> None:
-        """Send to each follower in a fixed order, and a bounded number of frames."""
+        """Send each connected follower its next entries, snapshot chunks or a heartbeat.
+
+        The followers are visited in a fixed order, and each gets a bounded number of frames.
+        """
         self._note_held_by_all()
         if self._elected_at is not None:
             self._begin_where_elected(self._elected_at)
@@ -67,6 +75,10 @@ class Leader:
                 self._send_entries(peer)
 
     def _note_held_by_all(self) -> None:
+        """Record in the journal up to which committed index all voters have the log.
+
+        Nothing is recorded while a change of the voters is uncommitted, or a voter does not run on an admitted disk.
+        """
         admitted, voter_set, core = self._journal.admitted, self._voter_set, self._core
         voter_ids, is_final = voter_set.voter_ids, self._journal.admitted_index <= self._core.commit_index
         if (
@@ -78,19 +90,25 @@ class Leader:
             self._journal.on_held_by_all(min([core.commit_index, *(core.match_index[peer] for peer in voter_set.others)]))
 
     def _begin_where_elected(self, last_index: int) -> None:
-        """The core begins before its own first entry, which may not be the first one of the term."""
+        """Set each follower's next index to the first entry of this term, which follows `last_index`.
+
+        The core would begin at its no-op, but an entry with the voter configuration may precede that.
+        """
         self._elected_at = None
         for peer in self._core.next_index:
             self._core.next_index[peer] = last_index + 1
 
     def _probe_acknowledged(self, peer: int) -> None:
-        """Check whether a follower in doubt has the last entry that it acknowledged, and no later one. A conflict at a later
-        entry is answered with the beginning of its term, which can be an acknowledged entry that the follower still has.
+        """Make the next probe of a suspect follower test exactly the last entry that it has acknowledged.
+
+        A probe of a later entry would prove nothing. A conflict there is answered with the first index of the conflicting term,
+        which can be an acknowledged entry that the follower still has.
         """
         if self._followers.is_suspected(peer):
             self._core.next_index[peer] = self._acknowledged_by(peer) + 1
 
     def _send_snapshot(self, peer: int) -> None:
+        """Send a follower as many snapshot chunks as its window allows, or a heartbeat if it allows none."""
         chunk = self._snapshots.next_chunk(peer, self._clock.now())
         if chunk is None:
             self._transmitter.send(peer, Heartbeat())
@@ -98,17 +116,17 @@ class Leader:
             chunk = self._snapshots.next_chunk(peer, self._clock.now())
 
     def _send_entries(self, peer: int) -> None:
-        """The rest of the log, or one empty frame if there is none; only one frame to a follower that is being probed."""
+        """Send a follower the rest of the log, or an empty frame if there is none. A probed follower gets one frame at most."""
         while self._followers.may_send(peer, self._clock.now()):
             sent_up_to = self._send_batch(peer)
             if sent_up_to is None:
-                # The frame is lost, and the next ones would not fit. Find out later where the follower's log ends.
+                # The frame is lost, so the follower would reject the next ones. Find out later where its log ends.
                 self._followers.probe_after(peer, self._clock.now())
             if sent_up_to is None or sent_up_to == self._journal.last.index:
                 return
 
     def _send_batch(self, peer: int) -> int | None:
-        """The index up to which the follower has been sent the log now, None if the frame could not be sent."""
+        """Send a follower one AppendEntries from its next index on. Return the last index sent, or None if sending failed."""
         next_index = self._core.next_index
         previous = self._journal.entry(next_index[peer] - 1)
         assert previous is not None, (peer, next_index)
@@ -121,7 +139,7 @@ class Leader:
         return sent_up_to
 
     def _batch_from(self, index: int) -> list[Entry]:
-        """Entries for one frame."""
+        """Return the log entries from `index` on that fill one frame. The last one may exceed `append_batch_bytes`."""
         batch: list[Entry] = []
         room_bytes = self._config.append_batch_bytes
         while room_bytes > 0 and (entry := self._journal.entry(index + len(batch))) is not None:
@@ -129,9 +147,13 @@ class Leader:
             room_bytes -= len(entry.command) + ENTRY_OVERHEAD_BYTES
         return batch
 
-    # The followers' answers.
+    # The followers' replies.
 
     def on_reply(self, envelope: Envelope) -> None:
+        """Process a follower's reply to entries or to a snapshot chunk.
+
+        Only a voter's admitted disk counts for commits and reads. The progress of any other sender is tracked in `Learners`.
+        """
         sender, message, core = envelope.source, envelope.message, self._core
         # An acknowledgment of another term proves nothing: what it acknowledged may have been truncated since.
         if not core.is_leader or envelope.term != core.term:
@@ -156,8 +178,10 @@ class Leader:
                 self._transmitter.must_send |= progress
 
     def _is_set_back(self, envelope: Envelope) -> bool:
-        """Whether the voter lacks entries that it acknowledged to us: an older copy of its disk is in place. It is checked
-        twice, since an answer may be an old one: each answer echoes the round of its request.
+        """Check whether a reply proves that the voter's disk was rolled back: it lacks entries that the voter has acknowledged.
+
+        One such reply may just be late, so it only makes the voter a suspect and begins a new round. If a reply to that round
+        also lacks the entries, the voter stops counting, and the result is True.
         """
         voter, acknowledged = envelope.source, self._acknowledged_by(envelope.source)
         if envelope.last_index >= acknowledged and not _is_denial(envelope.message, acknowledged):
@@ -171,10 +195,11 @@ class Leader:
         return True
 
     def _acknowledged_by(self, voter: int) -> int:
-        """Up to where an admitted voter has our log, as it acknowledged to us or to the leader before us."""
+        """Return the index up to which an admitted voter has acknowledged the log, to this leader or to an earlier one."""
         return max(self._core.match_index[voter], self._journal.held_by_all)
 
     def _on_append_reply(self, sender: int, reply: AppendReply, *, counts: bool) -> None:
+        """Update a follower's next index and match index from its reply. Unless the reply `counts`, it cannot cause a commit."""
         matches, next_index = reply.outcome is AppendOutcome.MATCHES, reply.next_index
         next_indexes = self._core.next_index
         sent_up_to = next_indexes[sender]
@@ -195,24 +220,24 @@ class Leader:
         else:
             next_indexes[sender] = next_index
         if matches:
-            # The core would send again what is on its way. The connection keeps the order, and a gap is answered as missing.
+            # The core would resend the entries in flight. The connection keeps the order, and a gap is answered with MISSING.
             next_indexes[sender] = max(sent_up_to, next_index)
         self._transmitter.must_send |= next_indexes[sender] <= self._journal.last.index
 
     def on_disconnected(self, peer: int) -> None:
-        """A learner may not return: nothing of a snapshot for it stays in memory."""
+        """Cancel the snapshot transfer to a disconnected peer, to free its memory: a learner may never return."""
         self._snapshots.cancel(peer)
 
     @property
     def matched(self) -> tuple[tuple[int, int], ...]:
-        """Of a leader: up to where the log of each other voter and of each learner is known to be ours, by id."""
+        """The (node id, match index) of each other voter and connected learner, by id. Empty unless this node leads."""
         if not self._core.is_leader:
             return ()
         return tuple((peer, self._matched_of(peer)) for peer in self._peers)
 
     @property
     def learners(self) -> tuple[tuple[int, str], ...]:
-        """Of a leader: the nodes that copy the log and are no voters, with their storage ids."""
+        """The (node id, storage id) of each connected node that copies the log and is no voter. Empty unless this node leads."""
         if not self._core.is_leader:
             return ()
         connected = self._core.connected.difference(self._voter_set.voter_ids)
@@ -221,10 +246,11 @@ class Leader:
 
     @property
     def _peers(self) -> list[int]:
-        """The other voters, and the learners that are connected."""
+        """The ids of the nodes to replicate to, ascending: the other voters, and the connected learners."""
         return sorted(self._core.connected.union(self._voter_set.others))
 
     def _matched_of(self, peer: int) -> int:
+        """Return the index up to which a peer's log is known to equal ours, whether it is a voter or a learner."""
         as_learner = self._learners.matched(peer)
         if as_learner is None and peer in self._voter_set.voter_ids:
             return self._core.match_index[peer]
@@ -232,7 +258,7 @@ class Leader:
 
 
 def _is_denial(message: Message, acknowledged: int) -> bool:
-    """Whether the voter's log differs from ours at an acknowledged entry."""
+    """Return whether a reply says that the follower's log differs from ours at or before the index `acknowledged`."""
     return (
         isinstance(message, AppendReply) and message.outcome is not AppendOutcome.MATCHES and message.next_index <= acknowledged
     )

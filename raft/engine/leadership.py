@@ -10,13 +10,16 @@ from quorumlog.raft.pysyncobj_core import Core
 
 
 class Leadership:
-    """Reports each change once. Owned by the Engine."""
+    """The notifier of the QuorumListener, which also tracks whether this node is the active leader.
+
+    It reports each change once. Owned by the Engine.
+    """
 
     def __init__(self, core: Core, listener: QuorumListener) -> None:
         self._core, self._listener = core, listener
         self.active_term: int | None = None
-        """The term in which this voter leads and has applied its no-op."""
-        self._announced: tuple[int | None, int] = (None, 0)
+        """The term in which this voter leads and has applied its no-op; None if it is not the active leader."""
+        self._announced: tuple[int | None, int] = (None, 0)  # the leader and the term that the listener last received
 
     def announce_leader(self) -> None:
         """Notify the listener if the leader or the term has changed."""
@@ -26,16 +29,16 @@ class Leadership:
             self._notify(lambda: self._listener.on_leader(*now))
 
     def announce_voters(self, voters: tuple[int, ...], addresses: Mapping[int, str]) -> None:
-        """Notify the listener."""
+        """Notify the listener that the log names other voters or addresses, committed or not."""
         self._notify(lambda: self._listener.on_voters(voters, addresses))
 
     def announce_committed_voters(self, entry: Entry, before: Admitted | None) -> None:
-        """Notify the listener of an entry that names the voters."""
+        """Notify the listener that an entry with a voter configuration is committed. `before` is the previous configuration."""
         data = entry.command[1:]
         self._notify(lambda: self._listener.on_voters_committed(entry.index, time_of(data), before, parse_admitted(data)))
 
     def begin(self) -> None:
-        """The no-op of our own term is applied."""
+        """Make this node the active leader, and notify the listener. Called when the no-op of its own term is applied."""
         term = self._core.term
         if self.active_term != term:
             self.active_term = term
@@ -43,11 +46,13 @@ class Leadership:
             self._notify(lambda: self._listener.on_active(term))
 
     def end(self) -> None:
+        """Notify the listener that this node is no longer the active leader, if it was."""
         if self.active_term is not None:
             self.active_term = None
             self._notify(self._listener.on_inactive)
 
     def _notify(self, call: Callable[[], None]) -> None:
+        """Run a callback of the listener, and turn any exception into Fatal."""
         try:
             call()
         except Exception as error:

@@ -1,4 +1,4 @@
-"""How a leader changes which disks count: the first ones of a cluster, and one that replaces another."""
+"""How a leader admits disks: the first ones of a cluster, and one that replaces another. admitted.py has an example."""
 
 import logging
 
@@ -15,7 +15,7 @@ log = logging.getLogger(__name__)
 
 
 class Membership:
-    """A leader's changes to the admitted voters. Owned by the Engine."""
+    """The part of a leader that appends voter configurations to the log, and admits replaced disks. Owned by the Engine."""
 
     def __init__(
         self,
@@ -32,20 +32,25 @@ class Membership:
         self._voter_set, self._learners = voter_set, learners
 
     def begin_term(self) -> None:
-        """The first leader of a cluster admits the voters that elected it, or those that the voters were formatted with. The log
-        has to name them, since a replaced disk knows nothing else.
+        """Append the cluster's first voter configuration after an election, unless the log has had one already.
+
+        It admits the disks that the voters were formatted with, or else those that elected this leader. The log has to name them,
+        because a replaced disk has no other source for them.
         """
         if self._journal.admitted_index != FIRST_ENTRY.index and self._journal.admitted is not None:
             return
         term = self._core.term
         elected_by = Admitted.of({self._config.node_id: self._storage_id, **self._elections.voted(term)})
         admitted, voter_ids = self._journal.admitted or elected_by, self._voter_set.voter_ids
-        if len(voter_ids) > 1:  # quorum.py says what it means that one voter alone has none
+        if len(voter_ids) > 1:  # a cluster that begins with one voter records no ids: see `_began_alone` in quorum.py
             admitted = admitted.with_voter_ids(voter_ids)
         self._append(admitted)
 
     def admit_learners(self) -> None:
-        """Let a replaced disk in: one change at a time. Called when an entry of our own term is committed."""
+        """Append the next step in the replacement of a voter's disk, if one is due and the previous change is committed.
+
+        The caller ensures that an entry of this leader's own term is committed.
+        """
         admitted = self._journal.admitted
         voter_ids = self._voter_set.voter_ids
         if admitted is None or self._journal.admitted_index > self._core.commit_index or not self._learners.are_among(voter_ids):
@@ -55,14 +60,18 @@ class Membership:
             self.change(change)
 
     def silent_voters(self) -> set[int]:
-        """The other voters that have not answered for as long as an election takes."""
+        """Return the other voters that have not answered this leader for the longest election timeout."""
         return {peer for peer in self._voter_set.others if self.is_silent(peer)}
 
     def is_silent(self, peer: int) -> bool:
+        """Return whether a peer has not answered this leader for the longest election timeout."""
         return self._core.answered_at.get(peer, AT_ONCE) <= self._clock.now() - self._config.election_timeout_max_s
 
     def change(self, after: Admitted) -> None:
-        """Append the entry after which these voters count. The change before must be committed."""
+        """Append the voter configuration `after`, and reset the match index of each peer whose admitted disk changes.
+
+        The previous configuration must be committed.
+        """
         before = self._journal.admitted
         assert before is not None
         after = after if after.voter_ids else after.with_voter_ids(self._voter_set.voter_ids)
@@ -72,7 +81,7 @@ class Membership:
         self._transmitter.must_send = True
         for peer in {*self._voter_set.others, *dict(before.voters)} - {self._config.node_id}:
             if before.storage_of(peer) != after.storage_of(peer):
-                # The entries that the disk before acknowledged are gone with it.
+                # What the previous disk acknowledged says nothing about the new one.
                 self._core.match_index[peer] = 0
                 log.warning("node %d %s", peer, _described_change(after, peer))
 
@@ -82,6 +91,7 @@ class Membership:
 
 
 def _described_change(after: Admitted, node: int) -> str:
+    """Return the end of a log message that says what the configuration `after` means for the node."""
     if storage := after.storage_of(node):
         return f"is admitted as a voter with the disk {storage}"
     if after.voter_ids and node not in after.voter_ids:

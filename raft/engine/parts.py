@@ -1,4 +1,4 @@
-"""What all parts of an engine work on."""
+"""The dependencies that all parts of an engine share."""
 
 from collections.abc import Callable
 
@@ -11,11 +11,14 @@ from quorumlog.raft.snapshots import SnapshotStore
 from quorumlog.wire.values import Value
 
 Send = Callable[[int, bytes], bool]
-"""Hand a frame to the connection to a peer; False if it certainly does not leave."""
+"""A function that passes a frame to the connection to a peer. It returns False if the frame will certainly not be sent."""
 
 
 class Parts(Value, frozen=True):
-    """The settings of one voter, its durable state and its surroundings. The Quorum that made them owns them."""
+    """The dependencies of one node's Raft engine: settings, durable state, state machine, listener, network and clock.
+
+    The Quorum that made them owns them.
+    """
 
     config: QuorumConfig
     identity: StorageIdentity

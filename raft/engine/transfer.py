@@ -1,4 +1,4 @@
-"""Leadership transfer: a leader that is about to stop hands over, so that no election timeout has to pass."""
+"""Leadership transfer: a leader that is about to stop hands over without an election timeout (Ongaro's thesis, 3.10)."""
 
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.engine.voter_set import VoterSet
@@ -6,24 +6,31 @@ from quorumlog.raft.pysyncobj_core import AT_ONCE, Core
 
 
 class Transfer:
-    """One leader's attempt to hand over. It takes no proposals meanwhile, and gives up after a timeout. Owned by the Engine."""
+    """A leader's attempt to hand its leadership to another voter.
+
+    The leader takes no proposals meanwhile, and gives up after an election timeout. Owned by the Engine.
+    """
 
     def __init__(self, parts: Parts, core: Core, voter_set: VoterSet) -> None:
         self._config, self._clock, self._core, self._voter_set = parts.config, parts.clock, core, voter_set
-        self._deadline: float | None = None
-        self._retry_at = AT_ONCE
+        self._deadline: float | None = None  # when to give up; None if no transfer is in progress
+        self._retry_at = AT_ONCE  # the earliest time for the next TimeoutNow
 
     @property
     def is_under_way(self) -> bool:
         return self._deadline is not None
 
     def begin(self) -> None:
+        """Start a leadership transfer, if this node leads and there are other voters."""
         if self._core.is_leader and self._voter_set.others:
             self._deadline = self._clock.now() + self._config.election_timeout_max_s
             self._retry_at = AT_ONCE
 
     def go_on(self) -> None:
-        """Request the follower with the longest log to stand. While none has the whole log, each call tries again."""
+        """Advance a leadership transfer: send TimeoutNow once a follower has the whole log, or give up at the deadline.
+
+        Called at each tick. TimeoutNow is repeated at the interval of heartbeats.
+        """
         if self._deadline is None or not self._core.is_leader:
             return
         now = self._clock.now()

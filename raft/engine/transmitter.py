@@ -1,4 +1,4 @@
-"""Frames to the other voters. No frame leaves before everything that it promises is durable."""
+"""Sends frames to the other nodes. No frame leaves before everything that it promises is durable."""
 
 from quorumlog.raft.engine.parts import Parts
 from quorumlog.raft.engine.voter_set import VoterSet
@@ -7,20 +7,24 @@ from quorumlog.raft.pysyncobj_core import Core
 
 
 class Transmitter:
-    """What one voter sends. Owned by the Engine."""
+    """The sender of one node's Raft messages, which syncs the journal and adds the envelope. Owned by the Engine."""
 
     def __init__(self, parts: Parts, core: Core, voter_set: VoterSet) -> None:
         self._node_id, self._storage_id = parts.config.node_id, parts.identity.storage_id
         self._journal, self._core, self._voter_set = parts.journal, core, voter_set
         self._send_frame = parts.send
         self.round = 0
-        """Of a leader: the number of its current read round. Followers echo it."""
+        """Leader only: the round that its frames carry and followers echo (`Envelope.round`). It never decreases.
+
+        It rises with each read barrier, each change of the voters, and while a follower is suspected of data loss.
+        """
         self.echoed_round = 0
-        """Of a follower: the round in the leader's last message."""
+        """Follower only: the round in the leader's last message, which our replies carry."""
         self.must_send = False
-        """A leader has something for its followers: the next tick does not wait for the heartbeat."""
+        """Leader only: True if the next tick must send to the followers, without waiting for the heartbeat."""
 
     def send(self, peer: int, message: Message) -> bool:
+        """Make the journal durable, then send a message to a peer. Return False if the frame will certainly not be sent."""
         self._journal.barrier()
         core, journal = self._core, self._journal
         envelope = Envelope(
@@ -37,6 +41,7 @@ class Transmitter:
         return self._send_frame(peer, encode(envelope))
 
     def _round_of(self, message: Message) -> int:
+        """Return the round for a message's envelope: ours as the leader, the leader's in a reply, and otherwise 0."""
         match message:
             case AppendEntries() | Heartbeat() | SnapshotChunk():
                 return self.round

@@ -1,4 +1,4 @@
-"""Which nodes are voters, and which of these count. admitted.py says why the log names the disk of each."""
+"""Decides which nodes are voters, and whose votes and acknowledgments count. admitted.py says why disks matter for that."""
 
 import logging
 
@@ -11,31 +11,32 @@ log = logging.getLogger(__name__)
 
 
 class VoterSet:
-    """The voters as one node's log has them. A node that is no voter is a *learner*: it receives the log, and neither votes nor
-    stands nor counts. Owned by the Engine.
+    """The voters according to one node's log, and the rules for which of them may vote, lead and acknowledge.
+
+    A node that is no voter is a *learner*: it receives the log, but is no part of any majority. Owned by the Engine.
     """
 
     def __init__(self, parts: Parts, learners: Learners) -> None:
         self._config, self._journal, self._learners = parts.config, parts.journal, learners
         self._storage_id = parts.identity.storage_id
         self._only_new_cluster = parts.identity.only_new_cluster
-        self._older_copies: set[int] = set()  # that were logged
+        self._older_copies: set[int] = set()  # the voters whose rolled-back disk was already reported in a warning
 
     @property
     def voter_ids(self) -> tuple[int, ...]:
-        """All voters, by the newest entry that names them, committed or not; before it, those that the disk was formatted for."""
+        """The ids of all voters, from the newest entry that names them, committed or not, or else from the disk's format."""
         admitted = self._journal.admitted
         return admitted.voter_ids if admitted is not None and admitted.voter_ids else self._config.voters
 
     @property
     def addresses(self) -> tuple[tuple[int, str], ...]:
-        """Of the voters whose address was changed."""
+        """The (node id, address) of each voter whose address was changed in the log."""
         admitted = self._journal.admitted
         return () if admitted is None else admitted.addresses
 
     @property
     def others(self) -> tuple[int, ...]:
-        """The other voters, ascending."""
+        """The ids of the voters other than this node, in ascending order."""
         return tuple(sorted(voter for voter in self.voter_ids if voter != self._config.node_id))
 
     @property
@@ -43,6 +44,10 @@ class VoterSet:
         return self._config.node_id in self.voter_ids
 
     def counts_itself(self) -> bool:
+        """Return whether this node is a voter whose disk its own log admits.
+
+        If the log admits no disks yet, every voter counts, unless its log is an incomplete copy.
+        """
         if not self.is_voter:
             return False
         admitted = self._journal.admitted
@@ -51,8 +56,10 @@ class VoterSet:
         return admitted.storage_of(self._config.node_id) == self._storage_id
 
     def may_stand(self) -> bool:
-        """Whether this node may become the leader. A voter whose removal may not be committed yet still can: if only this one has
-        the entry, no other is elected (Ongaro's thesis, 4.2.2).
+        """Return whether this node is eligible as a candidate: it is a voter on its admitted disk.
+
+        A removed voter stays eligible until it knows that its removal is committed. If only it has that entry, it may be the only
+        node that can be elected (Ongaro's thesis, 4.2.2).
         """
         if self.is_voter:
             return self.counts_itself()
@@ -63,8 +70,9 @@ class VoterSet:
         return before is not None and before.storage_of(self._config.node_id) == self._storage_id
 
     def counts(self, envelope: Envelope) -> bool:
-        """Whether the sender is a voter with the disk that the log admits for it. With another disk it has forgotten what it
-        promised.
+        """Return whether the sender of a message is a voter on the disk that the log admits for it.
+
+        On another disk, or on an older copy, a voter has forgotten its votes and acknowledgments.
         """
         if envelope.source not in self.voter_ids:
             return False
@@ -74,8 +82,10 @@ class VoterSet:
         return admitted.storage_of(envelope.source) == envelope.storage and not self._learners.is_set_back(envelope.source)
 
     def may_elect(self, envelope: Envelope) -> bool:
-        """Whether the sender's vote counts. A vote from an older copy of a disk would elect a leader that lacks committed
-        entries. A voter of version 0.1 names no disk, and could not read the entry with which a leader admits its electors.
+        """Return whether the sender's vote or pre-vote counts: it is an admitted voter, and has the entries that all voters had.
+
+        A vote from an older copy of a disk could elect a leader that lacks committed entries. A voter of version 0.1 names no
+        disk, and could not read the entry with which a leader admits its electors.
         """
         if not envelope.storage or not self.counts(envelope):
             return False
@@ -89,26 +99,36 @@ class VoterSet:
         return False
 
     def others_needed(self) -> int:
-        """How many other voters elect this one. A new cluster needs all of them: a majority of blank disks may have replaced the
-        disks of an old cluster, while its data are on a voter that is down.
+        """Return how many votes of other voters this node needs to be elected.
+
+        That is normally the rest of a majority. A node with a blank log needs all of them: a majority of blank disks may have
+        replaced the disks of an existing cluster, whose data is on a voter that is down.
         """
         return len(self.others) if self._journal.is_blank else len(self.voter_ids) // 2 + 1 - self.is_voter
 
     def may_vote_for(self, candidate: Envelope, last_log_index: int) -> bool:
-        """Whether the candidate's log admits our disk. If it admits no disk at all, the candidate begins a new cluster, or its
-        log is older than storage ids; in an old cluster a blank disk has no vote.
+        """Return whether this node's disk is allowed to vote for the candidate: the candidate's log must admit that disk.
+
+        If that log expects no disk of this node, the candidate begins a new cluster, or its log is older than storage ids. A
+        blank disk then votes only for a candidate with an empty log, and an incomplete copy of a log does not vote.
         """
         if candidate.expects is not None:
             return candidate.expects == self._storage_id
         return last_log_index == FIRST_ENTRY.index if self._journal.is_blank else not self._journal.is_partial
 
     def may_follow(self, leader: Envelope) -> bool:
-        """A voter's disk that was emptied by accident, as a container's volume can be, does not join an old cluster by itself."""
+        """Return whether this node may accept the log of the leader that sent this message.
+
+        A blank voter that was formatted with `only_new_cluster` follows only a leader that admits its disk. A disk that was
+        emptied by accident, as a container's volume can be, thus does not join an existing cluster by itself.
+        """
         return not (self._only_new_cluster and self._journal.is_blank and self.is_voter) or leader.expects == self._storage_id
 
     def storage_expected_of(self, peer: int) -> str | None:
-        """The storage id that counts for the peer: empty if none does, None if the log does not name the voters yet, or if the
-        peer is none of them.
+        """Return the storage id that our log admits for a peer, for `Envelope.expects`.
+
+        It is empty if the voter has no admitted disk, or that disk was rolled back. It is None if the peer is no voter, or if the
+        log admits no disks yet.
         """
         if peer not in self.voter_ids:
             return None

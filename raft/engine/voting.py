@@ -1,6 +1,7 @@
 """Elections between voters: pre-votes, votes, and the cases in which a voter does not wait for its election timer.
 
-A candidate first requests pre-votes. Only a majority of them lets it enter a new term and request votes.
+A candidate first requests pre-votes. Only a majority of them lets it enter a new term and request votes
+(Raft, section 5.2; Ongaro's thesis, 9.6).
 """
 
 from quorumlog.raft.engine.elections import Elections
@@ -12,7 +13,7 @@ from quorumlog.raft.pysyncobj_core import Core
 
 
 class Voting:
-    """One voter's part in elections, as a candidate and as a voter. Owned by the Engine."""
+    """The handlers of one node's election messages, both as a candidate and as a voter. Owned by the Engine."""
 
     def __init__(self, parts: Parts, core: Core, transmitter: Transmitter, elections: Elections, voter_set: VoterSet) -> None:
         self._config, self._journal, self._clock = parts.config, parts.journal, parts.clock
@@ -22,9 +23,14 @@ class Voting:
     # As a candidate.
 
     def may_stand(self) -> bool:
-        """The election timer has fired: request pre-votes. True when a majority has granted them."""
+        """Return whether this node may become a candidate now, and request the pre-votes that it needs for that.
+
+        Called at each tick after the election timer has fired. It normally returns True once a majority has granted pre-votes. A
+        sole voter and the target of a leadership transfer need none.
+        """
         if not self._voter_set.may_stand():
-            self._core.forget_leader()  # it is silent. Perhaps the voters have changed, and this node must search for them.
+            # The leader is silent. Perhaps the voters have changed, and this node must search for them.
+            self._core.forget_leader()
             return False
         if self._core.takes_over:
             return True
@@ -41,11 +47,13 @@ class Voting:
         return False
 
     def on_pre_vote_reply(self, envelope: Envelope, message: PreVoteReply) -> None:
+        """Count a granted pre-vote, if it is for the next term and the sender may elect this node."""
         is_ours = message.granted and message.proposed_term == self._core.term + 1
         if is_ours and self._voter_set.may_elect(envelope):
             self._elections.on_granted(envelope.source, message.proposed_term)
 
     def on_vote(self, envelope: Envelope) -> None:
+        """Count a vote for this node, if it is for the current term, is no duplicate, and the sender may elect this node."""
         voter, term = envelope.source, self._core.term
         if envelope.term != term or not self._elections.is_first_vote(voter, term) or not self._voter_set.may_elect(envelope):
             return
@@ -53,28 +61,31 @@ class Voting:
         if not self._journal.is_blank:
             self._core.on_vote(voter)
         elif len(voted) >= self._voter_set.others_needed():
-            # The core elects with a majority: it gets no vote before all are there.
+            # A new cluster needs all voters, but the core elects with a majority. So it gets no vote until all have arrived.
             for one in sorted(voted):
                 self._core.on_vote(one)
 
     def on_peer_connected(self, peer: int) -> None:
+        """Record a new connection. After a start, begin an early election once enough voters are connected."""
         self._elections.on_connected(peer)
         others, needed = self._voter_set.others, self._voter_set.others_needed()
         if not self._core.is_leader and self._elections.may_begin(others, needed):
             self._stand_early()
 
     def on_process_gone(self, peer: int) -> None:
+        """Record that a peer's process has ended. If the peer was the leader, begin an early election."""
         self._elections.on_process_gone(peer)
         if self._elections.last_leader() == peer and not self._core.is_leader:
             self._stand_early()
 
     def _stand_early(self) -> None:
+        """Forget the leader, and make the election timer fire early, after a delay that differs for each voter."""
         delay_s = self._elections.early_delay_s(self._config.node_id, self._voter_set.voter_ids)
         self._core.stand_by(self._clock.now() + delay_s)
         self._core.forget_leader()
 
     def on_timeout_now(self, envelope: Envelope) -> None:
-        """The leader hands over."""
+        """Start an election at the next tick, if the request comes from the current leader, which is transferring leadership."""
         is_from_leader = envelope.term == self._core.term and envelope.source == self._core.leader
         if is_from_leader and not self._core.is_leader:
             self._core.on_timeout_now()
@@ -82,6 +93,10 @@ class Voting:
     # As a voter.
 
     def on_pre_vote(self, envelope: Envelope, message: PreVote) -> None:
+        """Answer a pre-vote request. Grant it if the candidate's term and log are up to date, and no leader seems alive.
+
+        The candidate's log must also admit our disk. The request changes neither our term nor our vote.
+        """
         core, last, term = self._core, self._journal.last, envelope.term
         up_to_date = (message.last_log_term, message.last_log_index) >= (last.term, last.index)
         granted = term >= core.term and up_to_date and not core.is_leader and not self._elections.has_leader(self._clock.now())
@@ -89,6 +104,7 @@ class Voting:
         self._transmitter.send(envelope.source, PreVoteReply(term + 1, granted))
 
     def on_request_vote(self, envelope: Envelope, message: RequestVote) -> None:
+        """Let the core decide on a vote request, unless its term is old or the candidate's log does not admit our disk."""
         if envelope.term < self._core.term:
             self._transmitter.send(envelope.source, HigherTerm())
         elif self._voter_set.may_vote_for(envelope, message.last_log_index):
