@@ -26,16 +26,21 @@ from ..coordination.shard_log import batches_of
 
 BATCH_BYTES = 256 << 10
 INT32_MAX = (1 << 31) - 1
-SCHEMA_ID_MARGIN = 10_000  # ids that were given out after the last backup of the schemas
-Ends = Mapping[tuple[str | UUID, int], Offset]  # of the restored partitions, by the name and by the id of their topic
+SCHEMA_ID_MARGIN = 10_000  # covers the ids that were given out after the last backup of the schemas
+Ends = Mapping[tuple[str | UUID, int], Offset]  # end offsets of the restored partitions, by topic name or id, and partition
 Open = dict[int, list[int]]  # transactions without a marker: producer id -> first offset, producer epoch, end of the records
 
 
 def endings(
     open_ones: Open, committed: Container[int], end: Offset, leader_epoch: LeaderEpoch, wall_ms: int
 ) -> tuple[bytes, list[AbortedTransaction]]:
-    """The markers for these transactions, from the offset `end` on. They abort all but those of the `committed` producers."""
+    """Build the markers that end the open transactions of a partition, at the offsets from `end` on.
+
+    The transactions of the `committed` producers are committed, and all others are aborted. Returns the markers, and the
+    descriptions of the aborted transactions.
+    """
     ordered = sorted(open_ones.items(), key=lambda item: item[1])
+    # The last stable offset after each marker: the start of the next open transaction, or the end of the log.
     stable = [first for _, (first, *_) in ordered[1:]] + [end + len(ordered)]
     markers, aborted = [], []
     for at, (producer_id, (first, epoch, _)) in enumerate(ordered):
@@ -47,37 +52,45 @@ def endings(
 
 
 def gap(start: Offset, end: Offset, leader_epoch: LeaderEpoch) -> bytes:
-    """A batch without records in place of lost ones."""
+    """Return a batch without records that takes the place of the lost offsets from `start` to below `end`."""
     return filler(max(start, end - INT32_MAX), end, leader_epoch)  # a compacted log may lack the offsets before
 
 
 def placed(batch: bytes, offset: Offset, leader_epoch: LeaderEpoch) -> bytes:
+    """Return a copy of the batch with this base offset and leader epoch."""
     return stamped_prefix(read_header(batch), base_offset=offset, leader_epoch=leader_epoch) + batch[PREFIX.size :]
 
 
 class GroupRecords:
-    """The last committed record of each key in a partition of `__consumer_offsets`. Give it to `replay_batches`."""
+    """A collector of the last committed record of each key in a partition of `__consumer_offsets`.
+
+    Fill it with `replay_batches`, then call `restored`.
+    """
 
     def __init__(self) -> None:
         self._order = count()
-        self._last: dict[bytes, tuple[int, bytes | None]] = {}
-        self._pending: dict[int, dict[bytes, tuple[int, bytes | None]]] = {}
+        self._last: dict[bytes, tuple[int, bytes | None]] = {}  # by key: the record's position in the log, and its value
+        self._pending: dict[int, dict[bytes, tuple[int, bytes | None]]] = {}  # the same for open transactions, by producer id
 
     def replay(self, key: bytes, value: bytes | None) -> None:
+        """Keep a record that is outside any transaction as the last one of its key."""
         self._last[key] = next(self._order), value
 
     def replay_for(self, producer_id: int, key: bytes, value: bytes | None) -> None:
+        """Hold a record of a producer's open transaction until that ends."""
         self._pending.setdefault(producer_id, {})[key] = next(self._order), value
 
     def replay_end(self, producer_id: int, *, is_commit: bool) -> None:
+        """End a producer's transaction. On a commit, each of its records applies unless its key has a later one."""
         for key, written in self._pending.pop(producer_id, {}).items():
             if is_commit and written[0] > self._last.get(key, (-1,))[0]:
                 self._last[key] = written
 
     def restored(self, ends: Ends, wall_ms: int) -> tuple[list[LogRecord], set[str], set[str]]:
-        """The records for the new cluster, its groups, and those of them that had read beyond `ends`.
+        """Return the group records for the new cluster, the ids of its groups, and the ids of those that had read beyond `ends`.
 
-        Members are left out, so that no consumer waits for their timeouts. Offsets count as committed now, or they might expire.
+        Offsets and share positions are limited to `ends`. Members are left out, so that no consumer waits for their timeouts.
+        Offsets count as committed at `wall_ms`, or else they might expire.
         """
         records, groups, ahead = [], set(), set()
         shares: dict[str, ShareGroup] = {}
@@ -113,7 +126,10 @@ class GroupRecords:
 
 
 def skipped_schema_ids(state: State, end: Offset, leader_epoch: LeaderEpoch, wall_ms: int) -> bytes:
-    """A batch for `_schemas`. Restored records may name a schema that was lost: no other one may get its id."""
+    """Return a batch for `_schemas`, at the offset `end`, that advances the last schema id of each context by a margin.
+
+    Restored records may name a schema that was lost, and no other schema may get its id.
+    """
     last_ids = {context_of(""): 0, **state.last_ids}
     raised = {context: last + max(0, min(SCHEMA_ID_MARGIN, (INT32_MAX - last) // 2)) for context, last in last_ids.items()}
     key, value = replace(state, last_ids=Map(raised)).memory_of(())
@@ -121,7 +137,7 @@ def skipped_schema_ids(state: State, end: Offset, leader_epoch: LeaderEpoch, wal
 
 
 def as_log(records: list[LogRecord], leader_epoch: LeaderEpoch, wall_ms: int) -> list[bytes]:
-    """Batches from offset 0 on."""
+    """Pack the records into the batches of a new log that begins at offset 0."""
     batches, offset = [], 0
     for batch in batches_of(records, wall_ms=wall_ms, bytes_max=BATCH_BYTES):
         batches.append(placed(batch, offset, leader_epoch))

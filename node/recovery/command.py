@@ -32,10 +32,11 @@ from .restoration import Choice, Restoration, check_prefixes
 
 EXIT_INCOMPLETE = 3
 PROGRESS_S = 2.0
-HARMLESS = {LOCK_NAME, "lost+found"}
+HARMLESS = {LOCK_NAME, "lost+found"}  # a data directory with only these names counts as empty
 
 
 def _node_ids(_context: click.Context, _option: click.Parameter, text: str) -> list[int]:
+    """Parse the comma-separated node ids of the option --nodes."""
     parts = [part.strip() for part in text.split(",") if part.strip()]
     if not all(part.isdecimal() for part in parts):
         raise click.BadParameter("expected are node ids, such as 1,2,3,4")
@@ -101,6 +102,7 @@ def restore_command(
 
 
 async def _restore(config: NodeConfig, source: str, choice: Choice, *, dry_run: bool, is_json: bool) -> Report:
+    """Open both prefixes and the data directory, run or preview the restore, and print and return its report."""
     # This blocks the loop, on which nothing else runs yet.
     names = set(os.listdir(config.data_dir)) - HARMLESS if os.path.lexists(config.data_dir) else set()  # noqa: ASYNC240
     if names and STORE_DIRECTORY not in names:
@@ -128,7 +130,10 @@ async def _restore(config: NodeConfig, source: str, choice: Choice, *, dry_run: 
 
 
 def _warn_of_certificates(config: NodeConfig) -> None:
-    """Those of the old cluster do not fit the new cluster_id. They are needed only at the start, so this is no error."""
+    """Print a warning if the node's certificates are unusable, as those of the old cluster are with the new cluster_id.
+
+    They are needed only when the node starts, so this is no error.
+    """
     try:
         check_existing_certificates(config)
     except ConfigError as error:
@@ -137,16 +142,21 @@ def _warn_of_certificates(config: NodeConfig) -> None:
 
 
 def _open(url: str, credentials: Mapping[str, str]) -> RetryingObjects:
+    """Open an object store whose requests are retried, with messages about retries on standard error."""
     return RetryingObjects(open_object_store(url, credentials), lambda line: _print([line], is_json=True))  # to standard error
 
 
 def _print(lines: Iterable[str], is_json: bool) -> None:
+    """Print lines with unprintable characters escaped. With `is_json` they go to standard error, apart from the JSON."""
     for line in lines:
         click.echo("".join(one if one.isprintable() else ascii(one)[1:-1] for one in line), err=is_json)
 
 
 def _progress(title: str, total: int | None) -> Callable[[int], None]:
-    """Lines instead of a bar, because a restore often runs where only a log is kept."""
+    """Return a function that adds up the bytes done in a step, and prints the progress every few seconds.
+
+    It prints lines instead of a bar, because a restore often runs where only a log is kept.
+    """
     done, shown_at = 0, time.monotonic()
 
     def advance(size: int) -> None:

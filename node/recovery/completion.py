@@ -28,14 +28,18 @@ TAIL_PIECE_BYTES = 8 << 20  # each piece becomes a segment
 
 
 class Completion:
-    """It follows the cut, and can be repeated."""
+    """The step of a restore that ends open transactions, and writes the final manifests and the pieces for the disks.
+
+    It follows the cut, and can be repeated.
+    """
 
     def __init__(self, new: ObjectStore, plan: Plan) -> None:
         self._new, self._plan = new, plan
-        self.groups: set[str] = set()
-        self.groups_ahead: set[str] = set()
+        self.groups: set[str] = set()  # the ids of the restored groups
+        self.groups_ahead: set[str] = set()  # those that had read beyond the restored end of a partition
 
     async def run(self, partitions: Sequence[Copied]) -> None:
+        """Write the final log of each partition under the new prefix, and record its manifest and pieces in its Copied."""
         sources = [one.source for one in partitions]
         ends = {(topic, one.state.partition): one.end_offset for one in sources for topic in (one.topic, one.state.topic_id)}
 
@@ -53,13 +57,17 @@ class Completion:
         await each_partition(partitions, complete)
 
     def _endings(self, copied: Copied) -> tuple[bytes, list[AbortedTransaction]]:
+        """Return the markers that end the partition's open transactions, and the transactions that they abort."""
         source, open_ones = copied.source, copied.progress.trace.open_ones
         return endings(open_ones, copied.committed, source.end_offset, source.leader_epoch, self._plan.wall_ms)
 
     # --- tiered partitions
 
     async def _complete_tiered(self, copied: Copied, old: Manifest) -> None:
-        """An object lists the aborted transactions that overlap it, so those from the first open one on are packed again."""
+        """Write the final manifest of a tiered partition, with objects for its gaps and for the markers of open transactions.
+
+        An object lists the aborted transactions that overlap it, so those from the first newly aborted one on are packed again.
+        """
         source, progress = copied.source, copied.progress
         stamps = (Stamp(source.leader_epoch, sequence) for sequence in count())
         markers, aborted = self._endings(copied)
@@ -90,7 +98,11 @@ class Completion:
         await self._new.put_verified(source.directory + manifest_name(stamp), replace(paged, stamp=stamp).encode())
 
     async def _add_tail(self, copied: Copied) -> None:
-        """Replicas derive waiting records and event ids from their local logs, so the disks get the objects that have any."""
+        """Store the last objects of a tiered partition as pieces for its local log, if they have waiting records or recent event
+        ids.
+
+        Replicas derive both from their local logs only.
+        """
         source, manifest, batches = copied.source, copied.manifest, bytearray()
         assert manifest is not None
         window_ms = source.config.quorumlog_dedup_window_ms
@@ -108,6 +120,7 @@ class Completion:
     async def _put_segment(
         self, source: Source, base_offset: Offset, batches: bytes, aborted: Sequence[AbortedTransaction], stamp: Stamp
     ) -> RemoteSegment:
+        """Pack batches as a tiered object, store it under the new prefix, and return its entry for the manifest."""
         packed = pack(base_offset, [batches], aborted, stamp=stamp, wall_ms=self._plan.wall_ms)
         await self._new.put_verified(source.directory + packed.segment.name, packed.data)
         return packed.segment
@@ -115,6 +128,7 @@ class Completion:
     # --- compacted partitions
 
     async def _complete_backup(self, copied: Copied) -> None:
+        """List the pieces of a compacted partition's local log: the copied ones, fillers for lost ones, and the final markers."""
         progress, backup = copied.progress, copied.source.backup
         assert backup is not None
         copied.start_offset = backup.start_offset
@@ -127,19 +141,24 @@ class Completion:
             await self._add_piece(copied, "markers", markers)
 
     async def _replay(self, copied: Copied, shard: Replayed) -> None:
+        """Replay the batches of the partition's pieces, from its start offset on, into the state machine `shard`."""
         for key in copied.pieces:
             batches = opened(await self._new.get(key), PIECE_MAGIC)
             kept = [batches[at : at + h.size] for at, h in iterate_headers(batches) if h.next_offset > copied.start_offset]
             replay_batches(kept, shard)
 
     async def _skip_schema_ids(self, copied: Copied) -> None:
+        """Append a batch to `_schemas` that skips the ids which the old cluster may have given out after its last backup."""
         source, old = copied.source, SchemaShard()
         await self._replay(copied, old)
-        end = source.end_offset + len(copied.progress.trace.open_ones)  # behind the markers
+        end = source.end_offset + len(copied.progress.trace.open_ones)  # after the markers
         await self._add_piece(copied, "ids", skipped_schema_ids(old.state, end, source.leader_epoch, self._plan.wall_ms))
 
     async def _rewrite_groups(self, copied: Copied, ends: Ends) -> None:
-        """No client reads `__consumer_offsets` by offset, so it begins again at 0."""
+        """Replace a partition of `__consumer_offsets` by a new log without members, whose offsets are limited to `ends`.
+
+        No client reads that topic by offset, so the log begins again at 0.
+        """
         old = GroupRecords()
         await self._replay(copied, old)
         records, groups, ahead = old.restored(ends, self._plan.wall_ms)
@@ -151,5 +170,6 @@ class Completion:
             await self._add_piece(copied, f"groups-{first}", b"".join(log[first : first + BATCHES_IN_PIECE]))
 
     async def _add_piece(self, copied: Copied, name: str, batches: bytes) -> None:
+        """Store batches under the new prefix as the next piece of the partition's local log."""
         copied.pieces.append(copied.piece_key(name))
         await self._new.put_verified(copied.pieces[-1], sealed([batches], PIECE_MAGIC))

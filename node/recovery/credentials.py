@@ -18,7 +18,10 @@ ENDPOINTS = {"s3": ("AWS_ENDPOINT",), "az": ("AZURE_ENDPOINT", "AZURE_STORAGE_EN
 
 
 def source_credentials(url: str, environment: Mapping[str, str]) -> dict[str, str]:
-    """Empty if the usual variables apply. Raises Refused or ObjectStoreError."""
+    """Return the object store's options with the credentials for the old prefix, from the RESTORE_FROM_ variables.
+
+    The result is empty if the usual variables apply. Raises Refused or ObjectStoreError.
+    """
     source = parse_object_url(url)
     prefixed = {name.removeprefix(PREFIX): value.strip() for name, value in environment.items() if name.startswith(PREFIX)}
     given = {name: value for name, value in prefixed.items() if value and name.startswith(STORES)}

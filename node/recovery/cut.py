@@ -1,4 +1,20 @@
-"""Decides where the restored partitions end, so that no transaction is restored in part. No I/O.
+"""Computes the *cut*: the offsets at which the restored partitions end, so that no transaction is restored in part. No I/O.
+
+Partitions upload independently, so the bucket can have a transaction in one partition and lack it in another. Example: T1 wrote
+to the partitions A and C, T2 and T3 wrote to A and B, and C has uploaded nothing. "r" is a record, "c" a commit marker.
+
+    offset   0    1    2    3    4    5
+    A        r1   r2 | c1   c2   r3   c3
+    B        r2   c2   r3 | c3
+    C        (empty)
+
+1. The note in c1 names C, which has neither the marker nor an upload watermark that covers it. So T1 is incomplete, and A ends
+   before c1, at offset 2.
+2. That removes T3's record from A. So T3 is incomplete too, and B ends before c3, at offset 3.
+3. T2 keeps all its records, and has lost only its marker in A. It gets a new commit marker there.
+
+The result has `ends` {A: 2, B: 3}, `behind` {C}, `removed` [T1, T3] and `committed` {(A, producer of T2)}. The records r1 in A
+and r3 in B now belong to open transactions, which completion.py aborts.
 
 docs/architecture/restore.md#the-cut has the rules and their reasons.
 """
@@ -16,45 +32,54 @@ from quorumlog.wire.ids import Offset
 
 
 class Part(NamedTuple):
-    """A committed transaction in one partition."""
+    """The offsets that a committed transaction occupies in one partition: its records and its commit marker."""
 
-    first: Offset  # of its records, or of its marker if it has none
-    end: Offset  # of its records; 0 if it has none, or they are deleted
+    first: Offset  # its first record, or its marker if it has no records
+    end: Offset  # the offset after its last record; 0 if it has no records, or they are deleted
     marker: Offset
 
 
 @dataclass(slots=True, eq=False)
 class Commit:
+    """A committed transaction, as assembled from the commit markers that the bucket has in its partitions."""
+
     producer_id: int
-    note: CommitNote
-    parts: dict[TopicIdPartition, Part] = field(default_factory=dict)  # where the bucket has its marker
+    note: CommitNote  # from any of its markers; names all its uploaded partitions
+    parts: dict[TopicIdPartition, Part] = field(default_factory=dict)  # only the partitions whose marker is in the bucket
 
 
 class Reach:
-    """Knows from the upload watermarks in which partitions the bucket may lack a transaction."""
+    """A view of the upload watermarks that says in which partitions the bucket may lack a given transaction."""
 
     def __init__(self, watermarks: UploadWatermarks, uploaded: Collection[TopicIdPartition], image_index: int) -> None:
-        """`uploaded` are the partitions whose records the bucket gets, according to the metadata with this index."""
+        """Take the watermarks, and the partitions that are `uploaded` according to the metadata at `image_index`."""
         self._watermarks, self._uploaded, self._image_index = watermarks, frozenset(uploaded), image_index
         self._ordered = lru_cache(maxsize=1024)(self._order)
 
     def in_doubt(self, note: CommitNote) -> list[TopicIdPartition]:
+        """Return the partitions of a transaction whose upload watermark does not cover its commit, so the bucket may lack it."""
         ordered = self._ordered(note.places, note.shard, note.image_index > self._image_index)
         is_covered = not ordered or ordered[0][0] >= note.decision
         return [] if is_covered else [place for watermark, place in ordered if watermark < note.decision]
 
     def confirmed_ms(self) -> dict[TopicIdPartition, int]:
-        """Up to when each partition is known to be uploaded, or 0."""
+        """Return, for each uploaded partition, the time up to which its commits are known to be uploaded (0 if unknown)."""
         return {place: self._watermarks.times_ms.get(place, 0) for place in sorted(self._uploaded)}
 
     def is_behind(self, place: TopicIdPartition) -> bool:
-        """Whether its upload watermark lacks decisions that are known."""
+        """Return whether the partition's upload watermark lags behind the latest transaction decisions that the bucket knows."""
         return self._watermarks.reached.get(place) != self._watermarks.decided
 
     def _order(
         self, places: frozenset[TopicIdPartition], shard: int, is_after_image: bool
     ) -> list[tuple[Offset, TopicIdPartition]]:
-        """Another partition was either created after the metadata was saved, or given up before."""
+        """Return (upload watermark for `shard`, partition) for each partition of a transaction, lowest watermark first.
+
+        An empty set of partitions means that the note had no room for them, so all uploaded partitions are taken.
+
+        A partition may not be uploaded according to the metadata. If the transaction is newer than the metadata, the partition
+        may be new too, and gets the watermark 0. Otherwise its uploads had ended, and it is ignored.
+        """
         known = [(self._watermarks.of(place, shard), place) for place in (places or self._uploaded) & self._uploaded]
         if not places:  # a partition without an upload watermark is new, and had no part in what all others have uploaded
             least = min((watermark for watermark, place in known if place in self._watermarks.reached), default=0)
@@ -64,17 +89,26 @@ class Reach:
 
 @dataclass(slots=True)
 class Cut:
-    ends: dict[TopicIdPartition, Offset] = field(default_factory=dict)  # of the partitions that end earlier than in the bucket
-    behind: set[TopicIdPartition] = field(default_factory=set)  # the cause: partitions that lack a marker
+    """The result of the search for consistent partition ends: where partitions are truncated, and which transactions are lost."""
+
+    # The new end offset of each partition that ends earlier than in the bucket. It is the offset of a removed commit marker.
+    ends: dict[TopicIdPartition, Offset] = field(default_factory=dict)
+    # The cause of the cut: the partitions that lack a marker which their upload watermark does not cover.
+    behind: set[TopicIdPartition] = field(default_factory=set)
+    # The incomplete transactions whose records are truncated or aborted.
     removed: list[Commit] = field(default_factory=list)
-    partial: list[Commit] = field(default_factory=list)  # incomplete, and not removed from all partitions
-    committed: set[tuple[TopicIdPartition, int]] = field(
-        default_factory=set
-    )  # with the producer id: open at the end, and not aborted
+    # The incomplete transactions that cannot be removed from all partitions, and so are restored in part.
+    partial: list[Commit] = field(default_factory=list)
+    # (partition, producer id) of each kept transaction whose marker is truncated. It needs a new commit marker there.
+    committed: set[tuple[TopicIdPartition, int]] = field(default_factory=set)
 
 
 def find_cut(commits: Collection[Commit], reach: Reach, fixed_to: Mapping[TopicIdPartition, Offset]) -> Cut:
-    """The greatest ends. A partition cannot return to a state before its offset in `fixed_to`."""
+    """Return the greatest partition ends at which no transaction is restored in part. The module's docstring has an example.
+
+    `fixed_to` has the lowest offset at which each partition may end. An incomplete transaction with records below it cannot be
+    removed, and is listed in `Cut.partial`.
+    """
     lacks = {one: [place for place in reach.in_doubt(one.note) if place not in one.parts] for one in commits}
     cut = Cut(behind={place for places in lacks.values() for place in places})
     whole, waiting, seen = _by_end(commits), [one for one in commits if lacks[one]], set[Commit]()
@@ -89,6 +123,7 @@ def find_cut(commits: Collection[Commit], reach: Reach, fixed_to: Mapping[TopicI
         for place, part in commit.parts.items():
             if part.end and part.marker < cut.ends.get(place, maxsize):
                 cut.ends[place] = part.marker
+                # Each transaction that has records beyond the new end becomes incomplete too.
                 while whole[place] and whole[place][-1].parts[place].end > part.marker:
                     waiting.append(whole[place].pop())
     for commit in set(commits) - set(cut.removed):
@@ -98,12 +133,16 @@ def find_cut(commits: Collection[Commit], reach: Reach, fixed_to: Mapping[TopicI
 
 
 def may_have_remains(commit: Commit, forgotten_ms: Mapping[TopicIdPartition, int]) -> bool:
-    """Whether a partition may keep effects of the transaction without its records (`Survey.forgotten_ms`)."""
+    """Return whether a removed transaction may still have effects in a partition that no longer has its records.
+
+    Such effects are delayed records and deleted keys. `forgotten_ms` is `Survey.forgotten_ms`.
+    """
     unseen = (one for one in commit.note.places or forgotten_ms if one not in commit.parts or not commit.parts[one].end)
     return any(commit.note.decided_ms <= forgotten_ms.get(place, -1) for place in unseen)
 
 
 def _by_end(commits: Iterable[Commit]) -> dict[TopicIdPartition, list[Commit]]:
+    """Return the transactions of each partition, sorted by the end offset of their records in it."""
     found = defaultdict[TopicIdPartition, list[Commit]](list)
     parts = ((part.end, place, commit) for commit in commits for place, part in commit.parts.items())
     for _, place, commit in sorted(parts, key=lambda one: one[0]):
@@ -112,6 +151,10 @@ def _by_end(commits: Iterable[Commit]) -> dict[TopicIdPartition, list[Commit]]:
 
 
 def _is_fixed(commit: Commit, lacking: Collection[TopicIdPartition], fixed_to: Mapping[TopicIdPartition, Offset]) -> bool:
-    """Whether a partition has dropped what the transaction replaced. Compaction may have removed its marker too."""
+    """Return whether a transaction cannot be removed, because a partition has already dropped data that it replaced.
+
+    That is so if it begins below the partition's `fixed_to`, or if compaction may have removed its marker too. `lacking` are the
+    partitions that may never have uploaded the marker.
+    """
     vanished = commit.note.places.difference(commit.parts, lacking)
     return any(map(fixed_to.get, vanished)) or any(part.first < fixed_to.get(place, 0) for place, part in commit.parts.items())

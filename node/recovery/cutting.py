@@ -21,13 +21,21 @@ from .trace import Marked
 
 
 class Cutting:
-    """Between `Transfer` and `Completion`. It replaces no object, so it can be repeated."""
+    """The step of a restore that finds the incomplete transactions, and truncates the copied partitions before them.
+
+    It runs between `Transfer` and `Completion`. It replaces no object, so it can be repeated.
+    """
 
     def __init__(self, new: ObjectStore, found: Survey, partitions: Sequence[Copied]) -> None:
         self._new, self._found, self._partitions = new, found, partitions
 
     async def find(self, *, keeps_all: bool) -> Cut:
-        """All markers of a transaction have the same time, so it is read whole if that is not before `since_ms`."""
+        """Read the latest commit markers, and compute where each partition must end. With `keeps_all`, none is truncated.
+
+        The search begins at the earliest transaction that the upload watermarks do not cover, and goes further back whenever the
+        cut affects an earlier one. All markers of a transaction have the same time, so a transaction that was decided at or after
+        `since_ms` is read whole.
+        """
         fixed_to = {one.source.place: maxsize if keeps_all else one.progress.trace.fixed_to for one in self._partitions}
         cut, since_ms = Cut(), maxsize
         needed_ms = min((one.progress.doubted_ms for one in self._partitions), default=maxsize)
@@ -40,6 +48,8 @@ class Cutting:
         return cut
 
     async def apply(self, cut: Cut) -> None:
+        """Truncate the copied partitions to the ends of the cut, and record which open transactions must be committed."""
+
         async def shorten(copied: Copied) -> None:
             await self._shorten(copied, cut.ends[copied.source.place])
             copied.committed = {one for one in copied.progress.trace.open_ones if (copied.source.place, one) in cut.committed}
@@ -47,6 +57,7 @@ class Cutting:
         await each_partition([one for one in self._partitions if one.source.place in cut.ends], shorten)
 
     async def _commits(self, since_ms: int) -> list[Commit]:
+        """Assemble transactions from the commit markers of all partitions, including all that were decided from `since_ms` on."""
         commits: dict[tuple[int, ...], Commit] = {}
         markers = await each_partition(self._partitions, lambda one: self._markers(one, since_ms))
         for copied, found in zip(self._partitions, markers, strict=True):
@@ -56,6 +67,7 @@ class Cutting:
         return list(commits.values())
 
     async def _markers(self, copied: Copied, since_ms: int) -> list[Marked]:
+        """Return a partition's commit markers from `since_ms` on, and some earlier ones: it rereads from a saved trace."""
         progress, found = copied.progress, []
         traces = progress.earlier | {progress.done: progress.trace}
         first = max(number for number, trace in traces.items() if trace.newest_ms < since_ms)
@@ -65,6 +77,7 @@ class Cutting:
         return found
 
     async def _shorten(self, copied: Copied, end: Offset) -> None:
+        """Truncate one copied partition at the offset `end`, and rebuild its trace as of that offset."""
         progress = copied.progress
         last = sum(one.base_offset < end for one in copied.source.objects()) - 1
         first = max(number for number in progress.earlier if number <= last)
@@ -79,7 +92,10 @@ class Cutting:
             await self._end_with(copied, last, bytes(batches))
 
     async def _end_with(self, copied: Copied, count: int, batches: bytes) -> None:
-        """Keep so many whole objects, and these batches of the next one."""
+        """Rewrite the partition's manifest or backup to keep its first `count` objects, and then only `batches` of the next one.
+
+        If there are such batches, they are stored as a new object.
+        """
         source, headers = copied.source, [header for _, header in iterate_headers(batches)]
         end = headers[-1].next_offset if headers else source.object(count).base_offset
         if (manifest := source.manifest) is not None:

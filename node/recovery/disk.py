@@ -34,23 +34,26 @@ LOG_KEYS, LOG_KEYS_END = b"restore/log/", b"restore/log0"
 
 
 class LocalLog(NamedTuple):
-    """What each replica of a partition gets on its disk, as keys under the new prefix."""
+    """The description of the log that each replica of a partition gets on its disk."""
 
     topic: str
     partition: int
     start_offset: Offset
-    pieces: Sequence[str]
-    event_ids: Sequence[str] = ()
+    pieces: Sequence[str]  # keys under the new prefix; each piece becomes a segment file
+    event_ids: Sequence[str] = ()  # keys of the objects with the event ids of compacted records
 
 
 def restore_id_of(store: KVStore) -> str | None:
-    """Of the restore that has begun in this directory."""
+    """Return the id of the restore that has begun in this data directory, or None if none has."""
     held = store.get(RESTORE_KEY)
     return held.decode().split()[0] if held else None
 
 
 async def check_first_directory(new: ObjectStore, node_id: NodeId, own: bytes | None) -> None:
-    """A second directory would have the storage id of the first, and the cluster would count on what only that one has."""
+    """Raise Refused if this node was already restored into another data directory. `own` is this one's RESTORE_KEY value.
+
+    A second directory would have the storage id of the first, and the cluster would rely on data that only the first one has.
+    """
     with suppress(NoSuchObject):
         if await new.get(f"{NODES}{node_id}") != own:
             raise Refused(
@@ -60,16 +63,24 @@ async def check_first_directory(new: ObjectStore, node_id: NodeId, own: bytes | 
 
 
 class DataDirectory:
-    """The caller owns the disk and the stores. Methods raise Refused, StorageError or ObjectStoreError."""
+    """The writer of one node's restored data directory: its local logs, the metadata snapshot and its identity.
+
+    The caller owns the disk and the stores. Methods raise Refused, StorageError or ObjectStoreError.
+    """
 
     def __init__(self, config: NodeConfig, disk: Disk, store: KVStore, new: ObjectStore, plan: Plan) -> None:
         self._config, self._disk, self._store, self._new, self._plan = config, disk, store, new, plan
 
     def begin(self) -> None:
+        """Record in the store that this directory belongs to the restore, unless an earlier run has done so."""
         if self._store.get(RESTORE_KEY) is None:
             self._write(RESTORE_KEY, f"{self._plan.restore_id} {uuid4()}".encode())
 
     async def fill(self, image: Image, logs: Sequence[LocalLog], advance: Callable[[int], None]) -> None:
+        """Write the logs of this node's replicas and format the directory, unless it is formatted already.
+
+        If all nodes are restored by then, it deletes the pieces under the new prefix.
+        """
         if read_identity(self._store) is None:
             for log in logs:
                 if self._config.node_id in image.topics[log.topic].partitions[log.partition].replicas:
@@ -84,6 +95,7 @@ class DataDirectory:
                     await self._new.delete_many([piece.key for piece in page])
 
     async def _write_log(self, image: Image, log: LocalLog, advance: Callable[[int], None]) -> None:
+        """Write the segment files and the keys of one partition from its pieces, unless an earlier run has completed them."""
         tp, start_offset = TopicPartition(log.topic, log.partition), log.start_offset
         topic_id, disk = image.topics[tp.topic].topic_id, self._disk
         done = b"%b%b-%d" % (LOG_KEYS, topic_id.bytes, tp.partition)
@@ -108,13 +120,17 @@ class DataDirectory:
         self._write(done, b"")
 
     async def _read(self, key: str, magic: bytes) -> memoryview:
+        """Return the payload of a sealed object under the new prefix. Raises Refused if it is damaged."""
         try:
             return opened(await self._new.get(key), magic)
         except CorruptObject as error:
             raise Refused(f"{self._new.url}/{key} is damaged: {error}. Begin again with an empty prefix") from error
 
     def _index(self, at: Location, image: Image, start_offset: Offset, event_ids: Sequence[bytes]) -> None:
-        """Recovery derives all keys from the segments, as in `quorumlog rebuild`."""
+        """Derive a partition's keys in the store from its segment files, as `quorumlog rebuild` does, and add its event ids.
+
+        Raises Refused if the log is not valid.
+        """
         config = effective_topic_config(image, at.tp.topic, self._config.broker_defaults, self._config.node_id)
         log, _, damage = open_log(at, config, partition_settings(self._config), wall_ms=self._plan.wall_ms)
         with closing(log):
@@ -129,6 +145,7 @@ class DataDirectory:
             self._store.write(batch)
 
     async def _format(self, image: Image) -> None:
+        """Save the metadata snapshot on a voter, claim the node id under the new prefix, and format the directory."""
         plan, node_id = self._plan, self._config.node_id
         storages = {voter: str(plan.storage_id(voter)) for voter in plan.voters}
         if node_id in plan.voters:
@@ -149,6 +166,7 @@ class DataDirectory:
         )
 
     def _write(self, key: bytes, value: bytes) -> None:
+        """Durably put one key into the node's store."""
         batch = WriteBatch()
         batch.put(key, value)
         self._store.write(batch)

@@ -1,6 +1,6 @@
 """Reads the *heads* under the old prefix: the metadata, the upload watermarks, and the list or manifest of each partition.
 
-A running cluster replaces them at any time, and a failed upload can leave a damaged one beside its sound predecessor.
+A running cluster replaces them at any time, and a failed upload can leave a damaged one beside its valid predecessor.
 """
 
 import re
@@ -36,19 +36,24 @@ from .plan import Refused, decoded
 
 FOLDERS_AT_ONCE = 64
 ATTEMPTS_MAX = 30
-BACKOFF_S = 0.1  # more after each attempt
+BACKOFF_S = 0.1  # the pause grows by this much with each attempt
 
-Pin = Callable[[PartitionBackup], Awaitable[bool]]  # copies the pieces, and returns whether it has got all
+Pin = Callable[[PartitionBackup], Awaitable[bool]]  # copies a backup's pieces to the new prefix, and returns whether it got all
 
 
 @dataclass(slots=True)
 class Heads:
-    sound: dict[str, bytes] = field(default_factory=dict)
-    damaged: list[str] = field(default_factory=list)  # keys that are greater than the sound one of their folder
+    """The head objects (manifests, lists, metadata, upload watermarks) that were read from one or more folders."""
+
+    sound: dict[str, bytes] = field(default_factory=dict)  # the content of each head with a valid checksum, by key
+    damaged: list[str] = field(default_factory=list)  # the keys of the damaged heads that were met on the way
 
 
 async def read_metadata(old: ObjectStore) -> tuple[bytes, MetadataKey, list[str]]:
-    """The newest sound snapshot, its key, and the damaged ones that had later changes. Raises Refused."""
+    """Read the newest valid snapshot of the metadata under the old prefix. Raises Refused if there is none.
+
+    Returns its content, its key, and the keys of the damaged snapshots that had later changes.
+    """
     found = await _read_folder(old, METADATA, parse_metadata_key)
     if found.damaged and not found.sound:
         raise Refused(f"cannot use {old.url}/{found.damaged[0]}: it is damaged, and there is no earlier snapshot")
@@ -65,7 +70,10 @@ async def read_metadata(old: ObjectStore) -> tuple[bytes, MetadataKey, list[str]
 
 
 async def read_heads(old: ObjectStore, pin: Pin | None) -> Heads:
-    """The upload watermarks, then the lists, then the manifests. In this order, none is ahead of what it refers to."""
+    """Read the upload watermarks, the newest backup lists and the newest manifests of all partitions under the old prefix.
+
+    They are read in this order, so that none is ahead of what it refers to. With `pin`, the pieces of each list are copied too.
+    """
     watermarks = await _read_folder(old, WATERMARKS_FOLDER, bool, takes_all=True)
     read_list = partial(_pinned_list, old, pin) if pin else partial(newest_list, old)
     logs = await in_parallel(await _places(old, BACKUPS), read_list, FOLDERS_AT_ONCE)
@@ -75,18 +83,22 @@ async def read_heads(old: ObjectStore, pin: Pin | None) -> Heads:
 
 
 async def newest_manifest(old: ObjectStore, place: TopicIdPartition) -> Heads:
+    """Read the newest valid manifest of a tiered partition, and note the keys of newer ones that are damaged."""
     return await _read_folder(old, partition_directory(*place) + MANIFESTS, parse_key)
 
 
 async def newest_list(old: ObjectStore, place: TopicIdPartition) -> Heads:
+    """Read the newest valid backup list of a compacted partition, and note the keys of newer ones that are damaged."""
     return await _read_folder(old, backup_folder(*place), lambda key: key.endswith(LIST) and parse_backup_key(key))
 
 
 def outrun(old: ObjectStore, folder: str) -> Refused:
+    """Return the error for a folder whose objects a running cluster replaces faster than the restore can read them."""
     return Refused(f"the objects in {old.url}/{folder} are replaced faster than they can be read: run the command again")
 
 
 async def _pinned_list(old: ObjectStore, pin: Pin, place: TopicIdPartition) -> Heads:
+    """Read a partition's newest backup list and copy its pieces. If one is missing and the list has changed, try the new one."""
     found = await newest_list(old, place)
     for _ in range(ATTEMPTS_MAX):
         backup = next((decoded(old.url, key, data, decode_backup) for key, data in found.sound.items()), None)
@@ -97,13 +109,17 @@ async def _pinned_list(old: ObjectStore, pin: Pin, place: TopicIdPartition) -> H
 
 
 async def _places(old: ObjectStore, folder: str) -> list[TopicIdPartition]:
+    """Return the partitions that have a subfolder (TOPIC-ID/PARTITION) in `folder`."""
     topics = [name for name in await old.folders(folder) if re.fullmatch("[0-9a-f]{32}", name)]
     numbers = await in_parallel([folder + topic for topic in topics], old.folders, FOLDERS_AT_ONCE)
     return [(UUID(topic), int(one)) for topic, names in zip(topics, numbers, strict=True) for one in names if one.isdecimal()]
 
 
 async def _read_folder(old: ObjectStore, folder: str, is_head: Callable[[str], object], *, takes_all: bool = False) -> Heads:
-    """From the greatest key down to the first sound object."""
+    """Read the heads of a folder from the greatest key down to the first valid one, or all of them with `takes_all`.
+
+    If a head vanishes meanwhile, the folder is listed again. Raises Refused after too many attempts.
+    """
     for attempt in range(ATTEMPTS_MAX):
         found = Heads()
         with suppress(NoSuchObject):

@@ -22,12 +22,15 @@ from .copied import Copied
 from .plan import Plan
 from .survey import Kind, Source, Survey
 
-PRODUCER_ID_MARGIN = 1 << 32  # ids that were given out after the last metadata in the bucket
-NOWHERE = Endpoint("", 0)  # until the node registers
+PRODUCER_ID_MARGIN = 1 << 32  # covers the ids that were given out after the last metadata in the bucket
+NOWHERE = Endpoint("", 0)  # a broker's address until it registers
 
 
 def restored_image(plan: Plan, found: Survey, partitions: Sequence[Copied]) -> Image:
-    """As after a stop of all nodes: each is fenced, and each replica is complete and eligible."""
+    """Build the new cluster's metadata from the old one's, with the new nodes, replicas, epochs and remote logs.
+
+    It looks as after a stop of all nodes: each is fenced, and each replica is complete and eligible.
+    """
     old, topics = found.image, dict(found.image.topics)
     keeps_places = set(old.brokers) == set(plan.nodes)
     for place, source in enumerate(found.sources):
@@ -58,7 +61,11 @@ def restored_image(plan: Plan, found: Survey, partitions: Sequence[Copied]) -> I
 
 
 def _lineage(old: Image, topic: str, sources: Sequence[Source]) -> LineageRecord:
-    """The offsets of groups are written again from offset 0. No mirror continues a restored topic."""
+    """Return the record that adds a fork to a topic's lineage, at the restored ends of its partitions.
+
+    `__consumer_offsets` forks at 0, because it is written again. No mirror continues a restored topic, so a fork that was still
+    being copied gets its end too.
+    """
     topic_id, forks = old.topics[topic].topic_id, list(old.lineages.get(topic, ()))
     ends = tuple(0 if topic == OFFSETS_TOPIC else one.end_offset for one in sources)
     fork = Fork(topic_id, True, ends, tuple(one.leader_epoch for one in sources))
@@ -69,16 +76,18 @@ def _lineage(old: Image, topic: str, sources: Sequence[Source]) -> LineageRecord
 
 
 def _replica_count(old: Image, source: Source) -> int:
+    """Return the replication factor that a partition should have: its own, or a greater one from before an earlier restore."""
     return max(len(source.state.target), original_replicas(old, source.topic))
 
 
 def reduced_topics(plan: Plan, found: Survey) -> dict[str, int]:
-    """The topics that need more nodes than there are, each with its replication factor."""
+    """Return the topics whose replication factor exceeds the number of new nodes, each with that factor."""
     counts = sorted((one.topic, _replica_count(found.image, one)) for one in found.sources)
     return {topic: count for topic, count in counts if count > len(plan.nodes)}
 
 
 def _original_replicas(plan: Plan, found: Survey) -> Iterator[ConfigRecord]:
+    """Yield the settings that remember the replication factor of each reduced topic, or clear it where it fits again."""
     reduced = reduced_topics(plan, found)
     for topic in sorted(found.image.topics):
         if topic in reduced or original_replicas(found.image, topic):
@@ -88,6 +97,10 @@ def _original_replicas(plan: Plan, found: Survey) -> Iterator[ConfigRecord]:
 
 
 def _partition(source: Source, count: int, nodes: Sequence[NodeId], place: int, keeps_places: bool) -> PartitionState:
+    """Return the state of a restored partition: no leader, all replicas eligible, and epochs above the old cluster's.
+
+    It keeps its old replicas if that is allowed and they fit. Otherwise they are assigned round-robin over `nodes`.
+    """
     old = source.state
     replicas, count = old.target, min(count, len(nodes))
     if not (keeps_places and set(replicas) <= set(nodes) and len(replicas) == count):
@@ -97,13 +110,17 @@ def _partition(source: Source, count: int, nodes: Sequence[NodeId], place: int, 
 
 
 def _broker(plan: Plan, node: NodeId, broker_epoch: int) -> BrokerRecord:
+    """Return the record that registers a new node as a fenced broker, with its planned storage id and no address."""
     return BrokerRecord(
         node, broker_epoch, UUID(int=0), plan.storage_id(node), NOWHERE, NOWHERE, None, fenced=True, in_shutdown=False
     )
 
 
 def setting_changes(plan: Plan, found: Survey) -> Iterator[tuple[ConfigRecord, str]]:
-    """The settings that would delete or withhold restored records get new values, each with a note. A note may be empty."""
+    """Yield the changes of topic settings that keep restored records from being deleted or withheld.
+
+    Each comes with a note for the report, which may be empty.
+    """
     for topic, group in groupby(found.sources, lambda source: source.topic):
         sources = list(group)
         for key, value, note in (*_growth(found.image, topic, sources), *_changes_of_topic(plan, sources)):
@@ -111,6 +128,7 @@ def setting_changes(plan: Plan, found: Survey) -> Iterator[tuple[ConfigRecord, s
 
 
 def _growth(image: Image, topic: str, sources: Sequence[Source]) -> Iterator[tuple[str, str, str]]:
+    """Yield (setting, value, note) if a topic's steps of ordered growth must be limited to the restored ends."""
     steps = steps_of(image, topic)
     restored = truncated_steps(steps, {one.state.partition: one.end_offset for one in sources})
     if restored != steps:
@@ -118,6 +136,10 @@ def _growth(image: Image, topic: str, sources: Sequence[Source]) -> Iterator[tup
 
 
 def _changes_of_topic(plan: Plan, sources: Sequence[Source]) -> Iterator[tuple[str, str, str]]:
+    """Yield (setting, value, note) for each cleanup or retention setting that would delete restored records of one topic.
+
+    With `allow_deletion`, a retention keeps its value, and the note is a warning.
+    """
     config = sources[0].config
     if sources[0].kind is Kind.BACKUP and not config.is_compacted:
         yield "cleanup.policy", "compact", "gets cleanup.policy=compact, because it was compacted at its last backup"

@@ -17,19 +17,26 @@ from .survey import Survey
 
 @dataclass(frozen=True, slots=True)
 class InDoubtTransactions:
-    """Transactions may have a part in `keeping`, and lack one in `late`."""
+    """The partitions involved in transactions that may be restored in part, and that the cut cannot check."""
 
-    keeping: list[TopicIdPartition]
-    late: list[TopicIdPartition]
+    keeping: list[TopicIdPartition]  # the partitions that may have their part of such a transaction
+    late: list[TopicIdPartition]  # the partitions that may lack their part, because their uploads are not confirmed
 
 
 def unchecked_commits(found: Survey, partitions: Sequence[Copied]) -> InDoubtTransactions | None:
-    """About markers without a usable note: those of a level below 4, or of another cluster."""
+    """Return the partitions that may have or lack parts of transactions whose commit markers have no usable note.
+
+    Such markers were written below level 4, or by another cluster. Returns None if no partition may lack a part.
+    """
     return _in_doubt({one.source.place: one.progress.trace.unchecked_ms for one in partitions}, _confirmed_ms(found))
 
 
 def expired_markers(found: Survey, partitions: Sequence[Copied]) -> InDoubtTransactions | None:
-    """About delayed records and deletions of keys, which can outlast the markers of this cluster's transactions."""
+    """Return the partitions that may have or lack parts of transactions whose commit markers have expired.
+
+    Delayed records and deletions of keys can outlast the markers of this cluster's transactions. Returns None if no partition may
+    lack a part.
+    """
     mirrored = {one.place for one in found.sources if one.topic in found.image.mirrored}
     logs = [one.log for one in found.sources if one.log and one.place in found.forgotten_ms and one.place not in mirrored]
     committed_ms = max((log.committed_ms or 0 for log in logs), default=0)
@@ -47,7 +54,11 @@ def expired_markers(found: Survey, partitions: Sequence[Copied]) -> InDoubtTrans
 def _in_doubt(
     kept_ms: Mapping[TopicIdPartition, int], confirmed_ms: Mapping[TopicIdPartition, int]
 ) -> InDoubtTransactions | None:
-    """A partition casts no doubt on itself, because its records precede their marker."""
+    """Find the partitions whose uploads are confirmed only up to a time before another partition's last unchecked commit.
+
+    `kept_ms` has the time of that commit for each partition. A partition is not compared with itself, because its records precede
+    their marker. Returns None if no partition is late.
+    """
     newest = nlargest(2, kept_ms, key=kept_ms.__getitem__)
     late = [place for place, time_ms in confirmed_ms.items() if any(time_ms < kept_ms[one] for one in newest if one != place)]
     if not late:
@@ -57,11 +68,16 @@ def _in_doubt(
 
 
 def _confirmed_ms(found: Survey) -> dict[TopicIdPartition, int]:
+    """Return, for each uploaded partition, the time up to which its uploads are confirmed; 0 without upload watermarks."""
     return {one.place: 0 for one in found.sources if one.is_uploaded} if found.reach is None else found.reach.confirmed_ms()
 
 
 def _compacted_ms(partitions: Sequence[Copied]) -> dict[TopicIdPartition, int]:
-    """Below level 4, a backup does not say how far it is compacted. It then has fewer records than offsets."""
+    """Return the time of the backup of each partition that compaction has changed, except those of `__consumer_offsets`.
+
+    Below level 4, a backup does not say how far it is compacted. The sign of compaction is that it has fewer records than
+    offsets.
+    """
     return {
         one.source.place: backup.written_ms
         for one in partitions

@@ -16,7 +16,10 @@ from .survey import Extent, Source, Survey, cause_of
 
 
 async def inspect(old: ObjectStore, found: Survey) -> list[str]:
-    """Names the objects that are missing or have another size, and gives each tiered source its extent."""
+    """Return a line for each object under the old prefix that is missing or has the wrong size.
+
+    It also sets the extent of each tiered source, and updates `Survey.forgotten_ms`.
+    """
     turns = asyncio.Semaphore(REQUESTS_AT_ONCE)
 
     async def check(source: Source) -> list[str]:
@@ -30,6 +33,7 @@ async def inspect(old: ObjectStore, found: Survey) -> list[str]:
 
 
 async def _inspect_tiered(old: ObjectStore, source: Source, log: OldLog) -> list[str]:
+    """Return a line for each lost object of a tiered partition, and set the source's extent."""
     directory, lines = source.directory, list[str]()
     listing = _Listing(old, directory + SEGMENTS)
 
@@ -46,6 +50,7 @@ async def _inspect_tiered(old: ObjectStore, source: Source, log: OldLog) -> list
 
 
 async def _inspect_backup(old: ObjectStore, source: Source, backup: PartitionBackup) -> list[str]:
+    """Return a line for each piece of a backup that is missing or has the wrong size, and that the newest list still names."""
     listing, lost = _Listing(old, backup_folder(*source.place)), {}
     if backup.pieces:
         await listing.move(backup.pieces[0].key, backup.pieces[-1].key)
@@ -60,7 +65,10 @@ async def _inspect_backup(old: ObjectStore, source: Source, backup: PartitionBac
 
 
 class _Listing:
-    """The sizes of a range of the keys in a folder. The range only moves forward."""
+    """A sliding window over the listing of a folder, which checks the sizes of objects without a request for each.
+
+    The window only moves forward.
+    """
 
     def __init__(self, store: ObjectStore, folder: str) -> None:
         self._store, self._pages = store, store.list_pages(folder)
@@ -68,13 +76,14 @@ class _Listing:
         self._listed_to = ""
 
     async def move(self, first: str, last: str) -> None:
+        """Advance the window, so that it has the sizes of the keys from `first` to `last`."""
         self._sizes = {key: size for key, size in self._sizes.items() if key >= first}
         while self._listed_to < last and (page := await anext(self._pages, None)):
             self._sizes.update((one.key, one.size) for one in page if one.key >= first)
             self._listed_to = page[-1].key
 
     async def check(self, key: str, size: int) -> None:
-        """Raises NoSuchObject or CorruptObject."""
+        """Verify that an object exists and has `size` bytes. Raises NoSuchObject or CorruptObject."""
         actual = self._sizes[key] if key in self._sizes else await self._store.size(key)  # the listing may be out of date
         if actual != size:
             raise CorruptObject(f"it has {actual} bytes instead of {size}")

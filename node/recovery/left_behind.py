@@ -9,6 +9,7 @@ from quorumlog.metadata.features.state_kind import CopyMethod, Outcome, StateKin
 from quorumlog.metadata.image import Image
 from quorumlog.wire.wording import some_of
 
+# For each kind of state that is left behind: a function that returns the names of its instances in the metadata.
 FINDERS: Mapping[StateKind, Callable[[Image], Iterable[str]]] = {
     MIRROR_STATE: lambda image: {one.mirror for one in image.mirrored.values()},
     SUBSCRIPTION_SECRETS: lambda image: image.subscription_configs,
@@ -19,6 +20,7 @@ FINDERS: Mapping[StateKind, Callable[[Image], Iterable[str]]] = {
 
 
 def left_behind(image: Image) -> Iterator[str]:
+    """Yield a line for the report about each kind of state that the metadata has, and that a restore does not bring back."""
     for state_kind in state_kinds(CopyMethod.BUCKET, Outcome.LEFT):
         if names := sorted(FINDERS[state_kind](image)):
             yield f"{state_kind.name} ({some_of(names)}) are left behind: {state_kind.bucket.note}"

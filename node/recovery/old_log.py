@@ -1,7 +1,7 @@
-"""Goes through the objects of a tiered partition under the old prefix, with a few pages in memory.
+"""Iterates over the objects of a tiered partition under the old prefix, with a few pages of its manifest in memory.
 
-A running cluster deletes objects and pages when it has merged them, or when they expire. One is therefore lost only if a manifest
-that was read after the failure still lists it.
+A running cluster deletes objects and pages when it has merged them, or when they expire. An object is therefore lost only if a
+manifest that was read after the failure still lists it.
 """
 
 import asyncio
@@ -32,34 +32,43 @@ PAUSE_S = 1.0
 
 
 class Lost(NamedTuple):
+    """An object of the old log that cannot be read: its entry, limited to the needed offsets, and a line for the report."""
+
     segment: RemoteSegment
-    line: str  # for the report
+    line: str
 
 
 class OldLog:
-    """A cursor from `offset` to the end that the plan has. Call `entries` and `read` in turn, until there are no entries.
+    """A cursor over the objects of a tiered partition under the old prefix, which a running cluster may merge or delete.
 
-    If the old cluster deletes records before they are read, `start_offset` rises, and what was read below it is of no use.
+    It moves from `offset` to the end that the plan has. Call `entries` and `read` in turn, until there are no entries. If the old
+    cluster deletes records before they are read, `start_offset` rises, and what was read below it is of no use.
     """
 
     def __init__(self, old: ObjectStore, source: Source, turns: asyncio.Semaphore) -> None:
         assert source.manifest is not None
         self._old, self._source, self._turns = old, source, turns
-        self._planned = self._manifest = source.manifest
-        self.start_offset = self.offset = source.manifest.start_offset
+        self._planned = self._manifest = source.manifest  # `_planned` stays fixed; `_manifest` is the newest that was read
+        self.start_offset = self.offset = source.manifest.start_offset  # invariant: start_offset <= offset <= end_offset
         self.end_offset = source.end_offset
-        self._pages: dict[Page, list[RemoteSegment]] = {}
-        self._substitutes: dict[RemoteSegment, list[RemoteSegment]] = {}  # for gaps and lost objects
-        self.epochs: list[EpochStart] = []  # of the substitutes
-        self._failed: dict[Page | RemoteSegment, str] = {}  # with the cause, before the manifest was read again
-        self._attempts = 0  # at this offset
-        self._pauses = 0
+        self._pages: dict[Page, list[RemoteSegment]] = {}  # the entries of the pages around `offset`
+        self._substitutes: dict[RemoteSegment, list[RemoteSegment]] = {}  # the entries that replace gaps and lost objects
+        self.epochs: list[EpochStart] = []  # the starts of leader epochs that were found in the substitutes
+        # The pages and objects that could not be read, with the cause. The manifest was read again after each failure, so they
+        # are lost if it still lists them.
+        self._failed: dict[Page | RemoteSegment, str] = {}
+        self._attempts = 0  # how often the manifest was read again at this offset
+        self._pauses = 0  # how often this cursor has waited for a usable manifest
 
     def continue_after(self, copied: Manifest) -> None:
+        """Move the cursor past the last object of `copied`, the manifest that an interrupted run has saved."""
         self.start_offset, self.offset, self.end_offset = copied.start_offset, copied.segments[-1].end_offset, copied.end_offset
 
     async def entries(self, bytes_max: int = maxsize) -> list[RemoteSegment]:
-        """The next ones. After a merge or a loss, the first can begin below `offset`, and the last can end above `end_offset`."""
+        """Return the manifest's next entries from the cursor on, for about `bytes_max` of objects. Empty at the end of the log.
+
+        After a merge or a loss, the first can begin below `offset`, and the last can end above `end_offset`.
+        """
         chosen: list[RemoteSegment] = []
         while not chosen:
             if self.offset < self._manifest.start_offset and self.offset < self.end_offset:
@@ -75,7 +84,11 @@ class OldLog:
         return chosen
 
     async def read(self, entries: Sequence[RemoteSegment], fetch: Callable[[RemoteSegment], Awaitable[T]]) -> list[T | Lost]:
-        """Advance over the entries, but not over one that may be replaced. `fetch` raises NoSuchObject or CorruptObject."""
+        """Call `fetch` for the entries in parallel, advance the cursor, and return a result or a Lost for each entry passed.
+
+        `fetch` raises NoSuchObject or CorruptObject for an unusable object. If a newer manifest or a substitute may replace that
+        object, the cursor and the results stop before it.
+        """
         failed: dict[Page | RemoteSegment, str] = {}
 
         async def attempt(entry: RemoteSegment) -> T | Lost:
@@ -99,12 +112,15 @@ class OldLog:
         return results
 
     def span(self, entry: RemoteSegment) -> tuple[Offset, Offset]:
-        """The offsets that are needed of an object. The first object of a log may begin below its start."""
+        """Return the start and end of the offsets that are needed from an object. The first object may begin below the log."""
         start = entry.base_offset if self.offset == self.start_offset else max(entry.base_offset, self.offset)
         return start, min(entry.end_offset, self.end_offset)
 
     def _check_epoch(self, entry: RemoteSegment) -> None:
-        """The plan can have a manifest that was never recorded, and an unclean election can replace its last records."""
+        """Raise CorruptObject if a newer manifest gives the entry's last needed record another leader epoch than the plan does.
+
+        The plan can have a manifest that was never recorded, and an unclean election can replace its last records.
+        """
         last = min(entry.end_offset, self.end_offset) - 1
         if self._manifest is not self._planned and self._manifest.epoch_at(last) != self._planned.epoch_at(last):
             raise CorruptObject("its records have another leader epoch than when the restore began")
@@ -117,7 +133,10 @@ class OldLog:
         return Lost(entry._replace(base_offset=start, end_offset=end), line)
 
     async def _loaded(self) -> Sequence[RemoteSegment]:
-        """Entries around `offset`. There are none if their page must be looked up again."""
+        """Load the manifest's entries around the cursor, with substitutes in place of gaps and lost objects.
+
+        The result is empty if their page could not be read, and must be looked up again.
+        """
         manifest = self._manifest
         if self.offset >= manifest.end_offset:
             return [hole(self.offset, self.end_offset, self._planned.written_ms)]
@@ -133,7 +152,7 @@ class OldLog:
         return [part for one in listed for part in self._substitutes.get(one) or (one,)]
 
     async def _substitute(self, lost: Sequence[RemoteSegment]) -> bool:
-        """Look for other objects with the records of these entries. Returns whether there are new ones."""
+        """Search for other objects with the records of these entries. Return whether new ones were found."""
 
         async def search(entry: RemoteSegment) -> bool:
             found = await salvage_entry(self._old, self._source.directory, self._manifest, entry)
@@ -146,6 +165,7 @@ class OldLog:
         return any(await in_parallel(unknown, search, SEARCHES_AT_ONCE))
 
     async def _page(self, page: Page) -> list[RemoteSegment]:
+        """Return the entries of a page of the manifest, or none if it is unreadable. A page that has failed before is rebuilt."""
         if page in self._pages:
             return self._pages[page]
         if page in self._failed:
@@ -156,7 +176,10 @@ class OldLog:
             return []
 
     async def _renew(self, failed: dict[Page | RemoteSegment, str]) -> bool:
-        """Whether there is a newer manifest."""
+        """Record these failures, and read the partition's manifest again. Return whether a newer one has replaced ours.
+
+        Raises Refused after too many attempts at one offset.
+        """
         self._failed |= failed
         self._attempts += 1
         if self._attempts > ATTEMPTS_MAX:
@@ -169,7 +192,11 @@ class OldLog:
         return self._manifest is not before
 
     async def _newest(self) -> Manifest | None:
-        """None if all manifests have vanished, and the metadata does not say why."""
+        """Return the partition's newest manifest under the old prefix, or the current one if none is newer.
+
+        If the partition was deleted, the result is an empty log. It is None if all manifests have vanished, and the metadata does
+        not say why.
+        """
         source, held = self._source, self._manifest
         found = await newest_manifest(self._old, source.place)
         if found.sound or found.damaged or source.lacks_head:

@@ -28,43 +28,52 @@ MAGIC = b"QLR1"
 
 
 class Refused(Exception):
-    """The restore cannot begin or continue. The text says why."""
+    """The error for a restore that cannot begin or continue. Its text tells the operator why."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """`heads` has the manifest or the list of each partition, and the upload watermarks, by their keys under the old prefix."""
+    """The fixed input of a restore, on which all nodes agree: the options, and the old cluster's metadata and heads."""
 
     restore_id: str
-    source: str
-    cluster_id: str
+    source: str  # the URL of the old prefix
+    cluster_id: str  # of the new cluster, as are `nodes`, `voters` and `broker_defaults`
     nodes: list[NodeId]
     voters: list[NodeId]
     broker_defaults: dict[str, str]
     allow_deletion: bool
-    wall_ms: int
-    metadata: bytes
-    metadata_ms: int
+    wall_ms: int  # when the restore began; all nodes use it as the current time
+    metadata: bytes  # the old cluster's snapshot
+    metadata_ms: int  # when that snapshot was written
+    # The manifest or the list of each partition, and the upload watermarks, by their keys under the old prefix.
     heads: dict[str, bytes] = field(default_factory=dict)
     keep_partial_transactions: bool = False
-    damaged_heads: list[str] = field(default_factory=list)  # keys of snapshots, manifests and lists that are newer
-    object_bytes: int = 0  # the limit of merges; 0 in the plan of a version that did not merge
+    damaged_heads: list[str] = field(default_factory=list)  # the keys of damaged heads, which may be newer than the valid ones
+    object_bytes: int = 0  # the size limit of merged objects; 0 in the plan of a version that did not merge
 
     @property
     def bucket_id(self) -> UUID:
+        """The id of the new cluster's bucket, which is the id of the restore."""
         return UUID(self.restore_id)
 
     def storage_id(self, node_id: NodeId) -> UUID:
-        """The metadata must name each node's disk before that exists. restore/nodes/ keeps two disks from having one id."""
+        """Return the storage id of a node's new disk, derived from the id of the restore.
+
+        The metadata must name each disk before that exists. restore/nodes/ keeps two disks from having one id.
+        """
         return uuid5(self.bucket_id, f"storage {node_id}")
 
 
 def encode_document(content: Any) -> bytes:
+    """Serialize one of the restore's own documents as MessagePack, sealed with a checksum."""
     return sealed([msgpack.packb(content)], MAGIC)
 
 
 async def read_document(store: ObjectStore, key: str) -> Any:
-    """None if there is none. Raises Refused or ObjectStoreError."""
+    """Read and decode one of the restore's own documents, or return None if it does not exist.
+
+    Raises Refused if it is damaged, or ObjectStoreError.
+    """
     try:
         return msgpack.unpackb(opened(await store.get(key), MAGIC), strict_map_key=False)
     except NoSuchObject:
@@ -74,7 +83,7 @@ async def read_document(store: ObjectStore, key: str) -> Any:
 
 
 async def agree_on(store: ObjectStore, key: str, content: Any) -> Any:
-    """Store a document unless another node was quicker. Returns the one that counts."""
+    """Store a document unless another node has stored one at the key first. Return the stored one, which all nodes use."""
     if (stored := await read_document(store, key)) is not None:  # some stores ignore the condition
         return stored
     try:
@@ -88,7 +97,7 @@ async def agree_on(store: ObjectStore, key: str, content: Any) -> Any:
 
 
 def decoded(url: str, key: str, data: bytes, decode: Callable[[bytes], T]) -> T:
-    """Decode an object whose CRC is right. Raises Refused."""
+    """Return `decode(data)` for an object whose CRC is right. Raise Refused if its format is unknown."""
     try:
         return decode(data)
     except CorruptObject as error:

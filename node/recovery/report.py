@@ -26,26 +26,30 @@ PARTIAL_NAMED_MAX = 100
 
 @dataclass(slots=True)
 class Report:
-    source: str
+    """The summary of a restore for the operator: the two clusters, the restored topics, and all that is not restored."""
+
+    source: str  # the URL of the old prefix
     source_cluster_id: str
     cluster_id: str
     nodes: list[int]
-    metadata_ms: int
+    metadata_ms: int  # when the restored metadata was saved
     users: int
     acls: int
     quotas: int
     topics: list[dict[str, Any]]
-    notes: list[str]
-    left_out: list[str]
-    damage: list[str]
-    groups: int | None = None  # these two are known after the copy
+    notes: list[str]  # remarks that do not make the restore incomplete
+    left_out: list[str]  # data that is not restored, or possibly not, apart from `damage`
+    damage: list[str]  # objects that are missing or damaged
+    groups: int | None = None  # this count and the next are known only after the copy
     aborted_transactions: int | None = None
 
     @property
     def is_complete(self) -> bool:
+        """Whether the report names no lost data and no damaged object."""
         return not (self.left_out or self.damage)
 
     def lines(self) -> Iterator[str]:
+        """Yield the whole report as lines of text."""
         yield f"cluster {self.source_cluster_id} in {self.source} -> cluster {self.cluster_id}, nodes {self.nodes}"
         rules = f"{counted(self.users, 'user')}, {counted(self.acls, 'ACL')}, {counted(self.quotas, 'quota')}"
         yield f"metadata of {_time(self.metadata_ms)}: {rules}"
@@ -54,7 +58,7 @@ class Report:
         yield from self.remarks()
 
     def changes(self, before: "Report") -> Iterator[str]:
-        """The lines that the copy has changed or added."""
+        """Yield the lines of this report that are new or differ from `before`, the report that was printed before the copy."""
         rows, remarks = set(map(_row, before.topics)), set(before.remarks())
         if topics := [one for one in self.topics if _row(one) not in rows]:
             yield "after the copy, these topics differ from the first table:"
@@ -62,11 +66,13 @@ class Report:
         yield from (line for line in self.remarks() if line not in remarks)
 
     def remarks(self) -> Iterator[str]:
+        """Yield the lines with the notes, and with all that is not restored."""
         yield from (f"note: {line}" for line in self.notes)
         yield from (f"not restored: {line}" for line in (*self.left_out, *self.damage))
 
 
 def report_of(plan: Plan, found: Survey) -> Report:
+    """Build the report of a restore from its plan and the current state of its survey."""
     image, access = found.image, found.image.access
     notes = [note for _, note in setting_changes(plan, found) if note] + [*_limits(found), *left_behind(image), *_offsets(found)]
     if set(image.brokers) != set(plan.nodes):
@@ -95,6 +101,7 @@ def report_of(plan: Plan, found: Survey) -> Report:
 
 
 def _limits(found: Survey) -> Iterator[str]:
+    """Yield notes on what a restore cannot have: transactions' records in topics without uploads, and old levels' event ids."""
     has_transactions, level = TRANSACTIONS_TOPIC in found.image.topics, found.image.level
     if has_transactions and any(not one.is_uploaded and one.topic != TRANSACTIONS_TOPIC for one in found.sources):
         yield "a transaction is restored without its records in topics that were not uploaded"
@@ -105,17 +112,19 @@ def _limits(found: Survey) -> Iterator[str]:
 
 
 def _offsets(found: Survey) -> Iterator[str]:
+    """Yield notes on the topics that begin again at offset 0, and on offsets that the old cluster has deleted meanwhile."""
     if empty := sorted({one.topic for one in found.sources if one.kind is Kind.NONE} - {TRANSACTIONS_TOPIC}):
         yield f"these topics begin again at offset 0: {some_of(empty)}"
     yield from (f"the restore omits {_deletion(one)}" for one in found.sources if one.deleted)
 
 
 def _deletion(source: Source) -> str:
+    """Describe the offsets of a partition that the old cluster has deleted during the restore."""
     return f"offsets {source.deleted[0]} to {source.deleted[-1]} of {source.name}, which the old cluster has deleted meanwhile"
 
 
 def possible_losses(found: Survey, partitions: Sequence[Copied]) -> Iterator[str]:
-    """What is known about the transactions that the cut cannot check."""
+    """Yield the report's lines about in-doubt transactions, which the cut cannot check and which may be restored in part."""
     if in_doubt := unchecked_commits(found, partitions):
         traces = {one.source.place: one.progress.trace for one in partitions}
         last = sorted(
@@ -135,6 +144,7 @@ def possible_losses(found: Survey, partitions: Sequence[Copied]) -> Iterator[str
 
 
 def _unconfirmed(found: Survey, in_doubt: InDoubtTransactions) -> str:
+    """Return the clause that names the partitions whose uploads are not confirmed, and says since when or why."""
     uploads = f"the uploads of {_names(found, in_doubt.late)} are not confirmed"
     if found.image.level < DISASTER_RECOVERY:
         return f"{uploads}, because the old cluster was at level {found.image.level}"
@@ -143,7 +153,10 @@ def _unconfirmed(found: Survey, in_doubt: InDoubtTransactions) -> str:
 
 
 def expected_cut(plan: Plan, found: Survey) -> Iterator[str]:
-    """What the watermarks show. The cut itself depends on all records, and so would cost a download of the whole bucket."""
+    """Yield the notes of a dry run about the transactions that may be incomplete, judging by the upload watermarks.
+
+    The cut itself depends on all records, and so would cost a download of the whole bucket.
+    """
     yield from possible_losses(found, ())
     if found.image.level < DISASTER_RECOVERY and TRANSACTIONS_TOPIC in found.image.topics:
         yield f"the old cluster was at level {found.image.level}: its last transactions can be restored in part"
@@ -160,7 +173,10 @@ def expected_cut(plan: Plan, found: Survey) -> Iterator[str]:
 
 
 def losses_of(cut: Cut, found: Survey) -> Iterator[str]:
-    """Call it before the cut is applied."""
+    """Yield the report's lines about the transactions and offsets that the cut removes, or keeps only in part.
+
+    Call it before the cut is applied, while the sources still have their old ends.
+    """
     names = partial(_names, found)
 
     def since(commits: Iterable[Commit]) -> str:
@@ -183,10 +199,12 @@ def losses_of(cut: Cut, found: Survey) -> Iterator[str]:
 
 
 def _names(found: Survey, places: Iterable[TopicIdPartition]) -> str:
+    """Return a sorted, possibly abbreviated list of these partitions as text, each as TOPIC-NUMBER."""
     return some_of(sorted(f"{found.image.topic_names.get(topic_id, topic_id)}-{number}" for topic_id, number in places))
 
 
 def _topic(name: str, sources: Sequence[Source]) -> dict[str, Any]:
+    """Return a topic's item of `Report.topics`: its origin, its bytes, and the offsets and times of each partition."""
     partitions = [
         {
             "partition": one.state.partition,
@@ -202,19 +220,24 @@ def _topic(name: str, sources: Sequence[Source]) -> dict[str, Any]:
 
 
 def _table(topics: Iterable[dict[str, Any]]) -> Iterator[str]:
+    """Format the topics of a report as aligned lines with a heading."""
     rows = [("TOPIC", "FROM", "PARTITIONS", "OFFSETS", "MB", "NEWEST RECORDS"), *map(_row, topics)]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return ("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
 
 
 def _row(topic: dict[str, Any]) -> tuple[str, ...]:
+    """Return the cells of a topic's row in the report's table."""
     offsets = sum(one["end_offset"] - one["start_offset"] for one in topic["partitions"])
     counts = str(len(topic["partitions"])), str(offsets), f"{topic['bytes'] / 1e6:.1f}"
     return topic["topic"], topic["from"], *counts, _reach(topic)
 
 
 def _reach(topic: dict[str, Any]) -> str:
-    """The range over all partitions, so that one whose uploads had stopped is not hidden by the others."""
+    """Format the range of the times of the newest record in each partition of a topic.
+
+    A single time would hide a partition whose uploads had stopped.
+    """
     times = [one["newest_ms"] for one in topic["partitions"] if one["newest_ms"] is not None]
     if not times:
         return "-"
@@ -223,6 +246,7 @@ def _reach(topic: dict[str, Any]) -> str:
 
 
 def _time(wall_ms: int) -> str:
+    """Format a time as ISO 8601 in UTC, or as milliseconds if it is beyond the year 9999."""
     if wall_ms >= YEAR_10000_MS:  # a producer may send any number
         return f"{wall_ms} ms"
     return datetime.fromtimestamp(wall_ms / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -35,35 +35,42 @@ from .salvaging import salvage_heads
 from .survey import Survey, survey
 from .transfer import Transfer
 
-Progress = Callable[[str, int | None], Callable[[int], None]]  # begins a step of so many bytes, and returns what advances it
+# Begins to show a step, given its title and its total bytes (None: unknown). Returns a function that takes the bytes just done.
+Progress = Callable[[str, int | None], Callable[[int], None]]
 
-FIRST_WATERMARK_MS = 3_600_000  # after its first transaction, a cluster has recorded upload watermarks by then
-READINGS_MAX = 4  # of the heads of a cluster that keeps changing
-SETTLING_S = 3.0  # by then, the bucket of a running cluster shows all of a topic's creation or deletion
+FIRST_WATERMARK_MS = 3_600_000  # a cluster has recorded upload watermarks within this time after its first transaction
+READINGS_MAX = 4  # how often the heads of a cluster that keeps changing are read
+SETTLING_S = 3.0  # within this time, the bucket of a running cluster shows all of a topic's creation or deletion
 
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """The options of the command."""
+    """The options that the operator has given to `quorumlog recover`."""
 
-    nodes: Sequence[NodeId] = ()  # default: the voters
-    allow_deletion: bool = False
-    skip_damaged: bool = False
-    keep_partial_transactions: bool = False
+    nodes: Sequence[NodeId] = ()  # all nodes of the new cluster; default: the voters
+    allow_deletion: bool = False  # keep a topic's retention even if it deletes restored records
+    skip_damaged: bool = False  # leave a gap in the offsets where an object is missing or damaged
+    keep_partial_transactions: bool = False  # truncate no partition, even if transactions are then incomplete
 
 
 class Restoration:
-    """Call `prepare`, which changes nothing, and then `run`. They raise Refused, ObjectStoreError or StorageError."""
+    """One node's run of a restore from a bucket, from the first checks to the formatted data directory.
+
+    Call `prepare`, which changes nothing, and then `run`. They raise Refused, ObjectStoreError or StorageError.
+    """
 
     def __init__(self, config: NodeConfig, choice: Choice, *, old: ObjectStore, new: ObjectStore) -> None:
         self._config, self._choice, self._old, self._new = config, choice, old, new
-        self._survey: Survey | None = None
-        self._result: dict[str, Any] | None = None
-        self._headless: set[TopicIdPartition] = set()
+        self._survey: Survey | None = None  # stays None if the copy was already complete
+        self._result: dict[str, Any] | None = None  # the document restore/result, if an earlier run or another node has stored it
+        self._headless: set[TopicIdPartition] = set()  # the partitions whose head was missing at the last reading
         self.report: Report
 
     async def prepare(self, store: KVStore | None, wall_ms: int) -> None:
-        """`store` is that of the data directory, if it has one."""
+        """Load or make the plan, check the data directory and the old objects, and set `report`. Nothing is written.
+
+        `store` is that of the data directory, if it has one.
+        """
         stored = await read_document(self._new, PLAN)
         begun = None if store is None else restore_id_of(store)
         if store is not None and begun is None and read_identity(store) is not None:
@@ -78,11 +85,12 @@ class Restoration:
             self.report.damage += damage
 
     def preview(self) -> None:
-        """In place of `run`: add to the report what is known about the cut without the records."""
+        """Add to the report which transactions may be lost, as far as that is known without the records. For a dry run."""
         if self._survey is not None:
             self.report.notes += expected_cut(self._plan, self._survey)
 
     async def run(self, disk: Disk, store: KVStore, progress: Progress) -> None:
+        """Perform the restore: agree on the plan, copy the objects unless that is done, and write this node's data directory."""
         self._check_damage(self.report.damage)
         present = [one.key for one in await self._new.list(PIECES)]
         pieces = Pieces(self._old, self._new, present, progress("backups to the new prefix", None))
@@ -103,6 +111,10 @@ class Restoration:
         await directory.fill(load_image(result["metadata"]), logs, progress("local logs to the disk", None))
 
     async def _new_plan(self, wall_ms: int) -> Plan:
+        """Make a plan from the newest heads under the old prefix, or return the one that another node has just stored.
+
+        Raises Refused if the new prefix has other objects, or the new cluster has the id of the old one.
+        """
         config = self._config
         if await self._is_used():
             if stored := await read_document(self._new, PLAN):  # another node has just begun
@@ -118,13 +130,17 @@ class Restoration:
         return plan
 
     async def _is_used(self) -> bool:
-        """Pieces do not count, because they precede the plan."""
+        """Return whether the new prefix has any objects, apart from pinned pieces, which are stored before the plan."""
         if any(not PIECES.startswith(f"{name}/") for name in await self._new.folders()):
             return True
         return any(not one.key.startswith(PIECES) for one in await self._new.list())
 
     async def _with_newest(self, plan: Plan, pin: Pin | None) -> Plan:
-        """A head counts as lost only if it is missing twice."""
+        """Return the plan with the newest metadata and heads from the old prefix.
+
+        If a partition's head is missing, everything is read again after a pause: a head counts as lost only if it is missing
+        twice.
+        """
         for _ in range(READINGS_MAX):
             metadata, key, damaged = await read_metadata(self._old)
             heads = await read_heads(self._old, pin)
@@ -137,7 +153,10 @@ class Restoration:
         return plan
 
     async def _pin(self, pieces: Pieces) -> None:
-        """Copy the backups. If that takes long, the heads are far apart in time, so it continues with what is new."""
+        """Copy the pieces of all backups to the new prefix, and update the plan to the heads that were read meanwhile.
+
+        After a long copy the heads are far apart in time, so it reads them again and copies what is new.
+        """
         for _ in range(READINGS_MAX):
             size, plan = pieces.size, await self._with_newest(self._plan, pieces.pin)
             if pieces.size - size <= STEP_BYTES:
@@ -147,7 +166,7 @@ class Restoration:
             self._check_damage(self._survey.damage if self._survey else ())
 
     def _wanted(self) -> dict[str, Any]:
-        """What must be the same in the commands of all nodes."""
+        """Return this command's values for the fields of the plan that must be the same on all nodes."""
         voters = sorted(self._config.voter_addresses)
         nodes = sorted(set(self._choice.nodes or voters))
         if missing := sorted({*voters, self._config.node_id} - set(nodes)):
@@ -157,6 +176,10 @@ class Restoration:
         return {"source": self._old.url, **cluster, **options}
 
     async def _adopt(self, plan: Plan) -> None:
+        """Make `plan` the plan of this run. Load its result if the copy is complete; otherwise survey the old prefix.
+
+        Raises Refused if the plan was made with other options, or by a version that did not merge objects.
+        """
         for name, value in self._wanted().items():
             if getattr(plan, name) != value:
                 raise Refused(f"the restore into {self._new.url} was begun with {name} {getattr(plan, name)}, not {value}")
@@ -171,11 +194,13 @@ class Restoration:
             await salvage_heads(self._old, self._survey, plan.metadata_ms)
 
     def _check_damage(self, damage: Sequence[str]) -> None:
+        """Raise Refused if any objects are unusable, unless the operator has chosen --skip-damaged."""
         if damage and not self._choice.skip_damaged:
             advice = "Put these objects back, or restore the rest with --skip-damaged"
             raise Refused("\n".join([f"{counted(len(damage), 'object')} cannot be used. {advice}:", *damage]))
 
     async def _transfer(self, found: Survey, pieces: Pieces, progress: Progress) -> list[Copied]:
+        """Copy the objects of all partitions to the new prefix, and add the damage that this finds to the survey."""
         advance = progress("objects to the new prefix", sum(topic["bytes"] for topic in self.report.topics))
         transfer = Transfer(self._old, self._new, pieces, self._plan, found, advance)
         partitions = await transfer.run(accepts_damage=self._choice.skip_damaged)
@@ -189,6 +214,10 @@ class Restoration:
         return partitions
 
     async def _copy(self, pieces: Pieces, progress: Progress) -> dict[str, Any]:
+        """Build the new cluster's state under the new prefix: transfer, cut, completion and metadata.
+
+        Returns the result document that all nodes use, which is another node's if that one finished first.
+        """
         found, plan = self._survey, self._plan
         assert found is not None
         partitions = await self._transfer(found, pieces, progress)
@@ -226,7 +255,7 @@ class Restoration:
 
 
 def check_prefixes(old_url: str, new_url: str) -> None:
-    """Raises Refused or ObjectStoreError."""
+    """Verify that the new cluster has a prefix which does not overlap the old one. Raises Refused or ObjectStoreError."""
     if not new_url:
         raise Refused("the new cluster needs a prefix of its own: set remote_storage_url")
     old, new = parse_object_url(old_url), parse_object_url(new_url)
@@ -235,7 +264,10 @@ def check_prefixes(old_url: str, new_url: str) -> None:
 
 
 def _lacks_watermarks(plan: Plan, partitions: Sequence[Copied]) -> bool:
-    """A copy of a live bucket can miss them, because their key changes. Each expired marker would then count as lost."""
+    """Return whether the plan has no upload watermarks, although transactions are so old that the cluster must have stored some.
+
+    A copy of a live bucket can miss them, because their key changes. Each expired marker would then count as lost.
+    """
     newest_ms = max((one.progress.trace.newest_ms for one in partitions), default=0)
     is_old = any(one.progress.doubted_ms < newest_ms - FIRST_WATERMARK_MS for one in partitions)
     return is_old and not any(key.startswith(WATERMARKS_FOLDER) for key in plan.heads)

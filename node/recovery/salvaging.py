@@ -1,4 +1,4 @@
-"""Reads from the objects what a lost manifest, page or list would have said."""
+"""Reconstructs the content of a lost manifest, page or backup list from the objects that it described."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -26,7 +26,10 @@ from .survey import Kind, Source, Survey
 
 
 async def salvage_heads(old: ObjectStore, found: Survey, metadata_ms: int) -> None:
-    """One partition at a time, because each has all its entries in memory."""
+    """Repair each source whose manifest or backup list is lost or damaged, as far as its objects allow.
+
+    The possible losses are added to the survey. It handles one partition at a time, because each has all its entries in memory.
+    """
     unknown = [one for one in found.sources if one.kind is Kind.TIERED and (not one.manifest or one.manifest.stamp == NO_STAMP)]
     have_objects = await in_parallel(unknown, partial(_has_objects, old), REQUESTS_AT_ONCE)
     unlisted = {one.place for one in compress(unknown, have_objects)}
@@ -53,6 +56,7 @@ async def _has_objects(old: ObjectStore, source: Source) -> bool:
 
 
 async def salvage_page(old: ObjectStore, directory: str, manifest: Manifest, page: Page) -> list[RemoteSegment]:
+    """Rebuild the entries of a lost page of a manifest from the objects. Offsets without an object get gap entries."""
     lowest = max((one.end_offset for one in manifest.pages if one.end_offset < page.end_offset), default=0)
     start, end = max(lowest, manifest.start_offset), page.end_offset
     found = await salvage(
@@ -69,16 +73,17 @@ async def salvage_page(old: ObjectStore, directory: str, manifest: Manifest, pag
 
 
 async def salvage_entry(old: ObjectStore, directory: str, manifest: Manifest, lost: RemoteSegment) -> list[Packed]:
-    """The objects with which a leader would repair a gap or a lost object."""
+    """Find other objects that have the records of a gap or of a lost object, as a leader would for a repair."""
     return await substitutes(old, directory, manifest, lost, end=lost.end_offset, run=_run)
 
 
 def hole(start: Offset, end: Offset, wall_ms: int) -> RemoteSegment:
-    """The entry of offsets that no object has."""
+    """Return a manifest entry for the offsets from `start` to below `end`, which no object has."""
     return gap(start, end, NO_STAMP, wall_ms)
 
 
 async def _replace_manifest(old: ObjectStore, source: Source, recorded: RemoteLog, metadata_ms: int) -> None:
+    """Give the source a manifest that is rebuilt from its objects, because the one that the metadata records is lost."""
     blank = Manifest(source.topic, Stamp(*recorded.manifest), written_ms=metadata_ms).starting_at(recorded.start_offset)
     found = await salvage(old, source.directory, blank.start_offset, maxsize, is_genuine=partial(fits_record, recorded), run=_run)
     source.manifest = _continued(blank, found, recorded.end_offset)
@@ -86,7 +91,10 @@ async def _replace_manifest(old: ObjectStore, source: Source, recorded: RemoteLo
 
 
 async def _continue_manifest(old: ObjectStore, source: Source) -> None:
-    """Add the objects that follow the sound manifest. Their own one is damaged or lost, or was never written."""
+    """Extend the source's last valid manifest by the objects that follow it without a gap.
+
+    The manifest that lists them is damaged or lost, or was never written.
+    """
     sound = source.manifest or Manifest(source.topic)
     end, stamp = sound.end_offset, sound.stamp
     found = await salvage(
@@ -101,6 +109,7 @@ async def _continue_manifest(old: ObjectStore, source: Source) -> None:
 
 
 def _continued(head: Manifest, found: Sequence[Packed], end_min: Offset) -> Manifest:
+    """Return the manifest `head` extended by these objects, to at least `end_min`. Missing offsets get gap entries."""
     segments, new = [one.segment for one in found], head
     for packed in found:
         new = extended(replace(new, end_offset=packed.segment.base_offset, segments=()), packed)
@@ -110,6 +119,7 @@ def _continued(head: Manifest, found: Sequence[Packed], end_min: Offset) -> Mani
 
 
 def with_holes(segments: Iterable[RemoteSegment], start: Offset, end: Offset, wall_ms: int) -> Iterator[RemoteSegment]:
+    """Yield the segments in order, with a gap entry for each range between `start` and `end` that none of them covers."""
     for segment in segments:
         if start < segment.base_offset:
             yield hole(start, segment.base_offset, wall_ms)
@@ -120,7 +130,11 @@ def with_holes(segments: Iterable[RemoteSegment], start: Offset, end: Offset, wa
 
 
 async def _skip_backup(old: ObjectStore, source: Source, metadata_ms: int) -> str:
-    """The pieces show how far the log had come. They do not show whether one is missing, because compaction leaves gaps."""
+    """Give a partition whose backup list is lost an empty log after its last piece, and return the report's line about it.
+
+    The pieces show how far the log had come. They are not restored: nothing shows whether one is missing, because compaction
+    leaves gaps.
+    """
 
     async def end_of(key: str) -> Offset:
         with suppress(NoSuchObject, CorruptObject):
@@ -136,9 +150,11 @@ async def _skip_backup(old: ObjectStore, source: Source, metadata_ms: int) -> st
 
 
 def _uncertain_end(source: Source, cause: str) -> str:
+    """Return the report's line that says that a partition may have had records beyond its restored end."""
     records = f"possibly records of {source.name} from offset {source.end_offset} on, whose offsets may be used again"
     return f"{records}, and whose transactions may be restored in other partitions: {cause}"
 
 
 async def _run(work: Callable[[], Packed]) -> Packed:
+    """Call `work` directly on the event loop: a restore needs no worker thread for it."""
     return work()

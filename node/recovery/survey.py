@@ -1,4 +1,4 @@
-"""What the old prefix contains according to the plan. No I/O."""
+"""Derives from the plan what the old prefix has of each partition, and what it lacks. No I/O."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -31,12 +31,12 @@ from quorumlog.wire.ids import LeaderEpoch, Offset
 from .cut import Reach
 from .plan import Plan, decoded
 
-EPOCH_MARGIN = 1000  # elections after the last metadata in the bucket: clients that live on must see the epoch rise
-CLOCK_MARGIN_MS = 60_000  # between two nodes
+EPOCH_MARGIN = 1000  # covers elections after the last metadata in the bucket: surviving clients must see the epoch rise
+CLOCK_MARGIN_MS = 60_000  # the assumed limit of the difference between the clocks of two nodes
 
 
 class Kind(StrEnum):
-    """Where the records of a topic come from."""
+    """The form in which the bucket has a topic's records: tiered objects, the backup of a compacted topic, or not at all."""
 
     TIERED = "tiered"
     BACKUP = "back-up"  # a value of the JSON output
@@ -44,7 +44,7 @@ class Kind(StrEnum):
 
 
 class Stored(NamedTuple):
-    """An object with batches."""
+    """The key, size, offsets and times of one object with batches: a tiered segment, or a piece of a backup."""
 
     key: str
     size: int  # bytes of batches
@@ -55,34 +55,35 @@ class Stored(NamedTuple):
 
 
 class Extent(NamedTuple):
-    """What the report and the check of retention need to know about the objects of a log."""
+    """A summary of a log's objects for the report and the check of retention: total bytes, newest time and first object."""
 
     size: int = 0
     newest_ms: int = -1
     first: Stored | RemoteSegment | None = None
 
     def plus(self, objects: Sequence[Stored | RemoteSegment]) -> "Extent":
+        """Return the summary that also includes these later objects."""
         newest_ms = max([self.newest_ms, *(one.newest_ms for one in objects)])
         return Extent(self.size + sum(one.size for one in objects), newest_ms, self.first or next(iter(objects), None))
 
 
 @dataclass(slots=True)
 class Source:
-    """One partition of the old cluster. Without `manifest` and `backup` it is restored empty."""
+    """One partition of the old cluster, with what the bucket has of it. Without `manifest` and `backup` it is restored empty."""
 
     topic: str
     state: PartitionState
     config: TopicConfig
     kind: Kind
-    leader_epoch: LeaderEpoch  # of what the restore writes
+    leader_epoch: LeaderEpoch  # for what the restore writes; EPOCH_MARGIN above all known epochs of the old cluster
     manifest: Manifest | None = None
     backup: PartitionBackup | None = None
-    is_uploaded: bool = False  # the bucket still got its new records
+    is_uploaded: bool = False  # the old cluster was still uploading its new records
     lacks_head: bool = False  # its list, or the manifest that the metadata names, is lost
-    damaged_head: str = ""  # the key of a list or manifest that is newer than the sound one
+    damaged_head: str = ""  # the key of a damaged list or manifest that is newer than the valid one
     extent: Extent = field(default_factory=Extent)
     deleted: range = range(0)  # the offsets that the old cluster has deleted during the restore
-    lost_timers: bool = False  # delayed records may have waited there
+    lost_timers: bool = False  # delayed records may have been waiting at the `deleted` offsets
 
     @property
     def name(self) -> str:
@@ -90,14 +91,17 @@ class Source:
 
     @property
     def place(self) -> TopicIdPartition:
+        """The topic id and the partition number."""
         return self.state.topic_id, self.state.partition
 
     @property
     def directory(self) -> str:
+        """The folder of the partition's tiered objects, which is the same under both prefixes."""
         return partition_directory(self.state.topic_id, self.state.partition)
 
     @property
     def log(self) -> Manifest | PartitionBackup | None:
+        """The manifest or the backup that lists the partition's objects, or None if it has neither."""
         return self.manifest or self.backup
 
     @property
@@ -105,18 +109,20 @@ class Source:
         return self.log.end_offset if self.log else 0
 
     def follow(self, leader_epoch: LeaderEpoch) -> None:
-        """The old cluster has used this epoch."""
+        """Raise the restore's leader epoch for this partition well above an epoch that the old cluster has used."""
         self.leader_epoch = max(self.leader_epoch, leader_epoch + EPOCH_MARGIN)
 
     def measure(self) -> None:
+        """Recompute `extent` from the partition's objects."""
         self.extent = Extent().plus(self.objects())
 
     def objects(self) -> list[Stored]:
-        """Until the transfer, those in pages are missing."""
+        """Return the partition's objects in the order of their offsets. Before the transfer, those in pages are missing."""
         count = len(self.manifest.segments if self.manifest else self.backup.pieces if self.backup else ())
         return list(map(self.object, range(count)))
 
     def object(self, number: int) -> Stored:
+        """Return the description of the manifest's segment or the backup's piece at position `number`."""
         if self.manifest is not None:
             one = self.manifest.segments[number]
             return Stored(self.directory + one.name, one.size, one.base_offset, one.end_offset, one.newest_ms, one.uploaded_ms)
@@ -125,40 +131,43 @@ class Source:
         return Stored(piece.key, piece.size, piece.base_offset, piece.end_offset, piece.max_timestamp, self.backup.written_ms)
 
     def loss(self, url: str, key: str, cause: str, start: Offset | None = None, end: Offset = 0) -> str:
+        """Return the report's line for an unusable object: its URL, the cause, and the offsets that are lost with it."""
         records = "all records" if start is None else f"offsets {start} to {end - 1}"
         return f"{url}/{key} {cause}; it has {records} of {self.name}"
 
 
 @dataclass(slots=True)
 class Survey:
-    """`damage` names objects that are missing or damaged. `left_out` names what the bucket never had."""
+    """The inventory of a restore: the old cluster's metadata, its partitions in the bucket, and the known losses."""
 
     image: Image
-    sources: list[Source] = field(default_factory=list)
-    damage: list[str] = field(default_factory=list)
-    left_out: list[str] = field(default_factory=list)
+    sources: list[Source] = field(default_factory=list)  # all partitions, sorted by topic and number
+    damage: list[str] = field(default_factory=list)  # lines for the report about objects that are missing or damaged
+    left_out: list[str] = field(default_factory=list)  # lines for the report about other data that is not restored
     reach: Reach | None = None  # None if transactions cannot be checked
-    forgotten_ms: dict[TopicIdPartition, int] = field(
-        default_factory=dict
-    )  # transactions up to then may have effects there, and no marker
+    # For each partition with delayed records or deleted keys: the time up to which transactions may still have such effects
+    # in it, although their markers have expired.
+    forgotten_ms: dict[TopicIdPartition, int] = field(default_factory=dict)
 
     @property
     def bucket_id(self) -> UUID:
+        """The id of the old cluster's bucket, which the notes in its commit markers carry. Zero if it has none."""
         return UUID(int=0) if self.image.bucket is None else self.image.bucket.bucket_id
 
     def measure(self) -> None:
-        """Call it after the transfer and after the cut, which change the logs."""
+        """Recompute the extent of each partition, and `forgotten_ms`. Call it after the transfer and after the cut."""
         for source in self.sources:
             source.measure()
         self.find_forgotten()
 
     def find_forgotten(self) -> None:
+        """Recompute `forgotten_ms`: up to when each partition may have effects of transactions whose markers have expired."""
         times_ms = {source.place: list(_forgotten_ms(source)) for source in self.sources}
         self.forgotten_ms = {place: max(some) + CLOCK_MARGIN_MS for place, some in times_ms.items() if some}
 
 
 def survey(plan: Plan) -> Survey:
-    """Raises Refused."""
+    """Build the inventory of the old cluster's partitions from the metadata and the heads in the plan. Raises Refused."""
     found = Survey(load_image(plan.metadata))
     heads, damaged = _by_place(plan.heads), _by_place(plan.damaged_heads)
     backed_up = {topic_id for topic_id, _ in heads[Kind.BACKUP] | damaged[Kind.BACKUP]}
@@ -186,7 +195,7 @@ def survey(plan: Plan) -> Survey:
 
 
 def _by_place(keys: Collection[str]) -> dict[Kind, dict[TopicIdPartition, str]]:
-    """The greatest key of each partition's manifests, and of its lists."""
+    """Return the greatest key of each partition among `keys`, separately for manifests (TIERED) and lists (BACKUP)."""
     return {
         Kind.TIERED: {(one.topic_id, one.partition): key for key in sorted(keys) if (one := parse_key(key))},
         Kind.BACKUP: {(its.topic_id, its.partition): key for key in sorted(keys) if (its := parse_backup_key(key))},
@@ -194,7 +203,10 @@ def _by_place(keys: Collection[str]) -> dict[Kind, dict[TopicIdPartition, str]]:
 
 
 def _forgotten_ms(source: Source) -> Iterator[int]:
-    """A delayed record can outlast the marker of its transaction, and so can the deletion of a key."""
+    """Yield the times up to which the partition may have dropped markers of transactions whose effects it still has.
+
+    A delayed record can outlast the marker of its transaction, and so can the deletion of a key.
+    """
     manifest, backup, config = source.manifest, source.backup, source.config
     if manifest and manifest.start_offset and (config.quorumlog_delay_enable or manifest.has_traces_of_delays):
         yield source.extent.first.uploaded_ms if source.extent.first else manifest.written_ms
@@ -206,7 +218,10 @@ def _forgotten_ms(source: Source) -> Iterator[int]:
 
 
 def _reach(plan: Plan, found: Survey) -> Reach:
-    """The plan lacks damaged upload watermarks. With older ones the cut can only remove more, which it reports."""
+    """Merge the plan's upload watermarks into the Reach that says which transactions the bucket may lack.
+
+    The plan omits damaged upload watermarks. With older ones the cut can only remove more, which it reports.
+    """
     stored = (
         decoded(plan.source, key, data, decode_watermarks)
         for key, data in plan.heads.items()
@@ -217,6 +232,10 @@ def _reach(plan: Plan, found: Survey) -> Reach:
 
 
 def _read_head(plan: Plan, image: Image, source: Source, key: str) -> None:
+    """Decode the plan's manifest or backup list at `key` into the source, and note whether its head is lost.
+
+    `key` is empty if the plan has none.
+    """
     if named := parse_key(source.damaged_head or key) or parse_backup_key(source.damaged_head or key):
         source.follow(named.stamp.leader_epoch)
     if source.kind is Kind.BACKUP:
@@ -230,7 +249,10 @@ def _read_head(plan: Plan, image: Image, source: Source, key: str) -> None:
 
 
 def _later_partitions(plan: Plan, image: Image, manifests: Mapping[tuple[UUID, int], str]) -> list[str]:
-    """Manifests that the metadata does not know. Older ones are those of deleted topics."""
+    """Return a line for the report about each tiered partition that was created after the metadata was last saved.
+
+    An unknown partition whose manifest is older than the metadata belongs to a deleted topic.
+    """
     later = []
     for (topic_id, number), key in sorted(manifests.items()):
         if image.partition(image.topic_names.get(topic_id, ""), number) is None:
@@ -241,4 +263,5 @@ def _later_partitions(plan: Plan, image: Image, manifests: Mapping[tuple[UUID, i
 
 
 def cause_of(error: Exception) -> str:
+    """Return the words "is missing" or "is damaged (...)" for an error in reading an object."""
     return "is missing" if isinstance(error, NoSuchObject) else f"is damaged ({error})"

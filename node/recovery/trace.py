@@ -1,4 +1,4 @@
-"""What a restore learns from the batches of a partition, in their order. No I/O."""
+"""Scans the batches of a partition in order, and tracks its transactions and delayed records for the restore. No I/O."""
 
 from bisect import bisect_left
 from dataclasses import dataclass, field
@@ -18,7 +18,7 @@ from .cut import Part
 
 
 class Marked(NamedTuple):
-    """A commit marker with a note."""
+    """A commit marker with a usable note, and the offsets of its transaction in the marker's partition."""
 
     producer_id: int
     producer_epoch: int
@@ -27,33 +27,46 @@ class Marked(NamedTuple):
 
     @property
     def identity(self) -> tuple[int, ...]:
+        """The key that all markers of one transaction share, in any partition."""
         return self.producer_id, self.producer_epoch, self.note.begun_ms, self.note.decided_ms
 
 
 @dataclass(slots=True)
 class Trace:
-    """The state between two objects. It is stored with the progress, so it has only plain values."""
+    """The state of a scan through a partition's batches: open transactions, latest commits and delayed records.
 
-    start_offset: Offset = 0
-    compacted_to: Offset = 0
-    notes_from: int = 0  # earlier notes are ignored: a lower level has followed, in which the upload watermarks did not advance
+    It describes the point between two objects. It is stored with the progress, so it has only plain values.
+    """
+
+    start_offset: Offset = 0  # the log start offset; the first object may begin below it
+    compacted_to: Offset = 0  # below this offset, compaction may have removed records that were replaced
+    # Notes with an earlier metadata index are ignored: a lower level has followed them, in which the upload watermarks did not
+    # advance.
+    notes_from: int = 0
     leader_epoch: LeaderEpoch = 0  # of the last batch
     open_ones: Open = field(default_factory=dict)
-    newest_ms: int = -maxsize  # the latest decision in a note
-    unchecked_ms: int = 0  # the latest commit without a usable note
+    newest_ms: int = -maxsize  # the latest decision time in any usable note so far
+    unchecked_ms: int = 0  # the time of the latest commit marker without a usable note
     unchecked_producer_id: int = -1  # of that commit
     record_count: int = 0
-    floor: Offset = 0  # of delayed records
-    entries: list[Offset] = field(default_factory=list)  # the last entry of each object, from the floor on
+    floor: Offset = 0  # from the last FLOOR entry: no delayed record below this offset still waits
+    # The offset of each object's last entry of delayed records, from the floor on.
+    entries: list[Offset] = field(default_factory=list)
     floor_needed_to: Offset = 0  # the end of the last FLOOR entry that may have let waiting records be deleted
 
     @property
     def fixed_to(self) -> Offset:
-        """A log that ends earlier would lack something that later batches have replaced."""
+        """The lowest offset at which the log may be truncated.
+
+        A log that ended earlier would lack data that was dropped because later batches had replaced it.
+        """
         return max(self.compacted_to, self.floor_needed_to)
 
     def read(self, batches: Buffer, bucket_id: UUID) -> list[Marked]:
-        """Continue with the batches of one object. Raises BatchError."""
+        """Update the state with the batches of the next object, and return its commit markers that have a usable note.
+
+        Raises BatchError.
+        """
         view, found, last_entry = memoryview(batches), [], -1
         for at, header in iterate_headers(view):
             self.leader_epoch = header.leader_epoch
@@ -74,11 +87,13 @@ class Trace:
         return list(filter(None, found))
 
     def _on_floor(self, floor: Offset, end: Offset) -> None:
+        """Set the floor of delayed records. If entries above the old floor may be gone, the log must keep this FLOOR entry."""
         if self.floor < max(self.start_offset, self.compacted_to):
             self.floor_needed_to = end
         self.floor = floor
 
     def _on_marker(self, batch: Buffer, header: BatchHeader, bucket_id: UUID) -> Marked | None:
+        """Close the producer's open transaction. Return the marker if it is a commit with a usable note, otherwise None."""
         first, _, end = self.open_ones.pop(header.producer_id, (header.base_offset, 0, 0))
         if (marker := read_marker(batch, header)) is None or not marker.is_commit:
             return None

@@ -31,29 +31,35 @@ from .plan import COPIED, PROGRESS, Plan, Refused, agree_on, encode_document, re
 from .survey import Source, Survey, cause_of
 from .trace import Trace
 
-COPIED_BYTES_MIN = 256 << 10  # a copy inside the store takes more requests than a put
+COPIED_BYTES_MIN = 256 << 10  # smaller objects are put, because a copy inside the store takes more requests
 ENTRIES_PER_STEP = 1024  # the progress has all entries, so that of a long log is saved only after several steps
 
 
 class Read(NamedTuple):
-    """A sound object."""
+    """A tiered object that was read and verified, and is to be part of the restored log."""
 
     part: Part
-    data: bytes | None  # None if the new prefix has it
+    data: bytes | None  # the bytes that must still be stored; None if the new prefix has the object
 
 
 class Transfer:
-    """One run, which can be repeated."""
+    """The step of a restore that copies and verifies the objects of all partitions, and scans their batches.
+
+    An instance serves one run. The step can be repeated, and continues from its saved progress.
+    """
 
     def __init__(
         self, old: ObjectStore, new: ObjectStore, pieces: Pieces, plan: Plan, found: Survey, advance: Callable[[int], None]
     ) -> None:
         self._old, self._new, self._pieces, self._plan, self._found, self._advance = old, new, pieces, plan, found, advance
         self._turns = asyncio.Semaphore(REQUESTS_AT_ONCE)
-        self.lost_event_ids: list[str] = []
+        self.lost_event_ids: list[str] = []  # lines for the report about unusable objects with event ids
 
     async def run(self, *, accepts_damage: bool) -> list[Copied]:
-        """Afterwards the manifest of each source lists the objects under the new prefix, and has no pages."""
+        """Copy all partitions to the new prefix, and return the outcome for each.
+
+        Afterwards the manifest of each source lists the objects under the new prefix, and has no pages.
+        """
 
         async def transfer(source: Source) -> Copied:
             copied = Copied(source, self._blank(source, source.log.start_offset if source.log else 0))
@@ -66,10 +72,11 @@ class Transfer:
         return await each_partition(self._found.sources, transfer)
 
     def _blank(self, source: Source, start: Offset) -> Progress:
+        """Return the progress of a partition whose log begins at `start`, before any object is copied."""
         return Progress(Trace(start, source.backup.compacted_to if source.backup else 0, self._found.image.notes_from))
 
     def _learn(self, progress: Progress, batches: bytes | memoryview) -> None:
-        """Continue with the batches of one object."""
+        """Scan the batches of the partition's next object into its progress, and note commits that other partitions may lack."""
         progress.before_object()
         reach = self._found.reach
         for marked in progress.trace.read(batches, self._found.bucket_id):
@@ -80,9 +87,11 @@ class Transfer:
     def _skip(
         self, progress: Progress, line: str, lost: RemoteSegment | Piece, epoch: LeaderEpoch, aborts: Mapping[int, Offset]
     ) -> None:
-        """Continue after a lost object. Its gap ends the open transactions, or their producers' next markers would decide them.
+        """Record a lost object in the progress, and scan a filler and transaction markers in its place.
 
-        `aborts` has the offsets of the abort markers by producer. The other transactions were committed.
+        The markers end the open transactions, or else their producers' next markers would decide them. `aborts` has the offsets
+        of the abort markers by producer. A transaction that is aborted only after the lost object stays open. The transactions of
+        producers that are not in `aborts` were committed.
         """
         open_ones, start, end = progress.trace.open_ones, lost.base_offset, lost.end_offset
         producers = sorted((one for one in open_ones if aborts.get(one, 0) < end), key=lambda one: one not in aborts)
@@ -98,6 +107,7 @@ class Transfer:
     # --- compacted partitions
 
     async def _transfer_backup(self, copied: Copied, backup: PartitionBackup) -> None:
+        """Scan the pieces of a compacted partition, and make sure that they and its event ids are under the new prefix."""
         source, url = copied.source, self._old.url
 
         async def read(piece: Piece) -> memoryview | str:
@@ -124,6 +134,7 @@ class Transfer:
     # --- tiered partitions
 
     async def _transfer_tiered(self, copied: Copied, planned: Manifest, accepts_damage: bool) -> None:
+        """Copy a tiered partition and store the outcome, or load the outcome that another run has stored."""
         source, key = copied.source, COPIED + copied.folder
         if stored := await self._outcome(key):
             self._advance(copied.load(stored).size)
@@ -139,6 +150,7 @@ class Transfer:
             source.lost_timers = planned.has_delays and planned.waiting_from < min(start, planned.delays_end)
 
     async def _outcome(self, key: str) -> Any:
+        """Return the stored outcome of a partition's transfer, or None if there is none. A damaged one is deleted."""
         try:
             return await read_document(self._new, key)
         except Refused:  # it has arrived damaged, so no node has used it
@@ -146,6 +158,7 @@ class Transfer:
             return None
 
     async def _copy_log(self, copied: Copied, planned: Manifest) -> None:
+        """Copy the objects of a tiered partition in steps, from its saved progress on, and build its new manifest."""
         source, key, steps = copied.source, PROGRESS + copied.folder, 0
         log, new = OldLog(self._old, source, self._turns), replace(planned, pages=(), segments=())
         with suppress(Refused):  # a failed put has damaged the progress
@@ -166,6 +179,7 @@ class Transfer:
             new, steps = replace(new, segments=(*new.segments, *await self._step(copied, log, entries))), steps + 1
 
     async def _step(self, copied: Copied, log: OldLog, entries: Sequence[RemoteSegment]) -> list[RemoteSegment]:
+        """Copy the objects of these entries, merge the small ones, and scan them. Return their entries for the new manifest."""
         source, limits = copied.source, Limits.of(copied.source.config, self._plan.object_bytes)
         results = await log.read(entries, partial(self._fetch, source, log, limits))
         self._advance(size_of(entries[: len(results)]))
@@ -180,6 +194,7 @@ class Transfer:
         return [one.segment if isinstance(one, Lost) else one.part.segment for one in outputs]
 
     def _learn_object(self, copied: Copied, result: Read | Lost) -> None:
+        """Scan the next object of a tiered partition into its progress, or record it as lost."""
         progress, manifest = copied.progress, copied.source.manifest
         assert manifest is not None
         if isinstance(result, Lost):
@@ -191,7 +206,11 @@ class Transfer:
             progress.aborts = {one.producer_id: one.last_offset for one in aborted if one.last_offset >= segment.end_offset}
 
     def _role(self, source: Source, result: Read | Lost) -> tuple[bool, ...]:
-        """Only objects with the same role are merged. The first one has the age of the log, and the last ones go to the disks."""
+        """Return the key that neighbouring objects must share to be merged. A lost object has an empty key.
+
+        The first object stays apart, because it determines the age of the log. So do the objects that go to the disks: those with
+        waiting records, and those within the window of deduplication.
+        """
         if isinstance(result, Lost):
             return ()
         segment, manifest, window_ms = result.part.segment, source.manifest, source.config.quorumlog_dedup_window_ms
@@ -203,12 +222,16 @@ class Transfer:
         )
 
     async def _fetch(self, source: Source, log: OldLog, limits: Limits, entry: RemoteSegment) -> Read:
-        """After a copy inside the store it reads that copy, so that one download checks both objects."""
+        """Read and verify one object of the old log. A large one is copied to the new prefix at once; a small one awaits merging.
+
+        If only some of its offsets are needed, they become a new object. After a copy inside the store it reads that copy, so
+        that one download checks both objects.
+        """
         key, (start, end) = source.directory + entry.name, log.span(entry)
         if (start, end) != (entry.base_offset, entry.end_offset):
             return _named(source, sliced(entry, await self._old.get(key), start, end))
         is_large = SMALL * entry.size >= limits.size
-        if is_large and (copy := await self._sound_copy(key, entry)):  # that of another node is not replaced
+        if is_large and (copy := await self._sound_copy(key, entry)):  # another node's copy is not replaced
             return copy
         is_copied = is_large and entry.size >= COPIED_BYTES_MIN and await self._new.copy_from(self._old, key, key)
         if is_copied and (copy := await self._sound_copy(key, entry)):
@@ -219,17 +242,20 @@ class Transfer:
         return Read(part, None if is_large else data)
 
     async def _sound_copy(self, key: str, entry: RemoteSegment) -> Read | None:
+        """Read an object from the new prefix. Return None if it is missing or damaged there."""
         with suppress(NoSuchObject, CorruptObject):
             return Read(Part.of(entry, await self._new.get(key)), None)
         return None
 
     async def _put(self, source: Source, read: Read) -> None:
+        """Store an object under the new prefix, unless it is there already."""
         if read.data is not None:
             async with self._turns:
                 await self._new.put_verified(source.directory + read.part.segment.name, read.data)
 
 
 def _merged(source: Source, neighbours: Sequence[Read], limits: Limits) -> Iterator[Read]:
+    """Yield the objects that result from merging runs of small neighbours. The other objects are yielded unchanged."""
     reads = {one.part.segment: one for one in neighbours}
     borders = {after.part.segment.base_offset for before, after in pairwise(neighbours) if not after.part.continues(before.part)}
     for group in groups(reads, limits, borders.__contains__):
@@ -237,6 +263,9 @@ def _merged(source: Source, neighbours: Sequence[Read], limits: Limits) -> Itera
 
 
 def _named(source: Source, packed: Packed) -> Read:
-    """The cut and the completion use the next two epochs."""
+    """Give a merged or sliced object its stamp, and so its key: the sequence number is its CRC.
+
+    The epoch is two below the source's, because the cut and the completion use the next two epochs.
+    """
     segment = packed.segment._replace(leader_epoch=source.leader_epoch - 2, sequence=packed.segment.crc)
     return Read(Part.of(segment, packed.data), packed.data)
