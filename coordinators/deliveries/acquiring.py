@@ -48,7 +48,7 @@ class Walk:
         self._now, self._wall_ms = now, wall_ms
         self._until = now + demand.turns * deliveries.config.share_record_lock_duration_ms / 1000
         self._free = self._blocked = 0  # new records that this walk has made available, and queued for their keys
-        self._deferred = 0  # the last of them, which have all joined backlogs
+        self._deferred = 0  # consecutive new records, up to the latest, that have gone into backlogs
         self.offset = self._next_offset(0)  # the shell must offer the batch with this offset next; None when the walk is over
 
     @property

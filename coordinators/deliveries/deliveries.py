@@ -23,8 +23,8 @@ An example with offsets 0 to 3, in a group that has a backoff and a dead-letter 
     member B fetches                                        1 (2), B                               1
     B accepts 1                                                                                    4
 
-Each change that must be stored raises `version`, and is recorded in `steps`. The shell holds each response back until the version
-that it saw is stored.
+Each change that must be stored raises `version`, and `steps` lists the transitions since the last write. The shell holds each
+response back until the version that it saw is stored.
 """
 
 from collections import Counter

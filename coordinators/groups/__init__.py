@@ -1,4 +1,4 @@
-"""The group coordinator: committed offsets, and groups of all three types.
+"""The group coordinator: committed offsets, and the classic, consumer (KIP-848) and share (KIP-932) groups.
 
-Change here: offsets: commit, expiry.
+Change here: how offsets are committed, and when they expire.
 """

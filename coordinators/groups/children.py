@@ -1,6 +1,6 @@
-"""Where groups begin the new partitions of a topic that grows in order: at offset 0, if they read the topic before.
+"""Commits offset 0 in the new partitions of a topic that grows in order, for the groups that already read the topic.
 
-Otherwise a consumer with `auto.offset.reset=latest` would skip all that arrived while it waited.
+Otherwise a consumer with `auto.offset.reset=latest` would skip all records that arrived while it waited for the partition.
 """
 
 from dataclasses import replace
@@ -14,15 +14,18 @@ from .share.group import SHARE
 
 
 class Children:
-    """Owned by the shard."""
+    """The part of a shard that gives groups a start offset in the new (child) partitions of grown topics."""
 
     def __init__(self, context: Context, offsets: Offsets) -> None:
         self._context = context
         self._offsets = offsets
-        self._grown: list[str] = []  # topics
+        self._grown: list[str] = []  # the topics that have grown in order
 
     def follow(self, old: Image | None) -> bool:
-        """Give the offsets for what has grown since `old`; None after loading. Returns whether anything has."""
+        """Give groups their start offsets in the topics that have grown since the image `old`. Return whether any has.
+
+        After loading, `old` is None, and all grown topics are checked.
+        """
         image = self._context.image
         if old is None or old.topic_configs is not image.topic_configs:
             self._grown = grown_topics(image)
@@ -34,6 +37,7 @@ class Children:
         return bool(changed)
 
     def _start(self, topic: str, step: Step) -> None:
+        """Commit offset 0 in the new partitions of one growth step, for each consumer group that read the topic before it."""
         children = step.children[: max(0, _shape(self._context.image, topic)[0] - step.before)]
         for group_id, group in sorted(self._context.groups.items()):
             is_subscribed = step.ends is None and not group.is_empty and topic in (group.subscribed_topics() or ())
@@ -45,5 +49,6 @@ class Children:
 
 
 def _shape(image: Image, topic: str) -> tuple[int, tuple[Step, ...]]:
+    """Return the partition count and the growth steps of a topic."""
     found = image.topics.get(topic)
     return 0 if found is None else len(found.partitions), steps_of(image, topic)

@@ -1,4 +1,4 @@
-"""Records of `__consumer_offsets` to bytes and back: the first two bytes of a key say which kind it is."""
+"""Encodes and decodes all records of `__consumer_offsets`. The first two bytes of a key are the type of the record."""
 
 from quorumlog.metadata.records import CorruptRecord
 
@@ -24,7 +24,7 @@ def encode_record(record: Record) -> LogRecord:
 
 
 def decode_record(key: bytes, value: bytes | None) -> Record | None:
-    """None for a kind that this version does not know. Raises CorruptRecord."""
+    """Decode a record of `__consumer_offsets`. Return None for an unknown type. Raises CorruptRecord."""
     if len(key) < 2:
         raise CorruptRecord(f"group record with a key of {len(key)} bytes")
     key_type = int.from_bytes(key[:2], "big")

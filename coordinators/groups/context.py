@@ -1,4 +1,4 @@
-"""What the parts of one shard share: groups of all types and their offsets decide on the same state."""
+"""The state that all parts of a group shard share, and the interface that all types of groups implement."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -15,13 +15,13 @@ from .holds import Holds
 
 
 class Group(Protocol):
-    """What offsets, listing and deletion need of a group, whichever protocol its members speak."""
+    """The interface of a group of any type, as needed for offsets, listing and deletion."""
 
     group_id: str
 
     @property
     def type_name(self) -> str:
-        """ "classic", "consumer" or "share", as ListGroups v5 has it."""
+        """The type of the group in ListGroups v5: "classic", "consumer" or "share"."""
         ...
 
     @property
@@ -29,46 +29,46 @@ class Group(Protocol):
 
     @property
     def state_name(self) -> str:
-        """As in Kafka: Empty, PreparingRebalance, CompletingRebalance, Stable, Dead; Assigning, Reconciling."""
+        """Kafka's name of the state: Empty, PreparingRebalance, CompletingRebalance, Stable, Assigning or Reconciling."""
         ...
 
     @property
     def is_empty(self) -> bool:
-        """No members."""
+        """Whether the group has no members."""
         ...
 
     def check_commit(self, *, member_id: str, instance_id: str | None, generation: int, version: int) -> None:
-        """Raises the ClusterError with which OffsetCommit is refused (KIP-848: `generation` is the epoch)."""
+        """Raise a ClusterError if this member may not commit offsets. With KIP-848, `generation` is the member epoch."""
         ...
 
     def check_transactional_commit(self, *, member_id: str, instance_id: str | None, generation: int) -> None:
-        """Raises the ClusterError with which TxnOffsetCommit is refused; a request without a member id is not checked."""
+        """Raise a ClusterError if TxnOffsetCommit is refused. A request without member and generation passes."""
         ...
 
     def check_fetch(self, *, member_id: str | None, member_epoch: int) -> None:
-        """Raises the ClusterError with which OffsetFetch is refused."""
+        """Raise a ClusterError if this member may not fetch the group's offsets."""
         ...
 
     def subscribed_topics(self) -> frozenset[str] | None:
-        """What its members read, whose offsets must stay; None if that is not known."""
+        """Return the topics that the members subscribe to, or None if unknown. Their offsets must be kept."""
         ...
 
     def tombstones(self) -> Sequence[Record]:
-        """What takes the group, which is empty, out of the log and out of the Context; its offsets have records of their own."""
+        """Return the records that delete this empty group from the log and the Context. Its offsets need their own."""
         ...
 
 
 @dataclass(slots=True)
 class Context:
-    """Owned by the GroupShard; `image` is replaced by each newer one."""
+    """The state and services that the parts of one group shard share. Owned by the GroupShard."""
 
-    image: Image
+    image: Image  # replaced by each newer image
     config_of: Callable[[str], GroupConfig]
-    """The settings that count for a group, by its id."""
+    """Returns the effective settings of the group with this id."""
     new_uuid: Callable[[], UUID]
     journal: Journal[Record]
     record_bytes_max: int = 1_000_000
-    """Key and value of one record together: what is larger cannot be logged, and must be refused before it is decided."""
+    """The maximum size of a record, key and value together. A request that needs more must be refused before it is decided."""
     holds: Holds = field(default_factory=Holds)
     timers: Timers = field(default_factory=Timers)
     groups: dict[str, Group] = field(default_factory=dict)

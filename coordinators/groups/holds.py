@@ -1,6 +1,7 @@
-"""Keeps the new partitions of a topic from a group until it has finished their parents. See `metadata/growth.py`.
+"""Withholds the new partitions of a grown topic from a group until it has finished their parents. See `metadata/growth.py`.
 
-The group's stored offsets decide, so a new coordinator comes to the same result. Only the wait for a first commit is in memory.
+The decision depends on the group's stored offsets, so a new coordinator comes to the same result. Only the wait for a first
+commit is kept in memory.
 """
 
 from collections.abc import Callable, Collection
@@ -16,23 +17,28 @@ WAITS_MAX = 10_000
 
 
 class _Wait(Value, frozen=True):
+    """A group's wait for its first commit in a parent partition."""
+
     ends_at: float
-    members: frozenset[str]  # a group with none of them has begun again
+    members: frozenset[str]  # if none of them remains, the group has restarted, and so does the wait
 
 
 class Holds:
-    """Owned by the shard's Context.
+    """The gate that keeps a topic's new partitions from groups that have not finished the parent partitions.
 
-    A parent without a committed offset may be unread. But the group may also have begun at its end, or never commit, and would
-    then wait for ever. So it waits only for the topic's `quorumlog.growth.wait.ms`, from when no offset shows it to be behind.
+    It is owned by the shard's Context.
+
+    A parent without a committed offset may be unread. But the group may also have begun at its end, or may never commit, and
+    would then wait for ever. So the wait is limited to the topic's `quorumlog.growth.wait.ms`. It begins when no committed offset
+    shows that the group is behind.
     """
 
     def __init__(self, position_of: PositionOf = lambda *_: None) -> None:
         self._position_of = position_of
-        self._waits: dict[tuple[str, str], _Wait] = {}  # by group and topic; the one that was used last comes last
+        self._waits: dict[tuple[str, str], _Wait] = {}  # by group and topic; least recently used first
 
     def withheld(self, image: Image, group_id: str, members: Collection[str], topic: str, now: float) -> frozenset[int]:
-        """The partitions of a topic that no member may get now."""
+        """Return the partitions of a topic that no member of the group may be assigned yet."""
         if not (steps := steps_of(image, topic)):
             return frozenset()
         position = partial(self._position_of, group_id, topic)
@@ -42,7 +48,7 @@ class Holds:
         wait = self._waits.pop((group_id, topic), None)
         if certain == possible:
             return certain
-        # A parent that is withheld itself shows nothing: the group could not have read it.
+        # A parent that is itself withheld does not show that the group is behind: the group could not have read it.
         is_behind = any(step.parent(one) not in possible for step in steps for one in certain if one in step.children)
         if wait is not None and not wait.members.isdisjoint(members):
             ends_at = wait.ends_at

@@ -1,7 +1,7 @@
-"""The offsets that groups committed: how far each has read each partition.
+"""The committed offsets of groups: how far each group has read each partition.
 
-They outlive the members of their group. They go when they are deleted, when their topic is, or when they are too old; the last
-takes a group without members along (KIP-211).
+Offsets outlive the members of their group. They are removed on request, with their topic, or when they expire. An empty group is
+deleted when its last offset has expired (KIP-211).
 """
 
 from collections import deque
@@ -24,18 +24,18 @@ from .records import CommittedOffset, OffsetCommit
 from .share.group import SHARE, ShareGroup
 
 RETENTION: Key = ("offsets", "retention")
-EXPIRED_MAX = 2_000  # offsets that are taken out of one step, so that others are served in between
-CHECKED_MAX = 50_000
+EXPIRED_MAX = 2_000  # a retention step ends after deleting this many offsets, so that requests are served in between
+CHECKED_MAX = 50_000  # it also ends after checking this many
 BETWEEN_STEPS_S = 0.02
-COPIED = -2  # as the stored leader epoch of an offset that a mirror has written; clients get -1
-GIVEN = -3  # the same, of the offset 0 in a new partition: see children.py
-GIVEN_KEPT_MS = 3_600_000  # in a group that commits nothing, and would read from there after each restart
-RENEWED_AFTER_MS = 3_600_000  # a copied offset that stays the same is written again, so that it does not expire
-GROUP_ID_NOT_FOUND_VERSION = 9  # of OffsetCommit: ILLEGAL_GENERATION before
-TOPIC_IDS_VERSION = 10  # of OffsetCommit and OffsetFetch: topics by id, no longer by name
+COPIED = -2  # the stored leader epoch of an offset that a mirror has written; clients get -1
+GIVEN = -3  # the same for the offset 0 that the coordinator commits in a new partition; see children.py
+GIVEN_KEPT_MS = 3_600_000  # then it expires in a group that never commits, which would reread from 0 at each restart
+RENEWED_AFTER_MS = 3_600_000  # an unchanged copied offset is written again after this time, so that it does not expire
+GROUP_ID_NOT_FOUND_VERSION = 9  # earlier versions of OffsetCommit get ILLEGAL_GENERATION for an unknown group
+TOPIC_IDS_VERSION = 10  # from here on, OffsetCommit and OffsetFetch identify topics by id
 
-# An offset without metadata as its record has it: version 3, offset, leader epoch, length of the metadata, commit timestamp.
-# It is kept so: a million of them cost 113 to 137 MB, not 184, and the garbage collector does not visit them.
+# The record value of an offset without metadata: version 3, offset, leader epoch, length of the metadata, commit timestamp.
+# Such offsets stay in memory as these bytes: a million cost 113 to 137 MB instead of 184, and the garbage collector skips them.
 STORED = Struct(">hqihq")
 STORED_HEAD, STORED_EMPTY = b"\0\3", b"\0\0"
 
@@ -48,15 +48,17 @@ WantedTopic = requests.OffsetFetchTopic | requests.OffsetFetchGroupTopic
 
 @dataclass(frozen=True, slots=True)
 class WantedGroup:
-    """One group of an OffsetFetch request, in any version."""
+    """The part of an OffsetFetch request for one group, in the same form for all versions."""
 
     group_id: str
-    topics: tuple[WantedTopic, ...] | None
+    topics: tuple[WantedTopic, ...] | None  # None: all topics with committed offsets
     member_id: str | None = None
     member_epoch: int = -1
 
 
 class CopiedOffset(NamedTuple):
+    """A group's offset in one partition, as a mirror has read it from the source cluster."""
+
     topic: str
     partition: int
     offset: int
@@ -64,17 +66,22 @@ class CopiedOffset(NamedTuple):
 
 
 class Offsets:
+    """The committed offsets of all groups in a shard, with the operations that commit, fetch, delete and expire them."""
+
     def __init__(self, context: Context) -> None:
         self._context = context
         self._committed: dict[str, dict[str, Partitions]] = {}  # group, topic, partition
         self._pending: PendingOffsets[Stored] = PendingOffsets()
-        self._places: dict[bytes, Partitions] = {}  # while loading: by the key of a record, but for its partition
-        self._unchecked: deque[str] = deque()  # groups that the running round of retention has not seen yet
+        self._places: dict[bytes, Partitions] = {}  # while loading: entries of `_committed`, by record key without the partition
+        self._unchecked: deque[str] = deque()  # groups that the current retention round has not checked yet
 
     # --- records
 
     def load(self, key: bytes, value: bytes | None) -> bool:
-        """Replay an offset the short way, if it is like most; False if it is not, and `replay` has to be called."""
+        """Try the fast path for replaying an offset record, without decoding it. Return False if `replay` must be used.
+
+        The fast path takes offsets without metadata, for a group and topic that `remember_place` has seen.
+        """
         if value is None or len(value) != STORED.size or value[:2] != STORED_HEAD or value[14:16] != STORED_EMPTY:
             return False
         place = self._places.get(key[:-4])
@@ -84,15 +91,16 @@ class Offsets:
         return True
 
     def remember_place(self, key: bytes, record: OffsetCommit) -> None:
-        """The next offsets of this topic are like this one."""
+        """Let `load` take the fast path for later offsets of this record's group and topic."""
         if record.committed is not None:
             self._places[key[:-4]] = self._committed[record.group_id][record.topic]
 
     def forget_places(self) -> None:
-        """Something else was replayed than an offset: groups and places may be gone."""
+        """Clear the cache of `load`, after a record that may have removed a group or its topics."""
         self._places.clear()
 
     def replay(self, record: OffsetCommit) -> None:
+        """Apply an offset commit or its tombstone. A commit supersedes the partition's pending transactional offsets."""
         if record.committed is None:
             self._forget(record)
             return
@@ -101,7 +109,7 @@ class Offsets:
         self._put(record.group_id, record.topic, record.partition, _stored(record.committed))
 
     def replay_pending(self, producer_id: int, record: OffsetCommit) -> None:
-        """As `replay`, of what a producer has committed in a transaction."""
+        """Apply an offset that a producer has committed in a transaction. It stays pending until the transaction ends."""
         self._places.clear()
         if record.committed is None:
             self._forget(record)
@@ -110,6 +118,7 @@ class Offsets:
         self._note_group(record.group_id)
 
     def end_transaction(self, producer_id: int, *, is_commit: bool) -> None:
+        """Commit or discard the pending offsets of a producer whose transaction has ended."""
         self._places.clear()
         for place, stored in self._pending.end(producer_id, is_commit=is_commit):
             self._put(place.group_id, place.topic, place.partition, stored)
@@ -125,8 +134,9 @@ class Offsets:
         self._note_group(group_id)
 
     def _note_group(self, group_id: str) -> None:
+        """Create an empty classic group for an offset whose group does not exist."""
         if group_id not in self._context.groups:
-            # Nobody ever joined it: a tool, or a consumer that was assigned its partitions by hand.
+            # The offset comes from a tool, or from a consumer with manually assigned partitions.
             self._context.groups[group_id] = ClassicGroup(group_id)
 
     def _forget(self, record: OffsetCommit) -> None:
@@ -142,7 +152,7 @@ class Offsets:
             self._committed.pop(record.group_id, None)
 
     def on_loaded(self, now: float) -> None:
-        """Topics may have been deleted while nobody coordinated these groups."""
+        """Start the retention timer, and drop the offsets of topics that were deleted while the shard had no coordinator."""
         self._places.clear()
         named = {topic for topics in self._committed.values() for topic in topics}
         named |= {place.topic for place in self._pending.places()}
@@ -163,7 +173,10 @@ class Offsets:
         self._commit(request, self._transactional_refusal(request), log, wall_ms=wall_ms, expire_ms=-1)
 
     def copy(self, group_id: str, offsets: Iterable[CopiedOffset], waiter: Waiter, wall_ms: int) -> None:
-        """Take the offsets that a group has at the source of a mirror, unless it reads them here, or has read further here."""
+        """Store the offsets that a group has at the source of a mirror.
+
+        An offset is skipped if members of the group read its topic here, or have committed at least as far here.
+        """
         group, held = self._context.groups.get(group_id), self._committed.get(group_id, {})
         for topic, partition, offset, metadata in () if isinstance(group, ShareGroup) else offsets:
             if group is None or group.is_empty or not _reads(group, topic):
@@ -182,6 +195,7 @@ class Offsets:
         wall_ms: int,
         expire_ms: int,
     ) -> None:
+        """Log each valid offset of a commit request, and reply. If `refused` is an error, the partitions get it instead."""
         message, config = request.message, self._context.config_of(request.message.group_id)
 
         def one(topic: str, item: requests.OffsetCommitTopicPartition | requests.TxnOffsetCommitTopicPartition) -> Body:
@@ -197,6 +211,7 @@ class Offsets:
         self._context.journal.reply(request.waiter, {"topics": topics})
 
     def _transactional_refusal(self, request: Request[requests.TxnOffsetCommit]) -> ErrorCode:
+        """Return the error code for all offsets of a TxnOffsetCommit, or `none` if they may be committed."""
         message = request.message
         group = self._context.groups.get(message.group_id)
         if group is None:
@@ -210,7 +225,10 @@ class Offsets:
         return ErrorCode.none
 
     def _refusal(self, request: Request[requests.OffsetCommit], now: float) -> ErrorCode:
-        """Why none of the offsets is taken; the session of a member that commits goes on."""
+        """Return the error code for all offsets of an OffsetCommit, or `none` if they may be committed.
+
+        An accepted commit also renews the session of a classic member.
+        """
         message = request.message
         group = self._context.groups.get(message.group_id)
         if group is None:
@@ -236,7 +254,7 @@ class Offsets:
     # --- fetching
 
     def fetch(self, request: Request[WantedGroup], now: float, *, requires_stable: bool) -> None:
-        """One group. Raises the ClusterError with which its members' reading is refused."""
+        """Reply to OffsetFetch for one group. Raises a ClusterError if the member or its epoch is not valid."""
         message = request.message
         group = self._context.groups.get(message.group_id)
         if group is not None:
@@ -250,14 +268,18 @@ class Offsets:
         self._context.journal.reply(request.waiter, {"group_id": message.group_id, "topics": topics})
 
     def position(self, group_id: str, topic: str, partition: int) -> int | None:
-        """The committed offset. Some clients commit -1 for none. A given one counts only if the group commits in this topic."""
+        """Return a group's committed offset in a partition, or None if it has none.
+
+        A negative offset counts as none, because some clients commit -1. An offset from `give_start` counts only if the group has
+        commits of its own in the topic.
+        """
         partitions = self._committed.get(group_id, {}).get(topic, {})
         if (stored := partitions.get(partition)) is None or (committed := _committed(stored)).offset < 0:
             return None
         return committed.offset if committed.leader_epoch != GIVEN or _has_own(partitions) else None
 
     def in_topics(self, topics: Container[str]) -> dict[GroupPartition, int]:
-        """The committed offsets of all groups in these topics."""
+        """Return the committed offsets of all groups in these topics."""
         return {
             GroupPartition(group_id, topic, partition): offset
             for group_id, of_group in self._committed.items()
@@ -268,6 +290,7 @@ class Offsets:
         }
 
     def topics_of(self, group_id: str) -> Iterable[str]:
+        """Return the topics in which a group has committed offsets."""
         return self._committed.get(group_id, ())
 
     def has_topic(self, group_id: str, topic: str) -> bool:
@@ -276,6 +299,7 @@ class Offsets:
     def _all_of(
         self, group_id: str, committed: dict[str, Partitions], unstable: frozenset[GroupPartition], with_ids: bool
     ) -> Iterator[Body]:
+        """Yield the OffsetFetch entry for each topic in which a group has committed offsets."""
         for name in sorted(committed):
             topic = self._context.image.topics.get(name)
             partitions = [
@@ -284,7 +308,7 @@ class Offsets:
             ]
             if not with_ids:
                 yield {"name": name, "partitions": partitions}
-            elif topic is not None:  # or it was deleted: there is no id to name it by
+            elif topic is not None:  # a deleted topic has no id for the response
                 yield {"topic_id": topic.topic_id, "partitions": partitions}
 
     def _fetched(
@@ -295,7 +319,10 @@ class Offsets:
         unstable: frozenset[GroupPartition],
         version: int,
     ) -> Body:
-        """A topic that does not exist (any more) has no offsets, which is no error; an unknown id is."""
+        """Return the OffsetFetch entry for one requested topic.
+
+        An unknown topic name has no offsets, which is not an error. An unknown topic id is one.
+        """
         name = self._name_of(topic, version)
         if name is None:
             unknown = {"error_code": ErrorCode.unknown_topic_id}
@@ -310,7 +337,10 @@ class Offsets:
     # --- deleting
 
     def delete(self, request: Request[requests.OffsetDelete], now: float) -> None:
-        """OffsetDelete. Raises GROUP_ID_NOT_FOUND, or NON_EMPTY_GROUP where it is not known what the members read."""
+        """Handle OffsetDelete: delete the requested offsets, except in topics that members subscribe to.
+
+        Raises GROUP_ID_NOT_FOUND, or NON_EMPTY_GROUP if the members are not consumers, so that their topics are unknown.
+        """
         message = request.message
         group = self._existing(message.group_id)
         if group.type_name == SHARE:
@@ -328,7 +358,7 @@ class Offsets:
         self._context.journal.reply(request.waiter, {"error_code": ErrorCode.none, "topics": topics})
 
     def delete_group(self, group_id: str, waiter: Waiter) -> None:
-        """Raises GROUP_ID_NOT_FOUND or NON_EMPTY_GROUP."""
+        """Delete an empty group with all its offsets. Raises GROUP_ID_NOT_FOUND or NON_EMPTY_GROUP."""
         group = self._existing(group_id)
         if not group.is_empty:
             raise ClusterError(ErrorCode.non_empty_group, f"group {group_id} is {group.state_name}, not empty")
@@ -338,10 +368,11 @@ class Offsets:
         self._context.journal.reply(waiter, {"group_id": group_id, "error_code": ErrorCode.none})
 
     def _has(self, place: GroupPartition) -> bool:
+        """Return whether a group has a committed or pending offset in a partition."""
         return place.partition in self._committed.get(place.group_id, {}).get(place.topic, {}) or place in self._pending
 
     def _places_of(self, group_id: str) -> list[GroupPartition]:
-        """Where the group has committed, or is about to."""
+        """Return the partitions in which a group has a committed or pending offset."""
         topics = self._committed.get(group_id, {})
         committed = [
             GroupPartition(group_id, topic, partition) for topic, partitions in topics.items() for partition in partitions
@@ -361,12 +392,13 @@ class Offsets:
     # --- the cluster and time
 
     def give_start(self, group_id: str, topic: str, partition: int) -> None:
-        """Offset 0 in a new partition, unless the group has an offset there."""
+        """Commit offset 0 for a group in a new partition, unless the group already has an offset there."""
         if not self._has(GroupPartition(group_id, topic, partition)):
             given = CommittedOffset(0, GIVEN, "", self._context.image.time_ms, -1)
             self._context.journal.log(OffsetCommit(group_id, topic, partition, given))
 
     def drop_topics(self, topics: Collection[str]) -> None:
+        """Delete the committed and pending offsets of all groups in these topics."""
         doomed = [
             (group_id, topic, partition)
             for topic in topics
@@ -378,20 +410,23 @@ class Offsets:
             self._context.journal.log(OffsetCommit(group_id, topic, partition, None))
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
-        """Retention, a step of it: many offsets that expire together would keep everybody else waiting."""
+        """Run one step of offset retention, and schedule the next.
+
+        The steps are bounded, because many offsets that expire together would otherwise delay all requests.
+        """
         assert key == RETENTION, key
         if not self._unchecked:
             self._unchecked.extend(sorted(self._context.groups))
         checked = expired = 0
         while self._unchecked and expired < EXPIRED_MAX and checked < CHECKED_MAX:
             group = self._context.groups.get(self._unchecked.popleft())
-            if group is not None and group.type_name != SHARE:  # a queue keeps its position, as in Kafka
+            if group is not None and group.type_name != SHARE:  # a share group's positions never expire, as in Kafka
                 checked += 1 + sum(map(len, self._committed.get(group.group_id, {}).values()))
                 expired += self._expire(group, wall_ms)
         self._context.timers.set(RETENTION, now + (BETWEEN_STEPS_S if self._unchecked else self._check_interval_s()))
 
     def _expire(self, group: Group, wall_ms: int) -> int:
-        """Offsets that nobody came for in time; then the group, if nothing is left of it. How many offsets."""
+        """Delete a group's expired offsets, and the group itself if nothing is left of it. Return the number of offsets."""
         committed = self._committed.get(group.group_id, {})
         since = _counts_from(group)
         retention_ms = self._context.config_of(group.group_id).offsets_retention_minutes * 60_000
@@ -423,7 +458,10 @@ class Offsets:
     # --- topics of requests
 
     def _for_known(self, topic: Any, version: int, one: Callable[[str, Any], Body]) -> Body:
-        """Each partition's answer by `one(topic name, partition)`, unless it does not exist."""
+        """Return the response entry for a requested topic, with the handler's result for each partition that exists.
+
+        The handler gets the topic's name and the requested partition. Unknown partitions get an error.
+        """
         name = self._name_of(topic, version)
         if name is None:
             return _named(topic, "", [_refused(item, ErrorCode.unknown_topic_id) for item in topic.partitions])
@@ -440,16 +478,19 @@ class Offsets:
         )
 
     def _name_of(self, topic: Any, version: int) -> str | None:
+        """Return the name of a requested topic, or None if the request identifies it by an unknown id."""
         if version < TOPIC_IDS_VERSION:
             return str(topic.name)
         return self._context.image.topic_names.get(topic.topic_id)
 
 
 def _has_own(partitions: Partitions) -> bool:
+    """Return whether any of these offsets is a real commit, and not a start offset that the coordinator has given."""
     return any(_committed(stored).leader_epoch != GIVEN for stored in partitions.values())
 
 
 def _replaces(copied: CommittedOffset, held: CommittedOffset) -> bool:
+    """Return whether an offset that a mirror has copied should overwrite the stored one."""
     if held.leader_epoch != COPIED:  # a consumer has committed it here
         return copied.offset > held.offset
     is_old = copied.commit_timestamp_ms - held.commit_timestamp_ms > RENEWED_AFTER_MS
@@ -457,7 +498,10 @@ def _replaces(copied: CommittedOffset, held: CommittedOffset) -> bool:
 
 
 def _named(topic: Any, name: str, partitions: list[Body]) -> Body:
-    """By what the request named it by: OffsetDelete knows no ids, and neither does a request of an old version for one group."""
+    """Return the response entry for a topic, with its id if the requested topic has that field.
+
+    OffsetDelete has no topic ids, and neither have the old versions of OffsetFetch for a single group.
+    """
     ids = {"topic_id": topic.topic_id} if hasattr(topic, "topic_id") else {}
     return {"name": name, **ids, "partitions": partitions}
 
@@ -467,12 +511,14 @@ def _refused(item: Any, code: ErrorCode) -> Body:
 
 
 def _stored(committed: CommittedOffset) -> Stored:
+    """Return the in-memory form of an offset: packed bytes, unless it has metadata or an expiry time."""
     if committed.metadata or committed.expire_timestamp_ms >= 0:
         return committed
     return STORED.pack(3, committed.offset, committed.leader_epoch, 0, committed.commit_timestamp_ms)
 
 
 def _committed(stored: Stored) -> CommittedOffset:
+    """Unpack the in-memory form of an offset."""
     if isinstance(stored, CommittedOffset):
         return stored
     _, offset, leader_epoch, _, commit_timestamp_ms = STORED.unpack(stored)
@@ -484,7 +530,10 @@ def _place(record: OffsetCommit) -> GroupPartition:
 
 
 def _offset_body(partition: int, stored: Stored | None, *, is_unstable: bool = False) -> Body:
-    """Of what a transaction may be about to change nothing is returned: the client must request it again."""
+    """Return the OffsetFetch entry for one partition.
+
+    If a transaction may still change the offset (`is_unstable`), the entry has an error instead, and the client must retry.
+    """
     found: tuple[int, int, str] = (-1, -1, "")
     if stored is not None and not is_unstable:
         offset = _committed(stored)
@@ -499,12 +548,12 @@ def _offset_body(partition: int, stored: Stored | None, *, is_unstable: bool = F
 
 
 def _utf16_length(text: str) -> int:
-    """Kafka counts as Java does."""
+    """Return the length of a text in UTF-16 code units, which is how Kafka measures it in Java."""
     return len(text) + sum(char > "\uffff" for char in text) if not text.isascii() else len(text)
 
 
 def _reads(group: Group, topic: str) -> bool:
-    """Do its members read the topic? Where that is not known of consumers, they may."""
+    """Return whether the group's members subscribe to a topic. Consumers with unknown subscriptions are assumed to."""
     topics = group.subscribed_topics()
     if topics is None:
         return group.protocol_type == PROTOCOL_TYPE
@@ -512,7 +561,10 @@ def _reads(group: Group, topic: str) -> bool:
 
 
 def _counts_from(group: Group) -> Callable[[CommittedOffset], int] | None:
-    """From when on the retention of the group's offsets counts, ms; None while they may not expire."""
+    """Return a function that gives the time, in ms, from which an offset's retention period runs (KIP-211).
+
+    Return None while the group's offsets must not expire.
+    """
     # A consumer group does not log when it became empty: its offsets expire by the time of their commits, as in Kafka.
     if not isinstance(group, ClassicGroup) or not group.has_protocol:
         return lambda offset: offset.commit_timestamp_ms

@@ -1,10 +1,12 @@
-"""Offsets that transactions have committed and nothing has decided yet: they count from the time at which their producer's
-transaction ends well, unless a later offset for the same partition has come to count before.
+"""Offsets that were committed in transactions that have not ended yet.
+
+An offset takes effect when its transaction commits, unless a later offset for the same partition has already taken effect.
 
     TxnOffsetCommit -> pending, by producer -> COMMIT marker -> committed
                                             -> ABORT marker  -> gone
 
-"Later" is by the order of the log, in which all of this is replayed.
+"Later" refers to the order of the offset records in the log. For example, a transaction logs offset 10, and a plain OffsetCommit
+then logs offset 7. The committed offset remains 7 when the COMMIT marker arrives.
 """
 
 from collections.abc import Iterator
@@ -20,12 +22,13 @@ class GroupPartition(NamedTuple):
 
 
 class PendingOffsets(Generic[StoredT]):
-    """Owned by the offsets of a shard."""
+    """The offsets that open transactions have committed, by producer. Owned by the shard's `Offsets`."""
 
     def __init__(self) -> None:
-        self._by_producer: dict[int, dict[GroupPartition, tuple[int, StoredT | None]]] = {}  # order and offset; None: outdone
-        self._producers: dict[str, dict[int, None]] = {}  # with something pending, by group
-        self._order = 0
+        # Each offset has its sequence number in the log. The offset is None if a later one has superseded it.
+        self._by_producer: dict[int, dict[GroupPartition, tuple[int, StoredT | None]]] = {}
+        self._producers: dict[str, dict[int, None]] = {}  # by group: the producers that have pending offsets for it
+        self._order = 0  # the last sequence number
 
     def __bool__(self) -> bool:
         return bool(self._by_producer)
@@ -37,7 +40,7 @@ class PendingOffsets(Generic[StoredT]):
         return group_id in self._producers
 
     def places(self, group_id: str | None = None) -> list[GroupPartition]:
-        """All, or those of a group."""
+        """Return the partitions that have a pending offset, in one group or in all groups."""
         producers = self._by_producer if group_id is None else self._producers.get(group_id, ())
         found = {place: None for producer_id in producers for place in self._by_producer[producer_id]}
         return [place for place in found if group_id in (None, place.group_id)]
@@ -48,14 +51,17 @@ class PendingOffsets(Generic[StoredT]):
         self._producers.setdefault(place.group_id, {})[producer_id] = None
 
     def outdo(self, place: GroupPartition, *, before: int | None = None) -> None:
-        """A newer offset counts: of those that are pending, none that is older (than the one of this order) ever will."""
+        """Mark a partition's pending offsets as superseded by a newer offset, so that they never take effect.
+
+        With `before`, only offsets with a lower sequence number are superseded.
+        """
         for producer_id in self._producers.get(place.group_id, ()):
             offsets = self._by_producer[producer_id]
             if place in offsets and (before is None or offsets[place][0] < before):
                 offsets[place] = (offsets[place][0], None)
 
     def forget(self, place: GroupPartition) -> None:
-        """The place was deleted."""
+        """Drop all pending offsets of a group's partition, because its offset was deleted."""
         for producer_id in list(self._producers.get(place.group_id, ())):
             offsets = self._by_producer[producer_id]
             if offsets.pop(place, None) is not None and not any(one.group_id == place.group_id for one in offsets):
@@ -64,7 +70,7 @@ class PendingOffsets(Generic[StoredT]):
                 del self._by_producer[producer_id]
 
     def end(self, producer_id: int, *, is_commit: bool) -> Iterator[tuple[GroupPartition, StoredT]]:
-        """The producer's transaction has ended; what counts by that."""
+        """Remove the pending offsets of a producer whose transaction has ended, and yield those that take effect."""
         offsets = self._by_producer.pop(producer_id, {})
         for group_id in {place.group_id: None for place in offsets}:
             self._drop_group(group_id, producer_id)

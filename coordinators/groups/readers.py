@@ -1,4 +1,4 @@
-"""Which groups read which topics, and how far they are, in one form for all types of groups. The lag is measured from there."""
+"""Lists which groups read which topics and how far, in one form for all types of groups. Lag is measured from these offsets."""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -15,27 +15,30 @@ from .share.position import Position
 
 
 class Bookmark(NamedTuple):
-    """The group has got no record of the partition from `offset` on. `position` has a share group's earlier records."""
+    """How far a group has read in one partition: it has received no record from `offset` on."""
 
     partition: int
     offset: Offset
-    position: Position | None = None
+    position: Position | None = None  # for a share group: the state of the records below `offset`
     is_guess: bool = False  # the group has no commit here, and may have begun at the end
 
 
 class Reader(NamedTuple):
-    """One group in one topic. A consumer group does not tell its isolation level, and is taken to skip aborted records."""
+    """One group's consumption of one topic, for measuring lag."""
 
     group_id: str
     topic: Topic
     is_share: bool
     has_members: bool
-    is_committed: bool
-    bookmarks: Callable[[], list[Bookmark]]
+    is_committed: bool  # it skips aborted records; assumed for consumer groups, which do not report their isolation level
+    bookmarks: Callable[[], list[Bookmark]]  # returns how far it has read in each partition
 
 
 def readers_of(context: Context, offsets: Offsets, group_id: str) -> Iterator[Reader]:
-    """A consumer group reads only the topics in which it has committed, because some keep their offsets elsewhere."""
+    """Yield a `Reader` for each topic that a group reads.
+
+    For a consumer group, only topics with committed offsets count, because some consumers keep their offsets elsewhere.
+    """
     topics, group = context.image.topics, context.groups.get(group_id)
     if isinstance(group, ShareGroup):
         yield from _share_readers(context, group)
@@ -48,6 +51,7 @@ def readers_of(context: Context, offsets: Offsets, group_id: str) -> Iterator[Re
 
 
 def _commits(offsets: Offsets, group_id: str, topic: Topic) -> list[Bookmark]:
+    """Return a bookmark at the committed offset of each partition, or a guess of 0 where there is none."""
     commits = {index: offsets.position(group_id, topic.name, index) for index in topic.partitions}
     return [Bookmark(index, offset or 0, is_guess=offset is None) for index, offset in commits.items()]
 
@@ -67,7 +71,11 @@ def _share_readers(context: Context, group: ShareGroup) -> Iterator[Reader]:
 
 
 def _positions(group: ShareGroup, topic: Topic, *, begins_at_end: bool) -> list[Bookmark]:
-    """The positions are copies. All records of a partition that was added after the group had begun are meant for it."""
+    """Return a share group's bookmarks in a topic, with copies of its positions.
+
+    A partition that was added after the group began is read from its start. If the group `begins_at_end`, other partitions
+    without a position get no bookmark.
+    """
     held = {index: group.positions.get((topic.topic_id, index)) for index in topic.partitions}
     added_from = min(
         (one.stored.partition_count for one in held.values() if one and one.stored.partition_count), default=len(held)

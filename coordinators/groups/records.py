@@ -1,6 +1,6 @@
 """The records of offsets and classic groups in `__consumer_offsets`, in Apache Kafka's own format.
 
-Everything is big-endian; `text` is an int16 length and UTF-8, `bytes` an int32 length and those; `?` may be null (length -1).
+All numbers are big-endian. `text` is an int16 length and UTF-8, `bytes` an int32 length and data. `?` may be null (length -1).
 
     key    OffsetCommit    int16 type 0 or 1 | text group | text topic | int32 partition
            GroupMetadata   int16 type 2 | text group
@@ -12,8 +12,8 @@ Everything is big-endian; `text` is an int16 length and UTF-8, `bytes` an int32 
                            | v1+ int32 rebalance timeout | int32 session timeout | bytes subscription | bytes assignment | v4 tags
                            | v4 tags
 
-Version 4 of both has varints for lengths, and tags, which are skipped. Key type 1 and value version 3 are written, as Kafka does
-(KIP-915: an older broker could not read more); an offset that expires at a time of its own has a place only in version 1.
+Version 4 of both values has varints for lengths, and tags, which are skipped. Like Kafka, this module writes key type 1 and value
+version 3, which older brokers can read (KIP-915). An offset with its own expiry time needs version 1, which alone has that field.
 """
 
 import struct
@@ -30,18 +30,18 @@ from quorumlog.wire.values import Value
 
 @dataclass(frozen=True, slots=True)
 class CommittedOffset:
-    """What a group committed for a partition."""
+    """The offset that a group has committed for a partition, with its metadata and times."""
 
     offset: int
-    leader_epoch: LeaderEpoch  # -1 where the consumer sent none
+    leader_epoch: LeaderEpoch  # -1 if the consumer sent none
     metadata: str
     commit_timestamp_ms: int
-    expire_timestamp_ms: int  # -1: by the coordinator's retention
+    expire_timestamp_ms: int  # -1: the coordinator's retention applies
 
 
 @dataclass(frozen=True, slots=True)
 class OffsetCommit:
-    """Key types 0 and 1. `committed` None is a tombstone."""
+    """The log record of a group's offset in one partition (key types 0 and 1). `committed` is None in a tombstone."""
 
     group_id: str
     topic: str
@@ -50,7 +50,7 @@ class OffsetCommit:
 
 
 class MemberMetadata(Value, frozen=True):
-    """A member as it is saved when a generation became stable. Times are ms."""
+    """A member of a classic group, as it is logged when a generation becomes stable."""
 
     member_id: str
     instance_id: str | None
@@ -63,6 +63,8 @@ class MemberMetadata(Value, frozen=True):
 
 
 class GroupState(Value, frozen=True):
+    """The logged state of a classic group: one generation, with its members and their assignments."""
+
     protocol_type: str
     generation: int
     protocol: str | None
@@ -72,7 +74,7 @@ class GroupState(Value, frozen=True):
 
 
 class GroupMetadata(Value, frozen=True):
-    """Key type 2. `state` None is a tombstone."""
+    """The log record of a classic group (key type 2). `state` is None in a tombstone."""
 
     group_id: str
     state: GroupState | None
@@ -106,7 +108,7 @@ def encode_value(record: OffsetCommit | GroupMetadata) -> bytes | None:
 
 
 def decode(key_type: int, key: bytes, value: bytes | None) -> OffsetCommit | GroupMetadata | None:
-    """None for a type that this version does not know. Raises CorruptRecord."""
+    """Decode the record of an offset or a classic group. Return None for any other key type. Raises CorruptRecord."""
     try:
         if key_type in OFFSET_COMMIT_KEY_TYPES:
             return _decode_offset_commit(key, value)
@@ -117,7 +119,7 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> OffsetCommit | Gro
     return None
 
 
-# --- offsets: a shard loads a hundred thousand of them while its groups wait, hence no cursor and no field by field
+# --- offsets: groups wait while a shard loads 100,000 of them, so they are unpacked with structs and without a cursor
 
 
 def _encode_offset(committed: CommittedOffset) -> bytes:
@@ -152,7 +154,7 @@ def _decode_offset(value: bytes) -> CommittedOffset:
 
 
 def _decode_other_offset(value: bytes) -> CommittedOffset:
-    """Of a version that we do not write as a rule."""
+    """Decode an offset value of any version but the usual 3."""
     cursor, version = _open_value(value, "offset")
     flexible = version >= FLEXIBLE_VERSION
     committed = CommittedOffset(
@@ -257,6 +259,7 @@ def _decode_member(cursor: Cursor, version: int) -> MemberMetadata:
 
 
 def _open_value(value: bytes, name: str) -> tuple[Cursor, int]:
+    """Read and check the version of a value. Return a cursor behind it, and the version."""
     cursor = Cursor(value, items_max=len(value))
     version = cursor.int16("version")
     if not 0 <= version <= VALUE_VERSION_MAX:
@@ -265,6 +268,7 @@ def _open_value(value: bytes, name: str) -> tuple[Cursor, int]:
 
 
 def _finish(cursor: Cursor, flexible: bool, decoded: Decoded) -> Decoded:
+    """Skip the trailing tags, check that the value has no further bytes, and return `decoded`."""
     if flexible:
         cursor.skip_tags()
     cursor.finish()

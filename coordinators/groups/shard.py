@@ -4,8 +4,9 @@
     serve:   request -> ClassicGroups | ConsumerGroups | ShareGroups | Offsets | Positions -> Result(records, replies)
     time:    next_deadline -> tick
 
-Pure: the shell (node/coordination/groups.py) appends the records, holds the replies back until they are committed, and drops the
-shard when its partition moves or an append fails. Every operation may raise a ClusterError, before anything has changed.
+The shard does no I/O. Its shell (node/coordination/groups.py) appends the records, and holds the replies back until they are
+committed. It drops the shard when the partition moves or an append fails. An operation that refuses a request raises a
+ClusterError before it has changed anything.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -36,12 +37,16 @@ from .share.groups import ShareGroups
 from .share.positions import LETTERS, Positions
 from .share.records import ShareChange, ShareGroupEpoch, ShareMember, SharePosition, TopicIdPartition
 
-OFFSET_KEY = b"\0\1"
-OFFERED_RECORDS_MAX = 4  # a member may offer several protocols, of which one is logged
+OFFSET_KEY = b"\0\1"  # the first bytes of the key of a committed offset: key type 1
+# The metadata in a JoinGroup may have the size of this many records: a member offers several protocols, and one is logged.
+OFFERED_RECORDS_MAX = 4
 
 
 class GroupShard:
-    """`now` is monotonic time in seconds, `wall_ms` is ms since 1970. Lives as long as this node leads the partition."""
+    """The state machine for the groups and committed offsets in one partition of `__consumer_offsets`.
+
+    It exists while this node leads the partition. `now` is monotonic time in seconds, and `wall_ms` is ms since 1970.
+    """
 
     def __init__(self, image: Image, *, config_of: Callable[[str], GroupConfig], new_uuid: Callable[[], UUID]) -> None:
         self.journal = Journal(encode_record, self._replay, self._replay_pending)
@@ -56,7 +61,7 @@ class GroupShard:
     # --- loading
 
     def replay(self, key: bytes, value: bytes | None) -> None:
-        """One record of the partition, in order. Raises CorruptRecord; the shard cannot be served then."""
+        """Apply the next record of the partition while loading. Raises CorruptRecord; the shard cannot be served then."""
         if key[:2] == OFFSET_KEY and self._offsets.load(key, value):
             return
         record = decode_record(key, value)
@@ -69,18 +74,21 @@ class GroupShard:
             self._offsets.forget_places()
 
     def replay_for(self, producer_id: int, key: bytes, value: bytes | None) -> None:
-        """The same, of a record that is part of a producer's transaction: offsets that its end decides on."""
+        """Apply a record of a producer's transaction while loading. Its offset stays pending until the transaction ends."""
         record = decode_record(key, value)
         if record is not None:
             self._replay_pending(producer_id, record)
 
     def replay_end(self, producer_id: int, *, is_commit: bool) -> None:
-        """A producer's transaction has ended."""
+        """Apply a transaction marker: commit or discard the producer's pending offsets."""
         self._offsets.end_transaction(producer_id, is_commit=is_commit)
 
     @decides
     def on_loaded(self, image: Image, now: float, wall_ms: int) -> None:
-        """All was replayed: every member begins with a full session timeout. `image` is the newest."""
+        """Begin serving after all records are replayed: start the timers, and catch up with the newest `image`.
+
+        Every member gets a full session timeout.
+        """
         self._context.image = image
         self._classic.on_loaded(now, wall_ms)
         self._consumer.on_loaded(now)
@@ -106,29 +114,32 @@ class GroupShard:
         self._offsets.replay_pending(producer_id, record)
 
     def _position(self, group_id: str, topic: str, partition: int) -> int | None:
-        """The first offset that a group of any type has not finished."""
+        """Return the first offset of a partition that a group of any type has not finished, or None if it has no position."""
         group = self._context.groups.get(group_id)
         if isinstance(group, ShareGroup):
             return group.start_offset((self._context.image.topics[topic].topic_id, partition))
         return self._offsets.position(group_id, topic, partition)
 
     def limit_records(self, bytes_max: int) -> None:
-        """Of key and value of one record together, from here on."""
+        """Set the maximum size of a logged record, key and value together."""
         self._context.record_bytes_max = bytes_max
 
     @property
     def is_settled(self) -> bool:
-        """Every decision is in a result: true between operations."""
+        """Whether the journal is empty, as it must be between operations."""
         return self.journal.is_empty
 
     # --- members
 
     @decides
     def join(self, request: Request[requests.JoinGroup], now: float, wall_ms: int) -> None:
-        """JoinGroup. The reply may come with a later operation. Raises UNKNOWN_SERVER_ERROR for far more than could be logged."""
+        """Handle JoinGroup. The reply may result from a later operation.
+
+        Raises UNKNOWN_SERVER_ERROR if the member's metadata is far larger than a record may be.
+        """
         offered = sum(len(protocol.metadata) for protocol in request.message.protocols)
         if offered > OFFERED_RECORDS_MAX * self._context.record_bytes_max:
-            # Kept until the group is stable, for each member: as much as any client likes would fill the memory.
+            # Each member's metadata stays in memory, so without a limit clients could exhaust it.
             raise ClusterError(ErrorCode.unknown_server_error, f"{offered} bytes of metadata in all protocols of a member")
         if self._consumer.takes(request):
             self._consumer.classic_members.join(request, now)
@@ -137,7 +148,7 @@ class GroupShard:
 
     @decides
     def sync(self, request: Request[requests.SyncGroup], now: float, wall_ms: int) -> None:
-        """SyncGroup. The reply may come with a later operation."""
+        """Handle SyncGroup. The reply may result from a later operation."""
         if self._consumer.takes(request):
             self._consumer.classic_members.sync(request, now)
         else:
@@ -159,37 +170,41 @@ class GroupShard:
 
     @decides
     def consumer_heartbeat(self, request: Request[requests.ConsumerGroupHeartbeat], now: float) -> None:
-        """ConsumerGroupHeartbeat (KIP-848)."""
+        """Handle ConsumerGroupHeartbeat (KIP-848)."""
         self._consumer.heartbeat(request, now)
 
     # --- offsets
 
     @decides
     def commit(self, request: Request[requests.OffsetCommit], now: float, wall_ms: int) -> None:
-        """OffsetCommit."""
+        """Handle OffsetCommit."""
         self._offsets.commit(request, now, wall_ms)
 
     @decides
     def commit_in_transaction(self, request: Request[requests.TxnOffsetCommit], writer: Writer, wall_ms: int) -> None:
-        """TxnOffsetCommit."""
+        """Handle TxnOffsetCommit: log offsets that take effect only if the producer's transaction commits."""
         self._offsets.commit_in_transaction(request, writer, wall_ms)
 
     @decides
     def copy_offsets(self, group_id: str, offsets: Iterable[CopiedOffset], waiter: Waiter, wall_ms: int) -> None:
-        """For a mirror."""
+        """Store the committed offsets that a mirror has copied from a group of its source cluster."""
         self._offsets.copy(group_id, offsets, waiter, wall_ms)
 
     def offsets_in(self, topics: Collection[str]) -> Mapping[pending_offsets.GroupPartition, int]:
+        """Return the committed offsets of all groups in these topics."""
         return self._offsets.in_topics(topics)
 
     @decides
     def fetch_offsets(self, request: Request[WantedGroup], now: float, *, requires_stable: bool = False) -> None:
-        """One group of OffsetFetch. A request for stable offsets gets none that a transaction may be about to change."""
+        """Handle OffsetFetch for one group.
+
+        With `requires_stable`, a partition that has a pending transactional commit gets UNSTABLE_OFFSET_COMMIT (KIP-447).
+        """
         self._offsets.fetch(request, now, requires_stable=requires_stable)
 
     @decides
     def delete_offsets(self, request: Request[requests.OffsetDelete], now: float) -> None:
-        """OffsetDelete."""
+        """Handle OffsetDelete."""
         self._offsets.delete(request, now)
 
     # --- share groups
@@ -200,7 +215,7 @@ class GroupShard:
 
     @decides
     def keep_positions(self, message: shares_pb2.PositionRequests, waiter: Waiter, now: float) -> None:
-        """A leader loads or stores the positions of one group."""
+        """Handle a partition leader's requests to load or store the positions of one share group."""
         self._positions.keep(message, waiter, now)
 
     @decides
@@ -213,45 +228,48 @@ class GroupShard:
 
     @decides
     def copy_positions(self, group_id: str, offsets: Iterable[CopiedOffset], waiter: Waiter) -> None:
-        """For a mirror."""
+        """Store the start offsets that a mirror has copied from a share group of its source cluster."""
         self._positions.copy(group_id, {TopicPartition(one.topic, one.partition): one.offset for one in offsets}, waiter)
 
     def positions_in(self, topics: Collection[str]) -> Mapping[pending_offsets.GroupPartition, int]:
+        """Return the start offsets of all share groups in these topics."""
         return self._positions.starts_in(topics)
 
     def positions(self, group_id: str) -> dict[TopicIdPartition, shares_pb2.Progress | None]:
+        """Return a share group's stored progress in each partition, or None where it has none yet."""
         return self._positions.read(group_id)
 
     def describe_share(self, group_id: str) -> Body:
-        """A group of ShareGroupDescribe."""
+        """Return the ShareGroupDescribe entry for a share group."""
         return self._share.describe(group_id)
 
     # --- groups
 
     @property
     def names(self) -> Collection[str]:
+        """The ids of all groups in this shard."""
         return self._context.groups.keys()
 
     def is_consumer_group(self, group_id: str) -> bool:
-        """Does the group follow KIP-848, whatever its members speak?"""
+        """Return whether the group is a consumer group of KIP-848, even if some members use the classic protocol."""
         return isinstance(self._context.groups.get(group_id), ConsumerGroup)
 
     @decides
     def delete_group(self, group_id: str, waiter: Waiter) -> None:
-        """DeleteGroups, for one of them: its offsets go with it."""
+        """Handle DeleteGroups for one group, and delete its offsets with it."""
         self._positions.check_no_letters(group_id)
         self._offsets.delete_group(group_id, waiter)
 
     def describe(self, group_id: str) -> Body:
-        """A group of DescribeGroups."""
+        """Return the DescribeGroups entry for a classic group."""
         return self._classic.describe(group_id)
 
     def describe_consumer(self, group_id: str) -> Body:
-        """A group of ConsumerGroupDescribe."""
+        """Return the ConsumerGroupDescribe entry for a consumer group."""
         return self._consumer.describe(group_id)
 
     def groups(self) -> list[Body]:
-        """All groups of this shard, as ListGroups v5 has them."""
+        """Return the ListGroups (v5) entries for all groups of this shard."""
         return [
             {
                 "group_id": group.group_id,
@@ -263,18 +281,21 @@ class GroupShard:
         ]
 
     def readers(self) -> list[Reader]:
+        """Return a `Reader` for each group of this shard and each topic that it reads, for measuring lag."""
         return [reader for group_id in self._context.groups for reader in self.readers_of(group_id)]
 
     def readers_of(self, group_id: str) -> list[Reader]:
+        """Return a `Reader` for each topic that a group reads, for measuring lag."""
         return list(readers_of(self._context, self._offsets, group_id))
 
     # --- time and the cluster
 
     @decides
     def on_image(self, image: Image, now: float, *, deleted: Collection[str]) -> None:
-        """Topics, partitions or settings changed, and topics of these names were deleted (perhaps to be created anew).
+        """Apply a change of the cluster's metadata, and drop the offsets and positions of deleted topics.
 
-        A consumer group reads the new topics at the next heartbeat of any of its members.
+        `deleted` names these topics, which may already exist again. A consumer group notices new topics at the next heartbeat of
+        any member.
         """
         old, self._context.image = self._context.image, image
         if deleted:
@@ -286,16 +307,16 @@ class GroupShard:
             self._classic.on_growth(now)
 
     def postpone(self, seconds: float) -> None:
-        """For so long nobody could be served: no member is to lose its place by that."""
+        """Delay all timers after a time in which no request could be served, so that no member is removed because of it."""
         self._context.timers.postpone(seconds)
 
     def next_deadline(self) -> float:
-        """When `tick` has something to do, unless a request comes first."""
+        """Return the time at which `tick` must be called next. A request can change it."""
         return self._context.timers.next_deadline()
 
     @decides
     def tick(self, now: float, wall_ms: int) -> None:
-        """What time alone decides: sessions, rebalances, offsets that nobody needs any more."""
+        """Run the expired timers: member sessions, rebalance timeouts, offset retention and dead-letter reminders."""
         parts = {"classic": self._classic.on_timer, "consumer": self._consumer.on_timer, "offsets": self._offsets.on_timer}
         parts |= {SHARE: self._share.on_timer, LETTERS: self._positions.on_timer}
         while (key := self._context.timers.due(now)) is not None:

@@ -1,11 +1,12 @@
-"""What members of the classic protocol say to each other when their protocol type is "consumer", in Apache Kafka's format: the
-coordinator has to know it once such members share a group with those of KIP-848.
+"""Kafka's format of the subscriptions and assignments that classic members of the protocol type "consumer" exchange.
+
+The coordinator reads it to know a group's topics, to withhold partitions, and to serve classic members in groups of KIP-848.
 
     subscription  int16 version | [] text topics | ?bytes user data | v1+ [] of (text topic | [] int32 partitions) owned
                   | v2+ int32 generation | v3+ ?text rack
     assignment    int16 version | [] of (text topic | [] int32 partitions) | ?bytes user data
 
-`text` has an int16 length, `bytes` and arrays `[]` an int32, of which -1 is null (`?`). What newer versions append is left.
+`text` has an int16 length. `bytes` and arrays `[]` have an int32 length, and -1 is null (`?`). Newer fields are ignored.
 """
 
 from collections.abc import Mapping
@@ -21,11 +22,13 @@ VERSION_MAX = 3
 
 NULL_BYTES = INT32.pack(-1)
 
-ByName = dict[str, tuple[int, ...]]
+ByName = dict[str, tuple[int, ...]]  # partition numbers by topic name
 
 
 @dataclass(frozen=True, slots=True)
 class ClassicSubscription:
+    """A classic consumer's decoded JoinGroup metadata: its topics, and the partitions that it owns."""
+
     version: int
     topics: tuple[str, ...]
     owned: ByName = field(default_factory=dict)
@@ -38,7 +41,7 @@ class ClassicAssignment(Value, frozen=True):
 
 
 def read_subscription(metadata: bytes) -> ClassicSubscription:
-    """Raises DecodeError."""
+    """Decode a consumer's JoinGroup metadata. Raises DecodeError."""
     cursor = Cursor(metadata, items_max=len(metadata))
     version = _version(cursor)
     topics = _topics(cursor)
@@ -51,7 +54,11 @@ def read_subscription(metadata: bytes) -> ClassicSubscription:
 
 
 def subscribed_topics(metadata: bytes) -> frozenset[str] | None:
-    """Reads only the beginning, which all versions share. None if it is no subscription: only members need to understand it."""
+    """Return the topics in a consumer's JoinGroup metadata, or None if it is not a valid subscription.
+
+    Only the beginning is read, which all versions share. Unreadable metadata is no error, because only members must understand
+    it.
+    """
     cursor = Cursor(metadata, items_max=len(metadata))
     try:
         _version(cursor)
@@ -61,13 +68,16 @@ def subscribed_topics(metadata: bytes) -> frozenset[str] | None:
 
 
 def version_of(metadata: bytes) -> int:
-    """The version in which this member reads assignments. If it names none, it gets the oldest: of the protocols
-    that a member names, only the one that counts has been read."""
+    """Return the version of an encoded subscription or assignment, or 0 if it is missing or negative.
+
+    A member reads assignments in the version of its subscription. The bytes may be invalid, because only the metadata of the
+    chosen protocol is validated.
+    """
     return max(int.from_bytes(metadata[:2], "big", signed=True), 0)
 
 
 def read_assignment(assignment: bytes) -> ClassicAssignment:
-    """Raises DecodeError. A member that was never assigned anything has no bytes."""
+    """Decode a consumer's assignment. Empty bytes mean that nothing was assigned. Raises DecodeError."""
     if not assignment:
         return ClassicAssignment({}, b"")
     cursor = Cursor(assignment, items_max=len(assignment))
@@ -76,7 +86,7 @@ def read_assignment(assignment: bytes) -> ClassicAssignment:
 
 
 def is_awaited(metadata: bytes, assignment: bytes) -> bool:
-    """Whether a member had partitions when it joined that its assignment lacks: they are free only when it joins again."""
+    """Return whether a member must rejoin to release partitions that it owned when it joined, but was not assigned."""
     try:
         owned, assigned = read_subscription(metadata).owned, read_assignment(assignment).partitions
     except DecodeError:
@@ -85,6 +95,7 @@ def is_awaited(metadata: bytes, assignment: bytes) -> bool:
 
 
 def write_assignment(partitions: Mapping[str, tuple[int, ...]], version: int, user_data: bytes = b"") -> bytes:
+    """Encode a consumer's assignment in `version`, or in the newest known version if that is lower."""
     parts = [INT16.pack(min(version, VERSION_MAX)), INT32.pack(len(partitions))]
     for topic, indexes in partitions.items():
         parts += [text(topic, flexible=False), INT32.pack(len(indexes)), Struct(f">{len(indexes)}i").pack(*indexes)]

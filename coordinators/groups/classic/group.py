@@ -1,11 +1,11 @@
-"""One group of the classic protocol: its members, its generation, and where in a rebalance it stands.
+"""The state of one group of the classic protocol: its members, its generation, and the phase of its rebalance.
 
     Empty --join--> PreparingRebalance --all rejoined--> CompletingRebalance --leader's sync, logged--> Stable
-                     | ^------- a member comes, goes or changes: from CompletingRebalance and Stable -------|
+                     | ^------- a member joins, leaves or changes: from CompletingRebalance and Stable -----|
                      +--nobody rejoined, logged--> Empty
 
-Only Empty and Stable are ever logged, so only these exist after loading. After a rebalance was lost, a member learns by its next
-heartbeat that its generation is not the one it knew, and joins anew.
+Only Empty and Stable are logged, so only these exist after loading. If a rebalance is lost with its coordinator, a member learns
+from its next heartbeat that its generation is not the current one, and joins again.
 """
 
 from collections import Counter
@@ -21,18 +21,19 @@ from .member import ClassicMember, Protocols
 
 
 class State(StrEnum):
-    """As Kafka names them."""
+    """The phase of a classic group, with Kafka's names."""
 
     EMPTY = "Empty"
-    PREPARING = "PreparingRebalance"
-    COMPLETING = "CompletingRebalance"
+    PREPARING = "PreparingRebalance"  # waits for the members' JoinGroup
+    COMPLETING = "CompletingRebalance"  # waits for the leader's SyncGroup, which has the assignments
     STABLE = "Stable"
 
 
 class ClassicGroup:
-    """Owned by the shard's Context. Made by the record of its first join, or for offsets that were committed without members.
+    """One group of the classic protocol: its members, its generation, and the state of its rebalance.
 
-    What a record of it says changes by `apply` alone; the rest (who waits, who may come) is lost when the shard moves.
+    It is owned by the shard's Context, and is created by the record of its first join, or by offsets committed without members.
+    `apply` sets the logged state. The rest, such as waiting requests and pending member ids, is lost when the shard moves.
     """
 
     type_name = "classic"
@@ -40,23 +41,23 @@ class ClassicGroup:
     def __init__(self, group_id: str) -> None:
         self.group_id = group_id
         self.state = State.EMPTY
-        self.generation = 0
-        self.protocol_type = ""
-        self.protocol: str | None = None
-        self.leader: str | None = None
-        self.state_since_ms = -1  # as the last record has it; -1: not known
-        self.members: dict[str, ClassicMember] = {}  # in the order in which they came
+        self.generation = 0  # rises with each rebalance
+        self.protocol_type = ""  # the same for all members, such as "consumer"
+        self.protocol: str | None = None  # the assignor chosen for this generation
+        self.leader: str | None = None  # the id of the member that computes the assignments
+        self.state_since_ms = -1  # the time in the last record; -1: not known
+        self.members: dict[str, ClassicMember] = {}  # in the order in which they joined
         self.static_members: dict[str, str] = {}  # member ids by instance id
-        self.pending_joins: set[str] = set()  # ids given out with MEMBER_ID_REQUIRED
+        self.pending_joins: set[str] = set()  # member ids given out with MEMBER_ID_REQUIRED, and not used yet (KIP-394)
         self.pending_syncs: set[str] = set()  # members of this generation that have not requested their assignment
-        self.is_initial = False  # this rebalance began with nobody: more members may follow
+        self.is_initial = False  # this rebalance began in an empty group, so it waits for more members
         self.new_member_added = False  # since the initial delay began, or was last extended
-        self.initial_delay_ms = 0
-        self.initial_remaining_ms = 0
+        self.initial_delay_ms = 0  # the length of the current period of that wait
+        self.initial_remaining_ms = 0  # by how much it can still be extended
         self.withheld: dict[str, frozenset[int]] = {}  # by topic: new partitions that this generation did not get
-        self.joined_count = 0  # members whose join waits for the others
-        self._topics: frozenset[str] | None = None
-        self._supporters: Counter[str] = Counter()  # members by protocol
+        self.joined_count = 0  # members whose JoinGroup waits for its response
+        self._topics: frozenset[str] | None = None  # that the members subscribe to; None if unknown
+        self._supporters: Counter[str] = Counter()  # the number of members that support each protocol
 
     # --- for offsets, listing and deletion (context.Group)
 
@@ -70,7 +71,7 @@ class ClassicGroup:
 
     @property
     def has_protocol(self) -> bool:
-        """False for a group that only ever had offsets committed for it ("simple" consumers with assigned partitions)."""
+        """Whether any member has ever joined. False for a group that only stores offsets of manually assigned consumers."""
         return self.protocol_type != "" or bool(self.members) or bool(self.pending_joins)
 
     def subscribed_topics(self) -> frozenset[str] | None:
@@ -78,26 +79,26 @@ class ClassicGroup:
 
     @property
     def may_lack_rebalance(self) -> bool:
-        """Whether its record is that of a downgrade from KIP-848, which has no time.
+        """Whether the group was last logged by a downgrade from KIP-848, and so may still need a rebalance.
 
-        That record omits the members that have left, so no session ends for them, and the rebalance that gives their partitions
-        to others is only in the memory of the coordinator that wrote it.
+        Such a record has no timestamp. It omits the members that have left, so no session ends for them. The rebalance that
+        reassigns their partitions was only in the memory of the coordinator that wrote the record.
         """
         return self.state is State.STABLE and self.state_since_ms < 0
 
     def empty_since_ms(self) -> int | None:
-        """Wall time at which the last member left, ms; None if there are members, or it is not known."""
+        """Return the wall-clock time at which the last member left, or None if the group has members or it is unknown."""
         return self.state_since_ms if self.is_empty and self.state_since_ms >= 0 else None
 
     def tombstones(self) -> tuple[GroupMetadata, ...]:
         return (GroupMetadata(self.group_id, None),)
 
     def check_fetch(self, *, member_id: str | None, member_epoch: int) -> None:
-        """Anyone may read the offsets of a classic group."""
+        """Accept every OffsetFetch: any client may read the offsets of a classic group."""
 
     def check_commit(self, *, member_id: str, instance_id: str | None, generation: int, version: int) -> None:
         if generation < 0 and self.is_empty:
-            return  # a tool, or a consumer that was assigned its partitions by hand
+            return  # a tool, or a consumer with manually assigned partitions
         if generation < 0 and member_id == "" and instance_id is None:
             raise ClusterError(
                 ErrorCode.unknown_member_id, f"group {self.group_id} has members: offsets are committed by one of them"
@@ -109,14 +110,14 @@ class ClassicGroup:
 
     def check_transactional_commit(self, *, member_id: str, instance_id: str | None, generation: int) -> None:
         if generation < 0 and (self.is_empty or (member_id == "" and instance_id is None)):
-            return  # producers of old know of no generation
+            return  # older producers send no generation
         self.check_member(member_id, instance_id)
         self.check_generation(generation)
 
     # --- checks, in Kafka's order
 
     def check_member(self, member_id: str, instance_id: str | None) -> None:
-        """Raises FENCED_INSTANCE_ID if the instance now goes by another member id."""
+        """Raise UNKNOWN_MEMBER_ID for a non-member, or FENCED_INSTANCE_ID if the instance now has another member id."""
         if instance_id is not None:
             known = self.static_members.get(instance_id)
             if known is None:
@@ -135,7 +136,7 @@ class ClassicGroup:
             )
 
     def check_protocols(self, protocol_type: str, protocols: Protocols) -> None:
-        """Could a member with these take part?"""
+        """Raise INCONSISTENT_GROUP_PROTOCOL unless a joining member has the group's type and a protocol that all support."""
         if self.is_empty:
             if protocol_type == "" or not protocols:
                 raise ClusterError(
@@ -150,6 +151,7 @@ class ClassicGroup:
     # --- members
 
     def add(self, member: ClassicMember, protocol_type: str, waiter: Waiter) -> None:
+        """Add a new member, whose JoinGroup then waits as `waiter`. The first member becomes the leader."""
         assert member.member_id not in self.members, member.member_id
         if not self.members:
             self.protocol_type = protocol_type
@@ -162,7 +164,7 @@ class ClassicGroup:
         self.await_join(member, waiter)
 
     def remove(self, member_id: str) -> None:
-        """Of a member, or of an id that was given out. A waiting member must have got its answer before."""
+        """Remove a member or a pending member id. The member's waiting requests must already have been answered."""
         self.pending_joins.discard(member_id)
         self.pending_syncs.discard(member_id)
         member = self.members.pop(member_id, None)
@@ -176,7 +178,7 @@ class ClassicGroup:
             self.leader = next(iter(self.members), None)
 
     def replace_static(self, old: ClassicMember, new_id: str) -> ClassicMember:
-        """The instance came back under a new id, and inherits the place of the old one, leadership and assignment included."""
+        """Replace a static member with one that has a new id and the same assignment and role, and return it (KIP-345)."""
         was_leader = self.leader == old.member_id
         self.remove(old.member_id)
         new = ClassicMember(
@@ -205,12 +207,13 @@ class ClassicGroup:
         self._count_supporters(protocols, +1)
 
     def await_join(self, member: ClassicMember, waiter: Waiter) -> None:
+        """Record that the member's JoinGroup waits for the rebalance to complete."""
         assert member.join_waiter is None, member.member_id
         member.join_waiter = waiter
         self.joined_count += 1
 
     def end_join(self, member: ClassicMember) -> Waiter | None:
-        """Who is to be answered now."""
+        """Stop the member's wait for a JoinGroup response, and return the waiter that the caller must reply to, if any."""
         waiter, member.join_waiter = member.join_waiter, None
         self.joined_count -= waiter is not None
         return waiter
@@ -219,15 +222,16 @@ class ClassicGroup:
 
     @property
     def all_joined(self) -> bool:
+        """Whether every member waits with a JoinGroup, and no pending member id is still expected."""
         return self.joined_count == len(self.members) and not self.pending_joins
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """The patience of its most patient member."""
+        """The longest rebalance timeout of any member."""
         return max((member.rebalance_timeout_ms for member in self.members.values()), default=0)
 
     def elect_joined_leader(self) -> bool:
-        """Keeps the leader if it rejoined, or takes the first one who did. False if nobody has."""
+        """Keep the leader if it has rejoined, or else choose the first member that has. Return False if none has."""
         if self.leader is not None and self.members[self.leader].join_waiter is not None:
             return True
         joined = next((member.member_id for member in self.members.values() if member.join_waiter is not None), None)
@@ -235,13 +239,16 @@ class ClassicGroup:
         return joined is not None
 
     def select_protocol(self) -> str:
-        """Of those that all support, the one with the most votes; at a tie the one voted for first."""
+        """Return the protocol that most members prefer among those that all support. In a tie, the first vote wins."""
         candidates = self._candidates(self._supporters)
         votes = Counter(member.vote(candidates) for member in self.members.values())
         return votes.most_common(1)[0][0]
 
     def begin_generation(self) -> None:
-        """All who take part have joined. Their assignments come from the leader, and with them the record."""
+        """Start the next generation with the current members: choose its protocol, and wait for the assignments.
+
+        The generation is logged only when the leader has sent them.
+        """
         self.generation += 1
         self.protocol = self.select_protocol()
         self._topics = self._read_topics()
@@ -251,7 +258,7 @@ class ClassicGroup:
     # --- the record
 
     def saved(self, wall_ms: int, assignments: dict[str, bytes]) -> GroupState:
-        """Stable in this generation."""
+        """Return the state to log for this generation, with these assignments by member id."""
         return GroupState(
             protocol_type=self.protocol_type,
             generation=self.generation,
@@ -264,11 +271,14 @@ class ClassicGroup:
         )
 
     def saved_empty(self, wall_ms: int) -> GroupState:
-        """The generation that begins when nobody is left."""
+        """Return the state to log when no member is left: an empty next generation."""
         return GroupState(self.protocol_type, self.generation + 1, None, None, wall_ms, ())
 
     def apply(self, state: GroupState) -> None:
-        """The only way to Stable and Empty. Members that are known as they are saved keep all their protocols and waiters."""
+        """Set the group to a logged state. This is the only transition to Stable or Empty.
+
+        A member that matches its logged form keeps all its protocols and waiting requests.
+        """
         known = self.members
         self.members = {}
         for saved in state.members:
@@ -286,7 +296,7 @@ class ClassicGroup:
         self._derive()
 
     def _derive(self) -> None:
-        """What follows from the members."""
+        """Recompute the indexes and counters that depend on the members."""
         members = self.members.values()
         self.static_members = {member.instance_id: member.member_id for member in members if member.instance_id is not None}
         self.pending_syncs &= self.members.keys()
@@ -296,10 +306,10 @@ class ClassicGroup:
             self._count_supporters(member.protocols, +1)
         self._topics = self._read_topics()
 
-    # --- within
+    # --- helpers
 
     def _candidates(self, names: Iterable[str]) -> set[str]:
-        """Which of these all members support."""
+        """Return those of the named protocols that all members support."""
         return {name for name in names if self._supporters[name] == len(self.members)}
 
     def _count_supporters(self, protocols: Protocols, change: int) -> None:
@@ -309,7 +319,7 @@ class ClassicGroup:
                 del self._supporters[name]
 
     def _read_topics(self) -> frozenset[str] | None:
-        """What all members together read, if they are consumers and say so in the way we know."""
+        """Return all topics that the members subscribe to, or None unless each has a readable consumer subscription."""
         if self.protocol_type != PROTOCOL_TYPE:
             return None
         topics: set[str] = set()

@@ -1,7 +1,7 @@
-"""Groups whose members speak the classic protocol: JoinGroup, SyncGroup, Heartbeat, LeaveGroup.
+"""Handles the requests of the classic group protocol: JoinGroup, SyncGroup, Heartbeat, LeaveGroup.
 
-The order in which a request is checked, and the code with which it is refused, are Apache Kafka's: clients conclude from them
-whether to join anew, to request an id, or to stop. Where two refusals fit, the first of Kafka's checks decides.
+The error codes and the order of the checks are Apache Kafka's, because clients conclude from the code whether to rejoin, to
+request a new member id, or to stop. If two errors apply, the first of Kafka's checks decides.
 """
 
 from quorumlog.wire import requests
@@ -18,10 +18,12 @@ from .rebalance import Rebalancer, Times
 from .replies import described, sync_error, synced
 from .timers import begin_session, cancel_all
 
-NAMED_PROTOCOL_VERSION = 5  # of SyncGroup: from here on it names protocol type and protocol (KIP-559)
+NAMED_PROTOCOL_VERSION = 5  # from here on, SyncGroup names the protocol type and the protocol (KIP-559)
 
 
 class ClassicGroups:
+    """The part of a shard that handles the requests and timers of all classic groups."""
+
     def __init__(self, context: Context) -> None:
         self._context = context
         self._journal = context.journal
@@ -42,6 +44,7 @@ class ClassicGroups:
         group.apply(record.state)
 
     def on_loaded(self, now: float, wall_ms: int) -> None:
+        """Start all members' sessions after loading, and rebalance the groups that are too large or were just downgraded."""
         for group in [group for _, group in sorted(self._context.groups.items()) if isinstance(group, ClassicGroup)]:
             self.begin_sessions(group, now)
             is_too_large = len(group.members) > self._context.config_of(group.group_id).group_max_size
@@ -49,13 +52,16 @@ class ClassicGroups:
                 self.rebalancer.prepare(group, Times(now, wall_ms))
 
     def begin_sessions(self, group: ClassicGroup, now: float) -> None:
-        """Of members that were loaded, or have come from the protocol of consumer groups."""
+        """Start a session for each member of a group that was loaded or downgraded, and watch its unassigned partitions."""
         for member in group.members.values():
             begin_session(self._context.timers, group, member, now)
         self.rebalancer.withholding.watch_unassigned(group, now)
 
     def on_growth(self, now: float) -> None:
-        """A topic has grown in order. The leader of a group may not notice for minutes."""
+        """Watch the stable groups for unassigned new partitions, after a topic has grown in order.
+
+        The leader of a group may not notice the growth for minutes.
+        """
         for _, group in sorted(self._context.groups.items()):
             if isinstance(group, ClassicGroup) and group.state is State.STABLE:
                 self.rebalancer.withholding.watch_unassigned(group, now)
@@ -66,6 +72,7 @@ class ClassicGroups:
         self._joins.join(request, Times(now, wall_ms))
 
     def sync(self, request: Request[requests.SyncGroup], now: float, wall_ms: int) -> None:
+        """Handle SyncGroup: reply with the member's assignment, as soon as the leader's SyncGroup has supplied it."""
         message = request.message
         _check_names_protocol(request)
         group = self._checked_group(request)
@@ -83,6 +90,7 @@ class ClassicGroups:
                 self.rebalancer.assign(group, assignments, Times(now, wall_ms))
 
     def heartbeat(self, request: Request[requests.Heartbeat], now: float) -> None:
+        """Handle Heartbeat: renew the member's session, and reply REBALANCE_IN_PROGRESS if it must rejoin."""
         message = request.message
         group = self._checked_group(request)
         begin_session(self._context.timers, group, group.members[message.member_id], now)
@@ -102,7 +110,7 @@ class ClassicGroups:
         self._journal.reply(request.waiter, left(request, named, codes))
 
     def describe(self, group_id: str) -> Body:
-        """A group that there is not is Dead; so is one whose members speak the other protocol."""
+        """Return the DescribeGroups entry for a group. A group that is unknown, or not classic, is reported as Dead."""
         group = self._find(group_id)
         if group is None:
             return {"group_id": group_id, "group_state": "Dead", "protocol_type": "", "protocol_data": "", "members": []}
@@ -111,7 +119,7 @@ class ClassicGroups:
     # --- time
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
-        """`key` is one of those in classic_timers."""
+        """Handle an expired join, sync, hold or session timer. `timers.py` in this package defines the keys."""
         _, kind, group_id, *member_id = map(str, key)
         group = self._find(group_id)
         times = Times(now, wall_ms)
@@ -126,14 +134,14 @@ class ClassicGroups:
         else:
             self.rebalancer.expire_session(group, member_id[0], times)
 
-    # --- within
+    # --- helpers
 
     def _find(self, group_id: str) -> ClassicGroup | None:
         group = self._context.groups.get(group_id)
         return group if isinstance(group, ClassicGroup) else None
 
     def _checked_group(self, request: Request[requests.SyncGroup | requests.Heartbeat]) -> ClassicGroup:
-        """The group of a request whose sender is a member, of this very generation."""
+        """Return the request's group, or raise a ClusterError unless the sender is a member of its current generation."""
         message = request.message
         check_group_id(message.group_id)
         group = self._find(message.group_id)
@@ -144,6 +152,7 @@ class ClassicGroups:
         return group
 
     def _remove(self, group: ClassicGroup, member_id: str, instance_id: str | None) -> ErrorCode:
+        """Remove one member that a LeaveGroup names, and return its error code."""
         if member_id == "":
             member_id = group.static_members.get(instance_id or "", "")
         elif member_id in group.pending_joins:
@@ -165,6 +174,7 @@ class ClassicGroups:
 
 
 def _check_names_protocol(request: Request[requests.SyncGroup]) -> None:
+    """Raise INCONSISTENT_GROUP_PROTOCOL if a SyncGroup of v5 or later omits the protocol type or name."""
     message = request.message
     if request.version >= NAMED_PROTOCOL_VERSION and None in (message.protocol_type, message.protocol_name):
         raise ClusterError(

@@ -1,10 +1,11 @@
-"""JoinGroup: who may be a member, and what its coming means for the others.
+"""Handles JoinGroup for classic groups: admits the member, and decides whether the group must rebalance.
 
-no id yet    dynamic, v4+            an id is given out, with MEMBER_ID_REQUIRED (KIP-394): a lost answer leaves no ghost
-             static, instance known  takes the place of the member that it was (KIP-345), without a rebalance where possible
-             otherwise               a new member
-an id        given out               a new member
-             of a member             the generation again if nothing changed, or else a rebalance
+member id   case                      result
+none        dynamic, v4 or later      MEMBER_ID_REQUIRED with a new id, so a lost response leaves no member behind (KIP-394)
+            static, known instance    replaces the instance's previous member, if possible without a rebalance (KIP-345)
+            otherwise                 a new member
+given       pending id                a new member
+            id of a member            the current generation again if nothing has changed, or else a rebalance
 """
 
 from quorumlog.wire import requests
@@ -22,12 +23,12 @@ from .replies import join_error, join_refused, joined, rejoined
 from .timers import begin_session, session_key
 
 MEMBER_ID_REQUIRED_VERSION = 4
-MEMBER_ID_PREFIX_MAX = 1_000  # characters: a text on the wire has at most 32767 bytes
-DEADLINES_MAX = 100_000  # of a shard: nobody gets another id of a member meanwhile, which it may request without end
+MEMBER_ID_PREFIX_MAX = 1_000  # characters; a string on the wire has at most 32767 bytes
+DEADLINES_MAX = 100_000  # a shard with this many timers gives out no more member ids, which a client could request without end
 
 
 class Joins:
-    """Owned by the shard's ClassicGroups."""
+    """The handler of JoinGroup requests for classic groups. Owned by the shard's ClassicGroups."""
 
     def __init__(self, context: Context, rebalancer: Rebalancer) -> None:
         self._context = context
@@ -35,7 +36,7 @@ class Joins:
         self._journal = context.journal
 
     def join(self, request: Request[requests.JoinGroup], times: Times) -> None:
-        """Every answer names a member id, refusals as well."""
+        """Handle JoinGroup. An error becomes a reply here, because each response must have a member id."""
         try:
             self._join(request, times)
         except ClusterError as error:
@@ -56,10 +57,10 @@ class Joins:
             group.check_member(message.member_id, message.group_instance_id)
             self._join_again(group, group.members[message.member_id], request, times)
 
-    # --- may it?
+    # --- admission
 
     def _group(self, request: Request[requests.JoinGroup], times: Times) -> ClassicGroup:
-        """The first who joins makes the group."""
+        """Return the classic group that a JoinGroup names. The first member to join creates it."""
         message = request.message
         group = self._context.groups.get(message.group_id)
         if isinstance(group, ClassicGroup):
@@ -69,7 +70,7 @@ class Joins:
         if message.member_id != "":
             raise ClusterError(ErrorCode.unknown_member_id, f"there is no group {message.group_id} to return to")
         ClassicGroup(message.group_id).check_protocols(message.protocol_type, protocols_of(request))
-        for record in group.tombstones() if group is not None else ():  # of consumers of KIP-848, all of whom have left
+        for record in group.tombstones() if group is not None else ():  # an empty consumer group (KIP-848)
             self._journal.log(record)
         self._journal.log(GroupMetadata(message.group_id, GroupState("", 0, None, None, times.wall_ms, ())))
         group = self._context.groups[message.group_id]
@@ -77,7 +78,11 @@ class Joins:
         return group
 
     def _check_size(self, group: ClassicGroup, member_id: str, times: Times) -> None:
-        """While members join, those that have joined count: if the limit was lowered, the last to come are turned away."""
+        """Remove the joining member and raise GROUP_MAX_SIZE_REACHED if the group has no room for it.
+
+        During a rebalance only members that have rejoined count. So if the limit was lowered, the last ones to rejoin are
+        refused.
+        """
         if group.is_empty:
             return
         member, size_max = group.members.get(member_id), self._context.config_of(group.group_id).group_max_size
@@ -108,6 +113,7 @@ class Joins:
             self._add(group, member_id, request, times)
 
     def _give_id(self, group: ClassicGroup, member_id: str, request: Request[requests.JoinGroup], times: Times) -> None:
+        """Reply MEMBER_ID_REQUIRED with a new member id, which stays pending for one session timeout (KIP-394)."""
         if len(self._context.timers) >= DEADLINES_MAX:
             raise ClusterError(ErrorCode.group_max_size_reached, "too many ids of members were given out and not used yet")
         group.pending_joins.add(member_id)
@@ -132,20 +138,23 @@ class Joins:
         begin_session(self._context.timers, group, member, times.now)
         self._rebalancer.prepare_or_complete(group, times)
 
-    # --- members that are known
+    # --- existing members
 
     def _join_again(self, group: ClassicGroup, member: ClassicMember, request: Request[requests.JoinGroup], times: Times) -> None:
-        """The leader forces a rebalance by joining: it saw something that concerns the assignment, new partitions for example."""
+        """Handle the JoinGroup of an existing member: rebalance, or repeat the last response if nothing has changed.
+
+        The leader of a stable group always forces a rebalance, because it may have seen a change such as new partitions.
+        """
         changed = member.protocols != protocols_of(request)
         leads = group.leader == member.member_id
         if group.state is State.PREPARING or changed or (group.state is State.STABLE and leads):
             self._update(group, member, request)
             self._rebalancer.prepare_or_complete(group, times)
-        else:  # it may not have got our answer
+        else:  # the last response may have been lost
             self._journal.reply(request.waiter, joined(group, member))
 
     def _update(self, group: ClassicGroup, member: ClassicMember, request: Request[requests.JoinGroup]) -> None:
-        """The member waits again, with what it says now."""
+        """Update a member's protocols and timeouts from its new JoinGroup, and let that request wait."""
         earlier = group.end_join(member)
         if earlier is not None:  # its connection broke, and this is its second attempt
             self._journal.reply(earlier, join_error(ErrorCode.rebalance_in_progress, member.member_id))
@@ -160,10 +169,13 @@ class Joins:
     def _return_static(
         self, group: ClassicGroup, old: ClassicMember, new_id: str, request: Request[requests.JoinGroup], times: Times
     ) -> None:
-        """An instance has restarted, or a second one was given the same id: either way the earlier one is fenced."""
+        """Replace a static member whose instance id joins again, and rebalance only if necessary (KIP-345).
+
+        The instance has restarted, or a second process has the same id. In both cases the earlier member is fenced.
+        """
         old_leader = group.leader
-        # A cooperative member that still has to give up partitions joins again afterwards. A new process has none to give up, and
-        # would not. (In Apache Kafka nobody reads these partitions until the next rebalance.)
+        # A cooperative member rejoins after it has revoked partitions. Its successor has none to revoke and would not rejoin, so
+        # a rebalance is needed. (In Apache Kafka, no member reads these partitions until the next rebalance.)
         is_over = group.protocol_type != PROTOCOL_TYPE or not is_awaited(old.metadata(group.protocol), old.assignment)
         self._rebalancer.dismiss(group, old, ErrorCode.fenced_instance_id, answer_to=old.member_id)
         member = group.replace_static(old, new_id)
@@ -171,7 +183,7 @@ class Joins:
         begin_session(self._context.timers, group, member, times.now)
         record = self._unchanged(group, times) if is_over else None
         if record is not None and self._rebalancer.fits(record):
-            # The generation stays, and the member's assignment waits for it.
+            # The generation continues, and the member gets its old assignment with SyncGroup.
             self._journal.log(record)
             waiter = group.end_join(member)
             assert waiter is not None, member.member_id
@@ -180,7 +192,7 @@ class Joins:
             self._rebalancer.prepare_or_complete(group, times)
 
     def _unchanged(self, group: ClassicGroup, times: Times) -> GroupMetadata | None:
-        """The same generation with the new id, if that can go on."""
+        """Return the record that continues the current generation with the new member id, or None if a rebalance is needed."""
         if group.state is not State.STABLE or group.select_protocol() != group.protocol:
             return None
         assignments = {member.member_id: member.assignment for member in group.members.values()}
@@ -205,6 +217,9 @@ def protocols_of(request: Request[requests.JoinGroup]) -> Protocols:
 
 
 def rebalance_timeout_ms(request: Request[requests.JoinGroup]) -> int:
-    """Before v1 the session timeout is both, as where it is negative: records are read like that too."""
+    """Return the rebalance timeout of a JoinGroup, or its session timeout if it has none, as before v1.
+
+    A negative value counts as none, as it does when records are decoded.
+    """
     message = request.message
     return int(message.rebalance_timeout_ms if message.rebalance_timeout_ms >= 0 else message.session_timeout_ms)

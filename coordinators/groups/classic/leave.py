@@ -1,15 +1,15 @@
-"""LeaveGroup: members say goodbye, or an operator removes static members by the names of their instances (KIP-345)."""
+"""Parses LeaveGroup and builds its response. Members leave, or an operator removes static members by instance id (KIP-345)."""
 
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ErrorCode
 
 from ...results import Body, Request
 
-MANY_MEMBERS_VERSION = 3  # before it, one member leaves, and its error is the answer's
+MANY_MEMBERS_VERSION = 3  # before it, a request names one member, whose error is that of the whole response
 
 
 def identities(request: Request[requests.LeaveGroup]) -> list[tuple[str, str | None]]:
-    """Whom it names, by member id and instance id."""
+    """Return (member id, instance id) for each member that a LeaveGroup request names."""
     message = request.message
     if request.version < MANY_MEMBERS_VERSION:
         return [(message.member_id, None)]
@@ -17,6 +17,7 @@ def identities(request: Request[requests.LeaveGroup]) -> list[tuple[str, str | N
 
 
 def left(request: Request[requests.LeaveGroup], named: list[tuple[str, str | None]], codes: list[ErrorCode]) -> Body:
+    """Build the LeaveGroup response from the named members and their error codes."""
     if request.version < MANY_MEMBERS_VERSION:
         return {"error_code": codes[0]}
     members = [

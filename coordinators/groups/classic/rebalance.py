@@ -1,7 +1,15 @@
-"""How a classic group gets from one generation to the next.
+"""The rebalance that takes a classic group from one generation to the next.
 
-prepare -> all members join, or the rebalance timeout passes -> complete_join -> the leader syncs -> assign
-                                                             -> the rebalance timeout passes -> expire_sync -> prepare
+    prepare -> all members join, or the rebalance timeout passes -> complete_join -> the leader syncs -> assign
+                                                                 -> the rebalance timeout passes -> expire_sync -> prepare
+
+For example, B joins a stable group whose only member is A, in generation 1:
+
+    B: JoinGroup      PreparingRebalance     B waits
+    A: Heartbeat      PreparingRebalance     A gets REBALANCE_IN_PROGRESS
+    A: JoinGroup      CompletingRebalance    both get generation 2; the leader, A, also gets all subscriptions
+    B: SyncGroup      CompletingRebalance    B waits
+    A: SyncGroup      Stable                 A's assignments are logged, and each member gets its own
 """
 
 from typing import NamedTuple
@@ -21,14 +29,14 @@ NOBODY_JOINED_WAIT_MIN_MS = 1_000
 
 
 class Times(NamedTuple):
-    """`now` counts for deadlines (monotonic, seconds), `wall_ms` is written into records."""
+    """The current time on both clocks: `now` for deadlines (monotonic, in seconds), and `wall_ms` for records."""
 
     now: float
     wall_ms: int
 
 
 class Rebalancer:
-    """Owned by the shard's ClassicGroups."""
+    """The driver of the join and sync phases of classic groups, and of their timeouts. Owned by ClassicGroups."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -39,21 +47,21 @@ class Rebalancer:
     # --- joining
 
     def prepare_or_complete(self, group: ClassicGroup, times: Times) -> None:
-        """A member came or changed."""
+        """Start a rebalance after a member has joined or changed, or finish the join phase if all have now joined."""
         if group.state is State.PREPARING:
             self.complete_if_all_joined(group, times)
         else:
             self.prepare(group, times)
 
     def on_left(self, group: ClassicGroup, times: Times) -> None:
-        """Members have left, or ids that were given out."""
+        """Start a rebalance after members or pending ids were removed, or finish the join phase if all others have joined."""
         if group.state in (State.STABLE, State.COMPLETING):
             self.prepare(group, times)
         else:
             self.complete_if_all_joined(group, times)
 
     def prepare(self, group: ClassicGroup, times: Times) -> None:
-        """All members are to join again. The responses to their heartbeats say so."""
+        """Start a rebalance, in which all members must rejoin. They learn of it from their heartbeat responses."""
         if group.state is State.COMPLETING:
             self._interrupt_syncs(group, times, ErrorCode.rebalance_in_progress)
         self._end_sync_wait(group)
@@ -67,12 +75,15 @@ class Rebalancer:
             self._await_joins(group, times)
 
     def complete_if_all_joined(self, group: ClassicGroup, times: Times) -> None:
-        """But an initial rebalance takes its time, since more members are likely to come."""
+        """Finish the join phase if all members have joined, except during the initial delay of a new group."""
         if group.state is State.PREPARING and not group.is_initial and group.all_joined:
             self.complete_join(group, times)
 
     def complete_join(self, group: ClassicGroup, times: Times) -> None:
-        """Who has not joined is out, except static members, who are expected back within their sessions."""
+        """Finish the join phase: remove the members that have not rejoined, and start the next generation.
+
+        Static members are kept until their sessions expire.
+        """
         self._timers.cancel(join_key(group.group_id))
         for member in [m for m in group.members.values() if m.join_waiter is None and not m.is_static]:
             self.remove(group, member)
@@ -81,11 +92,14 @@ class Rebalancer:
         elif group.elect_joined_leader():
             self._begin_generation(group, times)
         else:
-            # Static members alone, none of whom is back: until their sessions end. They may have no patience at all.
+            # Only static members remain, and none has rejoined. Wait until their sessions end; their rebalance timeout may be 0.
             self._await_joins(group, times, least_ms=NOBODY_JOINED_WAIT_MIN_MS)
 
     def expire_join(self, group: ClassicGroup, times: Times) -> None:
-        """The time for joining has passed; the initial delay is extended while members come, up to their rebalance timeout."""
+        """Handle the join timer: finish the join phase, or extend the initial delay if new members have joined.
+
+        The initial delay is extended up to the members' rebalance timeout (KIP-134).
+        """
         if not (group.is_initial and group.new_member_added and group.initial_remaining_ms):
             self.complete_join(group, times)
             return
@@ -105,10 +119,12 @@ class Rebalancer:
         return self._context.config_of(group.group_id).group_initial_rebalance_delay_ms
 
     def _await_joins(self, group: ClassicGroup, times: Times, *, least_ms: int = 0) -> None:
+        """Set the join timer to the group's rebalance timeout, but to at least `least_ms`."""
         timeout_ms = max(group.rebalance_timeout_ms, least_ms)
         self._timers.set(join_key(group.group_id), times.now + timeout_ms / 1000)
 
     def _begin_generation(self, group: ClassicGroup, times: Times) -> None:
+        """Start the next generation: respond to all waiting JoinGroup requests, and set the sync timer."""
         group.begin_generation()
         for member in group.members.values():
             waiter = group.end_join(member)
@@ -121,7 +137,10 @@ class Rebalancer:
     # --- syncing
 
     def assign(self, group: ClassicGroup, assignments: dict[str, bytes], times: Times) -> None:
-        """The leader has decided: log it, and answer the waiting members. Later requests are answered at once."""
+        """Log the leader's assignments, which makes the group stable, and respond to the waiting SyncGroup requests.
+
+        If the record would be too large, the requests fail, and another rebalance starts.
+        """
         permitted = self.withholding.permitted(group, assignments, times.now)
         record = GroupMetadata(group.group_id, group.saved(times.wall_ms, permitted))
         if not self.fits(record):
@@ -136,18 +155,18 @@ class Rebalancer:
                 begin_session(self._timers, group, member, times.now)
 
     def fits(self, record: GroupMetadata) -> bool:
-        """Can the log take it? Subscriptions and assignments are as large as members want them."""
+        """Return whether a group's record is small enough to log. Members choose the size of subscriptions and assignments."""
         logged = encode_record(record)
         return len(logged.key) + len(logged.value or b"") <= self._context.record_bytes_max
 
     def on_synced(self, group: ClassicGroup, member: ClassicMember) -> None:
-        """The member has requested its assignment."""
+        """Record that a member has sent SyncGroup, and cancel the sync timer once all members have."""
         group.pending_syncs.discard(member.member_id)
         if not group.pending_syncs:
             self._timers.cancel(sync_key(group.group_id))
 
     def expire_sync(self, group: ClassicGroup, times: Times) -> None:
-        """Members that did not request their assignment in time are removed."""
+        """Remove the members that have not sent SyncGroup in time, and start another rebalance."""
         late = [member for member in group.members.values() if member.member_id in group.pending_syncs]
         if not late:
             return
@@ -156,11 +175,15 @@ class Rebalancer:
         self.prepare(group, times)
 
     def expire_hold(self, group: ClassicGroup, times: Times) -> None:
-        """A rebalance that is under way decides anew what is withheld."""
+        """Rebalance a stable group if one of its withheld partitions can now be assigned.
+
+        A rebalance that is already in progress decides again what to withhold.
+        """
         if group.state is State.STABLE and self.withholding.is_any_due(group, times.now):
             self.prepare(group, times)
 
     def _interrupt_syncs(self, group: ClassicGroup, times: Times, code: ErrorCode) -> None:
+        """Clear all assignments, and fail the waiting SyncGroup requests with `code`."""
         for member in group.members.values():
             member.assignment = b""
             if member.sync_waiter is not None:
@@ -175,12 +198,15 @@ class Rebalancer:
     # --- members
 
     def remove(self, group: ClassicGroup, member: ClassicMember) -> None:
-        """Whatever it waits for is answered first: if it lives, it joins anew."""
+        """Remove a member. Its waiting requests get UNKNOWN_MEMBER_ID, so that it joins again if it is alive."""
         self.dismiss(group, member, ErrorCode.unknown_member_id, answer_to="")
         group.remove(member.member_id)
 
     def dismiss(self, group: ClassicGroup, member: ClassicMember, code: ErrorCode, *, answer_to: str) -> None:
-        """Its requests and its session end."""
+        """Fail a member's waiting requests with `code`, and cancel its session timer, but leave it in the group.
+
+        `answer_to` is the member id in the JoinGroup response.
+        """
         waiter = group.end_join(member)
         if waiter is not None:
             self._journal.reply(waiter, join_error(code, answer_to))
@@ -190,14 +216,15 @@ class Rebalancer:
         self._timers.cancel(session_key(group.group_id, member.member_id))
 
     def remove_pending(self, group: ClassicGroup, member_id: str) -> None:
-        """Of an id that was given out and not used."""
+        """Forget a member id that was given out but never used to join."""
         group.remove(member_id)
         self._timers.cancel(session_key(group.group_id, member_id))
 
     def expire_session(self, group: ClassicGroup, member_id: str, times: Times) -> None:
+        """Remove a member or pending id whose session has expired, and start or continue the rebalance."""
         member = group.members.get(member_id)
         if member is not None and member.is_excused:
-            return  # its session begins anew when it is answered
+            return  # its session restarts when it gets its response
         if member is None:
             self.remove_pending(group, member_id)
         else:

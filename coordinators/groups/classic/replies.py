@@ -1,4 +1,4 @@
-"""The bodies with which joins and syncs are answered. Fields that are left out have the defaults of the schema."""
+"""Builds the responses to JoinGroup, SyncGroup and DescribeGroups. Omitted fields have the defaults of the schema."""
 
 from quorumlog.wire import requests
 from quorumlog.wire.errors import ClusterError, ErrorCode
@@ -15,7 +15,7 @@ def join_error(code: ErrorCode, member_id: str) -> Body:
 
 
 def join_refused(request: Request[requests.JoinGroup], error: ClusterError) -> Body:
-    """The member keeps its id, but for one that finds no room."""
+    """Build the JoinGroup response for an error. It repeats the member's id, unless the group is full."""
     return join_error(error.code, "" if error.code is ErrorCode.group_max_size_reached else request.message.member_id)
 
 
@@ -24,8 +24,10 @@ def sync_error(code: ErrorCode) -> Body:
 
 
 def joined(group: ClassicGroup, member: ClassicMember, *, leader: str | None = None, skip_assignment: bool = False) -> Body:
-    """The generation, as this member is to know it. Only its leader gets the other members; `leader` is sent instead of the real
-    one, which then does not get them either."""
+    """Build the successful JoinGroup response for a member. Only the leader gets the list of members.
+
+    `leader` is reported in place of the real leader, which then does not get the list either.
+    """
     shown_leader = leader or group.leader
     return {
         "error_code": ErrorCode.none,
@@ -40,14 +42,18 @@ def joined(group: ClassicGroup, member: ClassicMember, *, leader: str | None = N
 
 
 def rejoined(group: ClassicGroup, member: ClassicMember, request: Request[requests.JoinGroup], old_leader: str | None) -> Body:
-    """For a static member that returns to an assignment that stands. A leader must not assign again: it learns this, or, before
-    v9, does not learn that it leads."""
+    """Build the JoinGroup response for a static member that returns to its assignment without a rebalance.
+
+    A returning leader must not compute assignments. From v9 on, the response says so (KIP-814). Earlier versions get the id of
+    the previous leader, so that the member does not learn that it leads.
+    """
     if request.version >= SKIP_ASSIGNMENT_VERSION:
         return joined(group, member, skip_assignment=group.leader == member.member_id)
     return joined(group, member, leader=old_leader)
 
 
 def synced(group: ClassicGroup, member: ClassicMember) -> Body:
+    """Build the successful SyncGroup response, with the member's assignment."""
     return {
         "error_code": ErrorCode.none,
         "protocol_type": group.protocol_type,
@@ -57,7 +63,7 @@ def synced(group: ClassicGroup, member: ClassicMember) -> Body:
 
 
 def described(group: ClassicGroup) -> Body:
-    """One group of DescribeGroups: protocol and metadata while it is stable, the last assignments always."""
+    """Build a group's DescribeGroups entry. It has the protocol and the members' metadata only while the group is stable."""
     protocol = group.protocol if group.state is State.STABLE else None
     return {
         "error_code": ErrorCode.none,

@@ -1,10 +1,10 @@
-"""The deadlines of classic groups: each member's session, and what the group itself waits for."""
+"""The timers of classic groups: each member's session, and the group's waits for joins, syncs and withheld partitions."""
 
 from ...timers import Key, Timers
 from .group import ClassicGroup
 from .member import ClassicMember
 
-NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000  # a client that gave up joining tries anew: its earlier attempts must go away some time
+NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000  # a client that gives up joins again as a new member, so its old attempts must expire
 
 
 def session_key(group_id: str, member_id: str) -> Key:
@@ -20,17 +20,21 @@ def sync_key(group_id: str) -> Key:
 
 
 def hold_key(group_id: str) -> Key:
+    """Return the key of the timer that checks whether the group's withheld partitions can be assigned."""
     return ("classic", "hold", group_id)
 
 
 def begin_session(timers: Timers, group: ClassicGroup, member: ClassicMember, now: float) -> None:
-    """The member sent a request, or could not send one so far. Committing offsets counts, but while a sync is awaited."""
+    """Start or restart a member's session timer.
+
+    A commit of offsets also restarts it, except while the group waits for the leader's assignments.
+    """
     timeout_ms = NEW_MEMBER_JOIN_TIMEOUT_MS if member.is_new else member.session_timeout_ms
     timers.set(session_key(group.group_id, member.member_id), now + timeout_ms / 1000)
 
 
 def cancel_all(timers: Timers, group: ClassicGroup) -> None:
-    """The group is no more."""
+    """Cancel all timers of a group and its members, when the group is deleted."""
     timers.cancel(join_key(group.group_id))
     timers.cancel(sync_key(group.group_id))
     timers.cancel(hold_key(group.group_id))

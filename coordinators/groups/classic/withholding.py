@@ -1,6 +1,6 @@
-"""The holds of a growing topic (`holds.py`) in a classic group, whose leader assigns all partitions that it knows.
+"""Withholds the new partitions of a grown topic (`holds.py`) in a classic group, whose leader assigns all that it knows.
 
-The coordinator takes the withheld ones out of the assignments, and begins a rebalance when one of them is due.
+The coordinator removes the withheld partitions from the assignments, and starts a rebalance when one of them can be assigned.
 """
 
 from collections.abc import Mapping
@@ -19,13 +19,16 @@ STREAMS_PROTOCOL = "stream"  # Kafka Streams stops if its partitions do not matc
 
 
 class Withholding:
-    """Owned by the shard's Rebalancer."""
+    """The filter that keeps new partitions out of classic assignments until their parents are finished.
+
+    It is owned by the shard's Rebalancer.
+    """
 
     def __init__(self, context: Context) -> None:
         self._context = context
 
     def permitted(self, group: ClassicGroup, assignments: Mapping[str, bytes], now: float) -> dict[str, bytes]:
-        """The leader's assignments without the withheld partitions."""
+        """Return the leader's assignments without the withheld partitions, and set the timer that checks these again."""
         withheld = {topic: self._withheld(group, topic, now) for topic in self._grown_topics(group)}
         self._watch(group, withheld, now)
         if not group.withheld:
@@ -33,7 +36,10 @@ class Withholding:
         return {member_id: _without(assignment, group.withheld) for member_id, assignment in assignments.items()}
 
     def watch_unassigned(self, group: ClassicGroup, now: float) -> None:
-        """After loading, or a growth: the group may lack any child that no member has."""
+        """Treat each new partition that no member has as withheld, so that a rebalance assigns it when permitted.
+
+        This is needed after loading, and after a topic has grown.
+        """
         image = self._context.image
         lacking = {
             topic: frozenset(
@@ -48,13 +54,14 @@ class Withholding:
         self._watch(group, lacking, now)
 
     def is_any_due(self, group: ClassicGroup, now: float) -> bool:
-        """When the timer has expired. It is set again if none is."""
+        """Return whether a withheld partition can now be assigned. If none can, set the timer for the next check."""
         if any(not children <= self._withheld(group, topic, now) for topic, children in group.withheld.items()):
             return True
         self._watch(group, group.withheld, now)
         return False
 
     def _watch(self, group: ClassicGroup, withheld: Mapping[str, frozenset[int]], now: float) -> None:
+        """Store the group's withheld partitions, and set the timer that checks them if there are any."""
         group.withheld = {topic: children for topic, children in withheld.items() if children}
         if group.withheld:
             self._context.timers.set(hold_key(group.group_id), now + CHECK_S)
@@ -69,7 +76,7 @@ class Withholding:
 
 
 def _without(assignment: bytes, withheld: Mapping[str, frozenset[int]]) -> bytes:
-    """An assignment in an unknown format stays as it is."""
+    """Return an encoded assignment without the withheld partitions. One in an unknown format is returned unchanged."""
     try:
         found = read_assignment(assignment)
     except DecodeError:

@@ -1,9 +1,26 @@
-"""Who shall have which partition of a consumer group: the two assignors of Kafka's coordinator, by name.
+"""The server-side assignors of KIP-848, which compute the target partitions of each member of a consumer group.
 
-    uniform   as even as the subscriptions allow, and of all such assignments one that moves few partitions
-    range     of each topic a range of neighbours for each of its members, so that equal partitions of many topics meet
+They are pure functions, and do not depend on the order of their input, so the next coordinator would compute the same result.
 
-Pure functions of what they are given, whatever the order: the next coordinator would decide the same.
+`range` gives each subscriber of a topic a contiguous range of its partitions: 5 partitions for A and B become 0-2 and 3-4. Topics
+with equal subscribers and partition counts are split alike, so a member gets the same partition numbers in each.
+
+`uniform` makes the members' *loads*, their numbers of partitions, as even as the subscriptions allow, and moves few partitions.
+Each member begins with its previous target. If all have the same subscription, each gives up what exceeds its quota, and the free
+partitions fill the other quotas:
+
+                 A          B          C
+    before       0, 1, 2    3, 4, 5                C joins; the quota is 6 / 3 = 2
+    after        0, 1       3, 4       2, 5
+
+If subscriptions differ, each free partition goes to its least loaded subscriber. Then partitions move along chains of members,
+from a more loaded member to the least loaded one, while their loads differ by 2 or more. Here A subscribes to topic x, B to x and
+y, and the new member C to y. A has nothing that C can read, so B is the link:
+
+                 A              B        C
+    before       x0 x1 x2 x3    y0 y1              loads 4, 2, 0
+    chain 1      x0 x1 x2       y0 x3    y1        A gives x3 to B, and B gives y1 to C
+    chain 2      x0 x1          x3 x2    y1 y0     A gives x2 to B, and B gives y0 to C
 """
 
 from collections import Counter
@@ -17,11 +34,11 @@ from quorumlog.wire.values import Value
 from .records import Partitions
 
 STEPS_MAX = 5_000_000
-"""How many subscribers the search for a better balance visits: about half a second. A group that needs more stays less even."""
+"""The limit on the steps of the search for a better balance: about half a second. A group that needs more stays less even."""
 
 
 class Candidate(Value, frozen=True):
-    """A member that can be given partitions of `topics`, which all exist. It was to have `current` so far."""
+    """A member as input to an assignor: its subscribed `topics`, which all exist, and its `current` target assignment."""
 
     member_id: str
     instance_id: str | None
@@ -30,13 +47,16 @@ class Candidate(Value, frozen=True):
 
 
 Counts = Mapping[UUID, int]
-"""How many partitions each topic has, of those that anybody reads at least."""
+"""The number of partitions by topic id, for at least all subscribed topics."""
 
 Assignor = Callable[[Sequence[Candidate], Counts], dict[str, Partitions]]
 
 
 def assign_range(candidates: Sequence[Candidate], counts: Counts) -> dict[str, Partitions]:
-    """Static members come first, by their instance ids, so that a restart leaves everybody where he was."""
+    """Assign to each subscriber of a topic a contiguous range of its partitions. Return the partitions by member id.
+
+    Static members come first, ordered by instance id, so that a restart does not change any range.
+    """
     ordered = sorted(candidates, key=lambda one: (one.instance_id is None, one.instance_id or one.member_id))
     assigned: dict[str, Partitions] = {one.member_id: {} for one in ordered}
     for topic, names in sorted(_subscribers(ordered).items()):
@@ -51,7 +71,10 @@ def assign_range(candidates: Sequence[Candidate], counts: Counts) -> dict[str, P
 
 
 def assign_uniform(candidates: Sequence[Candidate], counts: Counts) -> dict[str, Partitions]:
-    """Who keeps what he has takes no part in a rebalance: his partitions are read on without a pause."""
+    """Assign partitions as evenly as the subscriptions allow, moving few. Return the partitions by member id.
+
+    A partition that stays with its member is read without a pause during the rebalance.
+    """
     ordered = sorted(candidates, key=lambda one: one.member_id)
     if not ordered:
         return {}
@@ -68,7 +91,7 @@ ASSIGNORS: dict[str, Assignor] = {"uniform": assign_uniform, "range": assign_ran
 
 
 def _subscribers(ordered: Sequence[Candidate]) -> dict[UUID, list[int]]:
-    """The members that read each topic, by their places in order."""
+    """Return the subscribers of each topic, as indexes into `ordered`."""
     subscribers: dict[UUID, list[int]] = {}
     for index, one in enumerate(ordered):
         for topic in one.topics:
@@ -77,22 +100,25 @@ def _subscribers(ordered: Sequence[Candidate]) -> dict[UUID, list[int]]:
 
 
 class _Draft:
-    """An assignment in the making. Members are their places in order; what each holds came first first, so that what it got
-    last, of which it knows nothing yet, is what it gives away first."""
+    """The working state of the uniform assignor while it moves partitions between members.
+
+    A member is identified by its index in `ordered`. Its partitions of a topic are listed in the order in which it got them, and
+    it gives up the newest first, because it has not begun to read those.
+    """
 
     def __init__(self, ordered: Sequence[Candidate], counts: Counts) -> None:
-        """Everybody keeps what he had and may have still."""
+        """Begin with each member's previous partitions, as far as they still exist and it still subscribes to them."""
         self.ordered = ordered
         self.counts = counts
         topics = sorted(frozenset[UUID]().union(*(one.topics for one in self.ordered)))
         taken = {topic: bytearray(self.counts[topic]) for topic in topics}
-        # Of the topics in order: to compare ids themselves takes ten times as long.
+        # The sort order of the topics. Comparing UUIDs directly takes ten times as long.
         self.rank = {topic: place for place, topic in enumerate(topics)}
-        self.holdings = [_kept(one, taken) for one in self.ordered]
-        self.loads = [sum(map(len, held.values())) for held in self.holdings]
+        self.holdings = [_kept(one, taken) for one in self.ordered]  # by member and topic: its partitions
+        self.loads = [sum(map(len, held.values())) for held in self.holdings]  # by member: its number of partitions
         self.free = {topic: [index for index, flag in enumerate(flags) if not flag] for topic, flags in taken.items()}
-        self.holders: dict[UUID, dict[int, None]] = {topic: {} for topic in topics}  # who holds any of a topic
-        self.changed: set[int] = set()  # members that hold anything else than they had
+        self.holders: dict[UUID, dict[int, None]] = {topic: {} for topic in topics}  # by topic: the members that have some
+        self.changed: set[int] = set()  # members whose partitions may differ from their previous target
         for member, held in enumerate(self.holdings):
             for topic in held:
                 self.holders[topic][member] = None
@@ -100,19 +126,24 @@ class _Draft:
                 self.changed.add(member)
 
     def result(self) -> dict[str, Partitions]:
+        """Return the assignment by member id. An unchanged member gets its `current` object back."""
         return {
             one.member_id: self._held(member) if member in self.changed else one.current
             for member, one in enumerate(self.ordered)
         }
 
     def _held(self, member: int) -> Partitions:
+        """Return a member's partitions, with topics and partitions sorted."""
         held = self.holdings[member]
         return {topic: tuple(sorted(held[topic])) for topic in sorted(held, key=self.rank.__getitem__)}
 
-    # --- everybody reads the same
+    # --- all subscriptions are equal
 
     def level_equals(self) -> None:
-        """Those who have more than an even share keep the one more that some must have."""
+        """Balance members that all have the same subscription, so that their loads differ by at most one.
+
+        If the division has a remainder, members that already exceed the quota are the first to keep one more partition.
+        """
         quota, extra = divmod(sum(self.counts[topic] for topic in self.ordered[0].topics), len(self.ordered))
         richest_first = sorted(range(len(self.ordered)), key=lambda member: (self.loads[member] <= quota, member))
         limits = [quota] * len(self.ordered)
@@ -125,6 +156,7 @@ class _Draft:
         self._fill(limits)
 
     def _fill(self, limits: list[int]) -> None:
+        """Assign the free partitions to the members in order, until each has reached its limit."""
         rest = iter([(topic, index) for topic in self.free for index in sorted(self.free[topic])])
         for member, limit in enumerate(limits):
             for topic, index in islice(rest, limit - self.loads[member]):
@@ -133,7 +165,7 @@ class _Draft:
     # --- subscriptions differ
 
     def hand_out(self) -> None:
-        """What is free goes to the least burdened who reads it; topics that have the fewest readers for their size go first."""
+        """Assign each free partition to its least loaded subscriber, starting with the topics with most partitions for each."""
         subscribers = _subscribers(self.ordered)
         for topic in sorted(subscribers, key=lambda topic: (-self.counts[topic] / len(subscribers[topic]), self.rank[topic])):
             heap = [(self.loads[member], member) for member in subscribers[topic]]
@@ -144,11 +176,13 @@ class _Draft:
                 heapreplace(heap, (load + 1, member))
 
     def level(self) -> None:
-        """The member with least is given one by the one with most that can reach it, by way of others if need be, until that
-        helps nobody: the loads are then as even as they can be (no improving path is left).
+        """Move partitions from more loaded members to the least loaded one, through other members if necessary, until balanced.
 
-        Who can reach the poorest, when that can improve nothing, is done with: nobody else can be reached by them. The search
-        starts from the poorest, the one who has just come: so its neighbours give, and not the richest at the other end.
+        If no member that can reach the least loaded one has at least 2 more partitions, all of them are done: no later chain can
+        pass through them. When all members are done, no improving chain is left, and the loads are as even as possible.
+
+        The search starts at the least loaded member, usually a new one, so that it takes from the nearest of the most loaded
+        members.
         """
         readable = [sorted(one.topics, key=self.rank.__getitem__) for one in self.ordered]
         heap = [(load, member) for member, load in enumerate(self.loads)]
@@ -163,7 +197,7 @@ class _Draft:
                 continue
             gives_to, checked = self._givers(poorest, readable, done, most)
             steps += checked
-            richest = max(gives_to, key=self.loads.__getitem__)  # the nearest of them, for they are in that order
+            richest = max(gives_to, key=self.loads.__getitem__)  # in a tie the nearest, which comes first
             if self.loads[richest] < load + 2:
                 done.update(gives_to)
                 continue
@@ -178,8 +212,11 @@ class _Draft:
     def _givers(
         self, poorest: int, readable: list[list[UUID]], done: set[int], most: int
     ) -> tuple[dict[int, tuple[int, UUID] | None], int]:
-        """Who can give something to it, directly or by way of others: to whom, and of which topic. The nearest come first; the
-        search ends at one who has the most of all."""
+        """Search breadth-first for the members that can pass a partition to `poorest`, directly or through other members.
+
+        Return a map from each such member, nearest first, to its next (receiver, topic), and the number of steps taken. The
+        search ends at a member whose load is `most`, the highest in the group.
+        """
         gives_to: dict[int, tuple[int, UUID] | None] = {poorest: None}
         topics: set[UUID] = set()
         queue = [poorest]
@@ -199,6 +236,7 @@ class _Draft:
         return gives_to, checked
 
     def _hand_on(self, giver: int, gives_to: dict[int, tuple[int, UUID] | None]) -> None:
+        """Move one partition over each link of the chain from `giver` to the member at which the search began."""
         while (step := gives_to[giver]) is not None:
             receiver, topic = step
             self._take(receiver, topic, self._give_up(giver, topic))
@@ -207,6 +245,7 @@ class _Draft:
     # --- one partition
 
     def _give_up(self, member: int, topic: UUID) -> int:
+        """Remove from a member the partition of a topic that it got last, and return its number."""
         held = self.holdings[member][topic]
         index = held.pop()
         if not held:
@@ -223,7 +262,10 @@ class _Draft:
 
 
 def _kept(one: Candidate, taken: dict[UUID, bytearray]) -> dict[UUID, list[int]]:
-    """What it had of topics that it still reads and of partitions that there still are, none of which anybody else has."""
+    """Return the previous partitions that a member can keep, and mark them in `taken`.
+
+    It can keep a partition that still exists, belongs to a subscribed topic, and is not taken by another member.
+    """
     kept: dict[UUID, list[int]] = {}
     for topic, indexes in one.current.items():
         if topic in one.topics:

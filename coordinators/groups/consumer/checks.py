@@ -1,4 +1,4 @@
-"""What is wrong with a ConsumerGroupHeartbeat, in the order in which Apache Kafka checks it."""
+"""Validates a ConsumerGroupHeartbeat, with the checks in Apache Kafka's order."""
 
 from collections.abc import Collection
 from typing import NoReturn
@@ -11,9 +11,9 @@ from .reconcile import Owned
 from .records import UNKNOWN_STATE
 
 LEAVE_EPOCH = -1
-LEAVE_STATIC_EPOCH = -2
+LEAVE_STATIC_EPOCH = -2  # a static member leaves temporarily, and keeps its partitions
 JOIN_EPOCH = 0
-MEMBER_ID_VERSION = 1  # from here on the client makes the member id
+MEMBER_ID_VERSION = 1  # from this version on, the client generates its member id
 
 
 def check_request(message: requests.ConsumerGroupHeartbeat, version: int, assignors: Collection[str]) -> None:
@@ -57,8 +57,11 @@ def check_size(group: ConsumerGroup, member_id: str, size_max: int) -> None:
 
 
 def check_epoch(member: Member, epoch: int, owned: Owned) -> None:
-    """One that knows an older epoch may not have received the new one, if it has nothing that it should not have. One that
-    joins (epoch 0) has given up everything."""
+    """Raise FENCED_MEMBER_EPOCH unless the epoch in a member's heartbeat is acceptable.
+
+    Besides the current epoch, 0 is accepted, because a rejoining member has given up all partitions. So is the previous epoch,
+    whose successor may have been lost with a response, if the member owns only partitions that are still assigned to it.
+    """
     known = member.position
     if known.state == UNKNOWN_STATE and (owned is None or owned):
         _fence(f"Member {member.member_id} is in an unknown state.")
@@ -71,6 +74,7 @@ def check_epoch(member: Member, epoch: int, owned: Owned) -> None:
 
 
 def _is_part(owned: Owned, member: Member) -> bool:
+    """Return whether the member has reported its owned partitions, and all of them are assigned to it."""
     if owned is None:
         return False
     assigned = member.position.assigned
@@ -82,11 +86,12 @@ def _fence(reason: str) -> NoReturn:
 
 
 def member_of(group: ConsumerGroup, member_id: str, instance_id: str | None) -> Member:
+    """Return the member with this id, and with this instance id if one is given. Raises ClusterError if there is none."""
     return group.member(member_id) if instance_id is None else static_member_of(group, instance_id, member_id)
 
 
 def static_member_of(group: ConsumerGroup, instance_id: str, member_id: str) -> Member:
-    """The member by which an instance is known, if it goes by this id."""
+    """Return the static member with this instance id. Raises ClusterError if it is unknown or has another member id."""
     member = group.static_member(instance_id)
     if member is None:
         raise ClusterError(ErrorCode.unknown_member_id, f"Instance id {instance_id} is unknown.")
@@ -99,7 +104,7 @@ def static_member_of(group: ConsumerGroup, instance_id: str, member_id: str) -> 
 
 
 def check_released(member: Member, member_id: str) -> None:
-    """May the instance go on under this new id? Not before the process that had it has left, or its session is over."""
+    """Raise UNRELEASED_INSTANCE_ID if a new member id claims the instance id of a static member that has not left."""
     if member.member_id != member_id and member.position.epoch != LEAVE_STATIC_EPOCH:
         raise ClusterError(
             ErrorCode.unreleased_instance_id,

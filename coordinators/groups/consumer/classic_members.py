@@ -1,8 +1,10 @@
-"""Members of a consumer group that speak the classic protocol still: for them the coordinator leads a rebalance of one member.
+"""Serves the members of a consumer group (KIP-848) that still use the classic protocol.
 
-Heartbeat   is refused with REBALANCE_IN_PROGRESS whenever there is a step to take: something to give up, or to get
-JoinGroup   says what it has, takes the step, and answers with the member's epoch as the generation
-SyncGroup   answers with what it has now; no leader assigns anything
+Each step of such a member's reconciliation appears to it as a rebalance, in which it is the only participant:
+
+    Heartbeat   gets REBALANCE_IN_PROGRESS whenever the member has a step to take, such as revoking or receiving partitions
+    JoinGroup   reports the owned partitions and takes the step; the response has the member epoch as the generation
+    SyncGroup   returns the member's current assignment; no leader computes one
 """
 
 from collections.abc import Callable
@@ -27,7 +29,7 @@ from .update import availability
 
 
 class ClassicMembers:
-    """Owned by ConsumerGroups."""
+    """The handler of JoinGroup, SyncGroup, Heartbeat and LeaveGroup in consumer groups. Owned by ConsumerGroups."""
 
     def __init__(self, context: Context, members: Members, migration: Migration, new_member_id: Callable[[], str]) -> None:
         self._context = context
@@ -39,7 +41,7 @@ class ClassicMembers:
     # --- JoinGroup
 
     def join(self, request: Request[requests.JoinGroup], now: float) -> None:
-        """Every answer names a member id, refusals as well."""
+        """Handle JoinGroup in a consumer group. An error becomes a reply here, because each response must have a member id."""
         try:
             self._join(request, now)
         except ClusterError as error:
@@ -95,10 +97,11 @@ class ClassicMembers:
         forced: bool,
         replaced: str,
     ) -> None:
-        """The last static member of KIP-848 is back as a classic one. If it reads what it read, nobody else is disturbed.
+        """Downgrade a group whose last member of KIP-848, a static one, has returned with the classic protocol.
 
-        It leads the classic group, with the response for a static leader that returns (KIP-814). In Apache Kafka no member does;
-        when a topic grows, nobody assigns the new partitions until the next rebalance.
+        If its subscription is unchanged, the other members need no rebalance. It leads the classic group, and gets the response
+        for a returning static leader (KIP-814). In Apache Kafka no member leads, so the new partitions of a topic stay unassigned
+        until the next rebalance.
         """
         self._members.advance(group, forced=forced)
         rebalance = group.target_epoch < group.epoch
@@ -110,7 +113,7 @@ class ClassicMembers:
         self._journal.reply(request.waiter, rejoined(classic, classic.members[member.member_id], request, replaced))
 
     def _replaces_last(self, group: ConsumerGroup, known: Member | None, instance_id: str | None) -> bool:
-        """Does it come for the only member of KIP-848, a static one?"""
+        """Return whether a joining classic member replaces the last member of KIP-848, so that the group is downgraded."""
         if known is None or known.is_classic or instance_id is None:
             return False
         return self._migration.may_downgrade(group, {known.member_id}, joining=1)
@@ -181,7 +184,7 @@ class ClassicMembers:
 
 
 def _known_member(group: ConsumerGroup, request: Request[requests.JoinGroup], member_id: str) -> Member | None:
-    """The member that joins again, or whose place it takes; None for a new one."""
+    """Return the member that rejoins, or the static member that the sender replaces, or None for a new member."""
     message = request.message
     if message.group_instance_id is None:
         return group.members.get(member_id)
@@ -191,7 +194,7 @@ def _known_member(group: ConsumerGroup, request: Request[requests.JoinGroup], me
 
 
 def _named_member(group: ConsumerGroup, member_id: str, instance_id: str | None) -> Member:
-    """An operator names static members by their instances alone."""
+    """Return the member that a LeaveGroup names. An operator may name a static member by its instance id alone."""
     if instance_id is None:
         return group.member(member_id)
     known = group.static_member(instance_id)
@@ -201,6 +204,7 @@ def _named_member(group: ConsumerGroup, member_id: str, instance_id: str | None)
 def _checked_member(
     group: ConsumerGroup, request: Request[requests.SyncGroup | requests.Heartbeat]
 ) -> tuple[Member, ClassicMember]:
+    """Return the sender and its classic data. Raises ClusterError unless it is a classic member in its current epoch."""
     message = request.message
     member = member_of(group, message.member_id, message.group_instance_id)
     if member.subscription.classic is None:
@@ -223,13 +227,14 @@ def _check_protocol(member: Member, classic: ClassicMember, request: Request[req
 
 
 def _shares_protocol(group: ConsumerGroup, names: list[str]) -> bool:
-    """Any that all classic members support?"""
+    """Return whether all classic members of the group support at least one common protocol among `names`."""
     sent = [member.subscription.classic for member in group.members.values()]
     supported = [{protocol.name for protocol in classic.protocols} for classic in sent if classic is not None]
     return any(all(name in each for each in supported) for name in names)
 
 
 def _has_a_step(context: Context, group: ConsumerGroup, member: Member, now: float) -> bool:
+    """Return whether a classic member must rejoin, to reach the target epoch or to revoke or receive partitions."""
     position = member.position
     if position.epoch < group.target_epoch or position.state == UNREVOKED_PARTITIONS:
         return True
@@ -237,7 +242,7 @@ def _has_a_step(context: Context, group: ConsumerGroup, member: Member, now: flo
 
 
 def _waits(group: ConsumerGroup, member: Member) -> bool:
-    """Has somebody else any of what it shall have?"""
+    """Return whether another member still owns a partition of this member's target."""
     target = group.targets.get(member.member_id, {})
     return any(
         group.owner(topic_id, partition) not in (None, member.member_id)
@@ -247,7 +252,10 @@ def _waits(group: ConsumerGroup, member: Member) -> bool:
 
 
 def _gains(context: Context, group: ConsumerGroup, member: Member, now: float) -> bool:
-    """Would it get a partition if it joined again, or does it lack none? It would not if all that it lacks are withheld."""
+    """Return whether rejoining would give the member a missing partition, or whether it lacks none.
+
+    It gains nothing if all its missing partitions are withheld.
+    """
     is_free, assigned = availability(context, group, member.member_id, now), member.position.assigned
     target = group.targets.get(member.member_id, {})
     lacking = [(topic_id, one) for topic_id, all_ in target.items() for one in all_ if one not in assigned.get(topic_id, ())]
@@ -262,6 +270,7 @@ def _subscription_of(request: Request[requests.JoinGroup]) -> ClassicSubscriptio
 
 
 def _sent(known: Subscription, sent: ClassicSubscription, request: Request[requests.JoinGroup]) -> Subscription:
+    """Build a member's subscription from its JoinGroup. Fields that the request lacks keep their previous values."""
     message = request.message
     return Subscription(
         instance_id=message.group_instance_id or known.instance_id,

@@ -1,4 +1,4 @@
-"""A consumer group as ConsumerGroupDescribe shows it."""
+"""Builds a consumer group's entry in the ConsumerGroupDescribe response."""
 
 from quorumlog.metadata.image import Image
 from quorumlog.wire.errors import ErrorCode
@@ -47,7 +47,7 @@ def _described_member(group: ConsumerGroup, member: Member, image: Image) -> Bod
 
 
 def _held(member: Member) -> Partitions:
-    """With what it must give up: it has that still."""
+    """Return all partitions that a member owns: those assigned to it, and those that it is still revoking."""
     held: Partitions = {}
     for epochs in (member.position.assigned, member.position.revoking):
         for topic_id, partitions in epochs.items():
@@ -56,7 +56,7 @@ def _held(member: Member) -> Partitions:
 
 
 def _assignment(partitions: Partitions, image: Image) -> Body:
-    """Deleted topics are left out, because they have no name."""
+    """Build the response form of an assignment. Deleted topics are left out, because they have no name."""
     return {
         "topic_partitions": [
             {"topic_id": topic_id, "topic_name": name, "partitions": sorted(indexes)}

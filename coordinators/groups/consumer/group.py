@@ -1,8 +1,8 @@
-"""One group of consumers that speak the protocol of KIP-848: what its records say of it, and what follows from that.
+"""The state of one consumer group of KIP-848, as replayed from its records.
 
-group epoch        rises when members, what they read, or those topics change
-target epoch       the group epoch for which the target assignment was made
-a member's epoch   how far it has come: equal to the target epoch once it has given up what it must
+group epoch     rises when the members, their subscriptions or the subscribed topics change
+target epoch    the group epoch for which the target assignment was computed
+member epoch    the last target epoch for which the member has revoked all that it had to
 """
 
 from collections import Counter
@@ -30,12 +30,12 @@ from .records import (
     TargetEpoch,
 )
 
-COMMIT_VERSION_MIN = 9  # of OffsetCommit: older ones cannot carry an epoch
+COMMIT_VERSION_MIN = 9  # older versions of OffsetCommit cannot carry a member epoch
 
 
 @dataclass(slots=True)
 class Member:
-    """Owned by its ConsumerGroup; changed by records alone."""
+    """A member of a consumer group, with its subscription and current assignment. Only replayed records change it."""
 
     member_id: str
     subscription: Subscription = field(default_factory=Subscription)
@@ -47,33 +47,34 @@ class Member:
 
 
 NOT_LOGGED = frozenset({"checked_topics", "visible"})
-"""The fields of a group that do not follow from its records."""
+"""The fields of a group that cannot be rebuilt from its records."""
 
 
 class ConsumerGroup:
-    """Owned by the shard's Context. Implements context.Group.
+    """One consumer group of KIP-848: its epochs, members, target assignment and the owner of each partition.
 
-    What a record says changes by `replay` alone. Two fields are not in the log. `checked_topics` are the topics of the image for
-    which it is known that the metadata hash is that of this group. `visible` are the permissions of the member that has joined
-    last with a regular expression: as in Kafka, those of one member apply to all.
+    It implements `Group`, and is owned by the shard's Context. Only `replay` changes the logged fields.
     """
 
     type_name = protocol_type = "consumer"
 
     def __init__(self, group_id: str) -> None:
         self.group_id = group_id
-        self.epoch = 1
-        self.metadata_hash = 0
-        self.target_epoch = 0
+        self.epoch = 1  # the group epoch
+        self.metadata_hash = 0  # `hash_in` when the epoch began
+        self.target_epoch = 0  # at most `epoch`; if lower, the target assignment must be computed again
         self.members: dict[str, Member] = {}
         self.static_members: dict[str, str] = {}  # member ids by instance id
-        self.targets: dict[str, Partitions] = {}
-        self.resolved: dict[str, Resolved] = {}
-        self.has_partition_metadata = False
-        self.readers = Counter[str]()  # members by regular expression
-        self.checked_topics: object = None
+        self.targets: dict[str, Partitions] = {}  # the target assignment, by member id
+        self.resolved: dict[str, Resolved] = {}  # the matching topics, by regular expression
+        self.has_partition_metadata = False  # the log has a record in Kafka 4.0's format, which needs a tombstone
+        self.readers = Counter[str]()  # the number of members that subscribe with each regular expression
+        self.checked_topics: object = None  # not logged: the `Image.topics` for which `metadata_hash` is known to be current
+        # Not logged: the permissions of the last member that joined with a regular expression. As in Kafka, they apply to all
+        # members.
         self.visible: Visible | None = None
-        self._names = Counter[str]()  # members by name of a topic
+        self._names = Counter[str]()  # the number of members that subscribe to each topic name
+        # By topic id and partition: the member that has it assigned, or is revoking it.
         self._owners: dict[UUID, dict[int, str]] = {}
 
     # --- for offsets, listing and deletion (context.Group)
@@ -98,7 +99,7 @@ class ConsumerGroup:
 
     def check_commit(self, *, member_id: str, instance_id: str | None, generation: int, version: int) -> None:
         if generation < 0 and not self.members:
-            return  # a tool, or a consumer that was assigned its partitions by hand
+            return  # a tool, or a consumer with manually assigned partitions
         member = self.member(member_id)
         if not member.is_classic and version < COMMIT_VERSION_MIN:
             raise ClusterError(
@@ -109,11 +110,11 @@ class ConsumerGroup:
 
     def check_transactional_commit(self, *, member_id: str, instance_id: str | None, generation: int) -> None:
         if generation < 0 and (not self.members or (member_id == "" and instance_id is None)):
-            return  # producers of old know of no epoch
+            return  # older producers send no epoch
         try:
             _check_epoch_of(self.member(member_id), generation)
         except ClusterError as error:
-            if error.code is ErrorCode.stale_member_epoch:  # which TxnOffsetCommit does not know
+            if error.code is ErrorCode.stale_member_epoch:  # TxnOffsetCommit does not have this code
                 raise ClusterError(ErrorCode.illegal_generation, error.message) from error
             raise
 
@@ -135,17 +136,17 @@ class ConsumerGroup:
         return None if member_id is None else self.members.get(member_id)
 
     def owner(self, topic_id: UUID, partition: int) -> str | None:
-        """Who reads it, or has not said yet that it does no more."""
+        """Return the id of the member that has a partition assigned or has not yet confirmed its revocation, or None."""
         owners = self._owners.get(topic_id)
         return None if owners is None else owners.get(partition)
 
     def topics_of(self, names: tuple[str, ...], regex: str) -> frozenset[str]:
-        """The names that a member reads, whether there are such topics or not."""
+        """Return the topic names of a subscription: `names`, whether they exist or not, and the matches of `regex`."""
         resolved = self.resolved.get(regex) if regex else None
         return frozenset(names).union(resolved.topics if resolved else ())
 
     def hash_in(self, image: Image) -> int:
-        """Changes when a topic that it reads comes, goes, or gets partitions."""
+        """Return a hash of the subscribed topics' ids and partition counts, which changes if one is created, deleted or grown."""
         digest = blake2b(digest_size=8)
         empty = True
         for name in sorted(self.subscribed_topics() or ()):
@@ -156,7 +157,7 @@ class ConsumerGroup:
         return 0 if empty else int.from_bytes(digest.digest(), "big", signed=True)
 
     def tombstones(self) -> list[ConsumerRecord]:
-        """In Kafka's order. Of members too, whom a group has that goes over to the classic protocol."""
+        """Return the records that delete the group, in Kafka's order. They include its members, as a downgrade needs."""
         group_id, members = self.group_id, sorted(self.members)
         return [
             *(CurrentAssignment(group_id, member_id, None) for member_id in members),
@@ -171,7 +172,7 @@ class ConsumerGroup:
     # --- records
 
     def replay(self, record: ConsumerRecord) -> None:
-        """Any but the tombstone of the group itself."""
+        """Apply one of the group's records. The caller handles the tombstone of the group itself."""
         match record:
             case ConsumerGroupMetadata():
                 self.epoch, self.metadata_hash = record.epoch or 0, record.metadata_hash
@@ -211,13 +212,14 @@ class ConsumerGroup:
             self.static_members[subscription.instance_id] = member_id
 
     def _forget(self, member: Member) -> None:
-        """What was derived from its subscription."""
+        """Remove a member's subscription from the group's counters and from the index of static members."""
         self._count(member.subscription, -1)
         instance_id = member.subscription.instance_id
         if instance_id is not None and self.static_members.get(instance_id) == member.member_id:
             del self.static_members[instance_id]
 
     def _count(self, subscription: Subscription, change: int) -> None:
+        """Add `change` to the subscriber counts of a subscription's topic names and regular expression."""
         for name in subscription.topic_names:
             self._names[name] += change
             if not self._names[name]:
@@ -228,7 +230,11 @@ class ConsumerGroup:
                 del self.readers[regex]
 
     def _replay_position(self, member_id: str, position: Position | None) -> None:
-        """A member that is known by its position alone is of a log whose beginning was compacted: the rest of it follows."""
+        """Apply a member's current assignment, or its tombstone.
+
+        After a compaction this may be the member's first record, so the member is created. Its subscription follows later in the
+        log.
+        """
         member = self.members.get(member_id)
         if member is None and position is None:
             return
@@ -237,6 +243,7 @@ class ConsumerGroup:
         self._own(member, position or Position())
 
     def _own(self, member: Member, position: Position) -> None:
+        """Set a member's position, and update the index of partition owners."""
         for held in (member.position.assigned, member.position.revoking):
             for topic_id, partitions in held.items():
                 self._disown(member.member_id, topic_id, list(partitions))

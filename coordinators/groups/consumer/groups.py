@@ -1,10 +1,10 @@
-"""Groups whose members speak the protocol of KIP-848: the coordinator assigns, members reconcile by heartbeats.
+"""Handles consumer groups of KIP-848: the coordinator assigns partitions, and members reconcile through heartbeats.
 
-    heartbeat   check -> enter -> refresh_patterns -> advance_epoch -> assign -> reconcile -> answer
-    leave       remove -> refresh_patterns -> advance_epoch; the next heartbeat of anybody assigns what is free
+    heartbeat   check -> enter -> refresh_patterns -> advance_epoch -> assign -> reconcile -> respond
+    leave       remove -> refresh_patterns -> advance_epoch; the next heartbeat of any member computes the new target
 
-Codes, and the order in which a request is checked, are Apache Kafka's. Whatever a member could be refused for is checked
-before the first record.
+The error codes and the order of the checks are Apache Kafka's. All checks that can refuse a member come before the first record
+is logged. `reconcile.py` has a worked example.
 """
 
 from base64 import urlsafe_b64encode
@@ -31,7 +31,10 @@ from .update import GroupUpdates
 
 
 class ConsumerGroups:
-    """Owned by the shard. `classic` takes over the groups that go back to its protocol."""
+    """The part of a shard that handles the requests and timers of all consumer groups (KIP-848).
+
+    `classic` takes over a group that is downgraded to the classic protocol.
+    """
 
     def __init__(self, context: Context, classic: ClassicGroups) -> None:
         self._context = context
@@ -41,14 +44,17 @@ class ConsumerGroups:
         self.classic_members = ClassicMembers(context, self._members, self._migration, self._new_member_id)
 
     def takes(self, request: Request[requests.JoinGroup | requests.SyncGroup | requests.Heartbeat | requests.LeaveGroup]) -> bool:
-        """Does this request of the classic protocol name a group of ours (a member that has not been upgraded yet)? An empty
-        one becomes a classic group when somebody joins it."""
+        """Return whether a request of the classic protocol names a non-empty consumer group, and so must be handled here.
+
+        Its sender has not been upgraded yet. An empty consumer group becomes a classic group when a classic member joins.
+        """
         group = self._context.groups.get(request.message.group_id)
         return isinstance(group, ConsumerGroup) and not group.is_empty
 
     # --- records
 
     def replay(self, record: ConsumerRecord) -> None:
+        """Apply a record to its consumer group, creating or deleting the group if necessary."""
         groups = self._context.groups
         group = groups.get(record.group_id)
         if isinstance(record, ConsumerGroupMetadata) and record.epoch is None:
@@ -56,7 +62,7 @@ class ConsumerGroups:
                 del groups[record.group_id]
             return
         if not isinstance(group, ConsumerGroup):
-            if encode_value(record) is None:  # a tombstone of what is not known any more
+            if encode_value(record) is None:  # a tombstone for a group that is already gone
                 return
             group = groups[record.group_id] = ConsumerGroup(record.group_id)
         group.replay(record)
@@ -76,6 +82,7 @@ class ConsumerGroups:
             self._beat(request, now)
 
     def _beat(self, request: Request[requests.ConsumerGroupHeartbeat], now: float) -> None:
+        """Handle the heartbeat of a member that joins or stays: update the group, reconcile the member, and reply."""
         message = request.message
         group, before_it = self._group_for(message)
         check_size(group, message.member_id, self._context.config_of(group.group_id).group_consumer_max_size)
@@ -102,7 +109,7 @@ class ConsumerGroups:
         self._context.journal.reply(request.waiter, self._answer(group, member, message, before))
 
     def _group_for(self, message: requests.ConsumerGroupHeartbeat) -> tuple[ConsumerGroup, list[Record]]:
-        """The group of a heartbeat, and what has to be logged for it to be there."""
+        """Return the consumer group of a heartbeat, and the records to log first if a classic group must be converted."""
         group = self._context.groups.get(message.group_id)
         if message.member_epoch == JOIN_EPOCH:
             if group is None:
@@ -114,19 +121,22 @@ class ConsumerGroups:
     def _take_over(
         self, planned: ConsumerGroup, records: list[Record], known: Member | None, now: float
     ) -> tuple[ConsumerGroup, Member | None]:
-        """The classic group becomes what was planned."""
+        """Convert a classic group to the `planned` consumer group by logging `records`. Return the live group and member."""
         classic = self._context.groups[planned.group_id]
         assert isinstance(classic, ClassicGroup), classic
         self._migration.upgrade(classic, records)
         group = self._context.groups.get(planned.group_id)
         if not isinstance(group, ConsumerGroup):
-            return planned, known  # it was empty: the first member makes the group
+            return planned, known  # the classic group was empty: the first member's record creates the new one
         self._members.on_loaded(group, now)
         return group, None if known is None else group.members[known.member_id]
 
     def _answer(self, group: ConsumerGroup, member: Member, message: requests.ConsumerGroupHeartbeat, before: Position) -> Body:
-        """The assignment is sent when it changed, and to a member that may not know it: it joins, sends all its fields, or
-        has not received its epoch."""
+        """Build the heartbeat response for a member.
+
+        It has the assignment if that has changed, or if the member may not know it: the member joins, sends all its fields, or
+        has missed its latest epoch.
+        """
         assigned = member.position.assigned
         sends_all = (
             message.rebalance_timeout_ms != -1
@@ -162,7 +172,7 @@ class ConsumerGroups:
     # --- describing
 
     def describe(self, group_id: str) -> Body:
-        """A group of ConsumerGroupDescribe."""
+        """Return the ConsumerGroupDescribe entry for a group."""
         group = self._context.groups.get(group_id)
         if not isinstance(group, ConsumerGroup):
             return not_found(group_id)
@@ -171,16 +181,19 @@ class ConsumerGroups:
     # --- time
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
-        """A member was silent for too long, or did not do in time what it had to."""
+        """Remove a member whose session, rebalance, join or sync timer has expired."""
         self._members.on_timer(key, now)
 
     def _new_member_id(self) -> str:
-        """As Kafka writes ids."""
+        """Return a random member id in Kafka's format: a UUID in URL-safe Base64."""
         return urlsafe_b64encode(self._context.new_uuid().bytes).rstrip(b"=").decode()
 
 
 def _known_member(group: ConsumerGroup, message: requests.ConsumerGroupHeartbeat, member_id: str) -> Member | None:
-    """The member that sent this, or whose place it takes; None for a new one. Raises ClusterError for anybody else."""
+    """Return the member that sent a heartbeat, or the static member that it replaces, or None for a new member.
+
+    Raises a ClusterError if the sender is unknown or fenced.
+    """
     joins = message.member_epoch == JOIN_EPOCH
     if joins and message.instance_id is not None and (static := group.static_member(message.instance_id)) is not None:
         if not static.is_classic:
@@ -193,7 +206,7 @@ def _known_member(group: ConsumerGroup, message: requests.ConsumerGroupHeartbeat
 
 
 def _sent(known: Subscription, request: Request[requests.ConsumerGroupHeartbeat]) -> Subscription:
-    """What a member said before, with what it says now; null is as before."""
+    """Return a member's subscription, updated with the fields of its heartbeat. A null field keeps its previous value."""
     message = request.message
     names = message.subscribed_topic_names
     regex = message.subscribed_topic_regex
@@ -210,10 +223,12 @@ def _sent(known: Subscription, request: Request[requests.ConsumerGroupHeartbeat]
 
 
 def _partitions(epochs: Epochs) -> dict[UUID, Set[int]]:
+    """Return the partition numbers of an assignment, without their epochs."""
     return {topic_id: by_partition.keys() for topic_id, by_partition in epochs.items()}
 
 
 def _owned(message: requests.ConsumerGroupHeartbeat) -> Owned:
+    """Return the partitions that a heartbeat reports as owned, or None if it omits them."""
     if message.topic_partitions is None:
         return None
     return {item.topic_id: item.partitions for item in message.topic_partitions}

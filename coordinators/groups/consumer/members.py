@@ -1,9 +1,11 @@
-"""Members of consumer groups, whichever protocol they speak: how they come, are kept track of, and go.
+"""Adds, tracks and removes the members of consumer groups, whichever protocol they use.
 
-Timers, by group and member; each ends the membership:
-    session      no request came from it
-    rebalance    it did not give up in time what it shall not have any more
-    join, sync   a classic member did not join in time when it had to, or did not fetch its assignment after that
+Each member has up to four timers. If one expires, the member is removed:
+
+    session      it has sent no request
+    rebalance    it has not revoked its partitions in time
+    join         a classic member has not rejoined in time
+    sync         a classic member has not fetched its assignment in time after joining
 """
 
 from collections.abc import Sequence
@@ -25,7 +27,7 @@ TIMERS = ("session", "rebalance", "join", "sync")
 
 
 class Members:
-    """Owned by ConsumerGroups."""
+    """The membership operations and timers of consumer groups, for members of both protocols. Owned by ConsumerGroups."""
 
     def __init__(self, context: Context, updates: GroupUpdates, migration: Migration) -> None:
         self._context = context
@@ -34,15 +36,16 @@ class Members:
         self._timers = context.timers
 
     def group(self, group_id: str) -> ConsumerGroup:
+        """Return the consumer group with this id. Raises GROUP_ID_NOT_FOUND."""
         group = self._context.groups.get(group_id)
         if not isinstance(group, ConsumerGroup):
             raise ClusterError(ErrorCode.group_id_not_found, f"Group {group_id} not found, or not a consumer group.")
         return group
 
-    # --- coming
+    # --- joining
 
     def enter(self, group: ConsumerGroup, known: Member | None, member_id: str, subscription: Subscription) -> None:
-        """A new member, one with a changed subscription, or one that takes the place of a static member."""
+        """Log a member's subscription if it is new or has changed, after replacing the static member `known` if necessary."""
         if known is not None and (known.member_id != member_id or known.position.epoch == LEAVE_STATIC_EPOCH):
             self.cancel_timers(group, known)
             self._updates.replace_static(group, known, member_id)
@@ -50,15 +53,17 @@ class Members:
             self._context.journal.log(GroupMember(group.group_id, member_id, subscription))
 
     def follow(self, group: ConsumerGroup, *, forced: bool) -> None:
-        """What the members and the topics require: a new epoch, and a target for it."""
+        """Bring the group epoch and the target assignment up to date. `forced` raises the epoch in any case."""
         self.advance(group, forced=forced)
         self._updates.assign(group)
 
     def advance(self, group: ConsumerGroup, *, forced: bool) -> None:
+        """Match the regular expressions again, and raise the group epoch if `forced` or if the subscribed topics have changed."""
         changed = self._updates.refresh_patterns(group)
         self._updates.advance_epoch(group, forced=forced or changed)
 
     def reconcile(self, group: ConsumerGroup, member: Member, owned: Owned, now: float) -> None:
+        """Take one step of reconciliation for a member, and start or cancel its timer for revoking partitions."""
         before = member.position
         after = self._updates.reconcile(group, member, owned, now)
         if after is not before and not member.is_classic:
@@ -67,17 +72,20 @@ class Members:
             else:
                 self.cancel("rebalance", group, member)
 
-    # --- going
+    # --- leaving
 
     def pause(self, group: ConsumerGroup, member: Member) -> None:
-        """A static member restarts: what it has stays its own until its session is over. What it was giving up it has not
-        any more."""
+        """Record that a static member has left temporarily. It keeps its assigned partitions until its session expires.
+
+        The partitions that it was revoking become free.
+        """
         assigned = {topic_id: dict.fromkeys(epochs, 0) for topic_id, epochs in member.position.assigned.items()}
         position = replace(member.position, epoch=LEAVE_STATIC_EPOCH, assigned=assigned, revoking={})
         self._context.journal.log(CurrentAssignment(group.group_id, member.member_id, position))
         self.cancel("rebalance", group, member)
 
     def remove(self, group: ConsumerGroup, members: Sequence[Member], now: float) -> None:
+        """Remove members and raise the group epoch, or downgrade the group if only classic members remain and policy allows."""
         for member in members:
             self.cancel_timers(group, member)
         leaving = {member.member_id for member in members}
@@ -91,6 +99,7 @@ class Members:
     def downgrade(
         self, group: ConsumerGroup, leaving: set[str], now: float, *, rebalance: bool, leader: str | None = None
     ) -> None:
+        """Cancel all members' timers, and convert the group to a classic group without the `leaving` members."""
         for member in group.members.values():
             self.cancel_timers(group, member)
         self._migration.downgrade(group, leaving, now, rebalance=rebalance, leader=leader)
@@ -98,12 +107,14 @@ class Members:
     # --- time
 
     def on_loaded(self, group: ConsumerGroup, now: float) -> None:
+        """Start the session and revocation timers of a group's members, after loading or an upgrade."""
         for _, member in sorted(group.members.items()):
             self.begin_session(group, member, now)
             if member.position.state == UNREVOKED_PARTITIONS:
                 self._begin_revocation(group, member, now)
 
     def on_timer(self, key: Key, now: float) -> None:
+        """Remove the member whose timer has expired."""
         _, _, group_id, member_id = key
         group = self.group(str(group_id))
         self.remove(group, [group.member(str(member_id))], now)
@@ -115,10 +126,11 @@ class Members:
         self._timers.set(_key("session", group, member), now + timeout_ms / 1000)
 
     def begin(self, kind: str, group: ConsumerGroup, member: Member, now: float) -> None:
-        """It has as long as a rebalance may take in its eyes."""
+        """Start or restart a member's "rebalance", "join" or "sync" timer, with the member's rebalance timeout."""
         self._timers.set(_key(kind, group, member), now + member.subscription.rebalance_timeout_ms / 1000)
 
     def begin_if_absent(self, kind: str, group: ConsumerGroup, member: Member, now: float) -> None:
+        """Start a member's timer of this kind, unless it is already running."""
         if self._timers.deadline(_key(kind, group, member)) == NEVER:
             self.begin(kind, group, member, now)
 

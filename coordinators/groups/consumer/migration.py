@@ -1,7 +1,7 @@
-"""A group that changes its protocol while it works (KIP-848, "online migration"), as group.consumer.migration.policy allows.
+"""Converts a running group between the classic protocol and KIP-848, as `group.consumer.migration.policy` allows.
 
-upgrade     a member of KIP-848 joins a group of classic members: they go on as they are, and must join again
-downgrade   the last member of KIP-848 is gone: the classic members that are left go on among themselves
+upgrade     a member of KIP-848 joins a classic group; the classic members keep their partitions, and must rejoin
+downgrade   the last member of KIP-848 has left; the remaining classic members continue as a classic group
 """
 
 from collections import Counter
@@ -40,7 +40,7 @@ NOT_KNOWN_MS = -1
 
 
 class Migration:
-    """Owned by ConsumerGroups."""
+    """The conversion of running groups between the classic protocol and KIP-848. Owned by ConsumerGroups."""
 
     def __init__(self, context: Context, classic: ClassicGroups) -> None:
         self._context = context
@@ -49,7 +49,10 @@ class Migration:
     # --- upgrade
 
     def planned(self, group: ClassicGroup) -> tuple[ConsumerGroup, list[Record]]:
-        """What the group will be, and the records that make it so. Raises ClusterError if it may not be."""
+        """Return the consumer group that a classic group would become, and the records for that, without logging them.
+
+        Raises a ClusterError if the group cannot be upgraded.
+        """
         records: list[Record] = [*group.tombstones()]
         if not group.members:
             return ConsumerGroup(group.group_id), records
@@ -77,7 +80,10 @@ class Migration:
             raise _refused(group, f"it has {len(group.members)} members, allowed are {config.group_consumer_max_size}")
 
     def upgrade(self, group: ClassicGroup, records: list[Record]) -> None:
-        """Members that wait for a rebalance of the classic group get the answer that there is another one."""
+        """Replace a classic group with a consumer group by logging the records from `planned`.
+
+        Waiting JoinGroup and SyncGroup requests get REBALANCE_IN_PROGRESS.
+        """
         for member in group.members.values():
             self._classic.rebalancer.dismiss(group, member, ErrorCode.rebalance_in_progress, answer_to=member.member_id)
         for record in records:
@@ -86,7 +92,7 @@ class Migration:
     # --- downgrade
 
     def may_downgrade(self, group: ConsumerGroup, leaving: Collection[str], *, joining: int = 0) -> bool:
-        """Once these are gone, and so many classic members have taken the places of any of them?"""
+        """Return whether the group can become classic once `leaving` have left and `joining` classic members replace them."""
         config = self._context.config_of(group.group_id)
         staying = [member for member_id, member in group.members.items() if member_id not in leaving]
         return (
@@ -99,8 +105,11 @@ class Migration:
     def downgrade(
         self, group: ConsumerGroup, leaving: Collection[str], now: float, *, rebalance: bool, leader: str | None = None
     ) -> None:
-        """The members have what they shall have in the group's epoch; it is the generation of the classic group. `leader`: a
-        member whose protocol can say that it leads; else the first one, until the rebalance."""
+        """Replace a consumer group with a classic group of its remaining members, and rebalance that if `rebalance` is set.
+
+        The group epoch becomes the generation, and each member gets its target assignment. `leader` must be a member that can be
+        notified that it leads. By default the first member leads, until the rebalance.
+        """
         log = self._context.journal.log
         staying = [member for member_id, member in sorted(group.members.items()) if member_id not in leaving]
         state = _downgraded(group, staying, self._context.image, leader or staying[0].member_id)
@@ -129,7 +138,10 @@ def _refused(group: ClassicGroup, reason: str) -> ClusterError:
 
 
 def _upgraded(group: ClassicGroup, image: Image) -> list[ConsumerRecord]:
-    """The members as they are, in an epoch that is their generation. Raises DecodeError."""
+    """Return the consumer group records for a classic group's members and assignments, with the generation as the epoch.
+
+    Raises DecodeError.
+    """
     group_id, epoch = group.group_id, group.generation
     protocol = group.protocol or group.select_protocol()
     members: list[ConsumerRecord] = []
@@ -158,6 +170,7 @@ def _upgraded(group: ClassicGroup, image: Image) -> list[ConsumerRecord]:
 
 
 def _downgraded(group: ConsumerGroup, staying: list[Member], image: Image, leader: str) -> GroupState:
+    """Return the logged state of the classic group that the `staying` members form."""
     protocol = _common_protocol(staying)
     assert protocol is not None, group.group_id
     return GroupState(
@@ -171,6 +184,7 @@ def _downgraded(group: ConsumerGroup, staying: list[Member], image: Image, leade
 
 
 def _saved(group: ConsumerGroup, member: Member, protocol: str, image: Image) -> MemberMetadata:
+    """Convert a member of a consumer group to the logged form of a classic member."""
     sent, subscription = _classic_of(member), member.subscription
     metadata = next(each.metadata for each in sent.protocols if each.name == protocol)
     return MemberMetadata(
@@ -186,7 +200,10 @@ def _saved(group: ConsumerGroup, member: Member, protocol: str, image: Image) ->
 
 
 def _handed_over(group: ConsumerGroup, member: Member, image: Image) -> Partitions:
-    """Its target, without the new partitions of a growth in order that it has not got yet. They may be withheld."""
+    """Return the partitions that a member gets in a downgrade.
+
+    These are its target, without the new partitions of a grown topic that it does not have yet, because they may be withheld.
+    """
     found = {}
     for topic_id, partitions in group.targets.get(member.member_id, {}).items():
         steps, assigned = steps_of(image, image.topic_names.get(topic_id, "")), member.position.assigned.get(topic_id, ())
@@ -195,7 +212,10 @@ def _handed_over(group: ConsumerGroup, member: Member, image: Image) -> Partitio
 
 
 def _common_protocol(members: list[Member]) -> str | None:
-    """The one that all support and most like best; at a tie the one that was named first."""
+    """Return the classic protocol that most members prefer among those that all support, or None if there is none.
+
+    In a tie, the first vote wins.
+    """
     named = [[protocol.name for protocol in _classic_of(member).protocols] for member in members]
     common = set(named[0]).intersection(*named[1:])
     votes = Counter(next(name for name in names if name in common) for names in named) if common else Counter[str]()
@@ -208,12 +228,12 @@ def _classic_of(member: Member) -> ClassicMember:
 
 
 def by_id(partitions: ByName, image: Image) -> Partitions:
-    """Of the topics that there are."""
+    """Convert partitions by topic name to partitions by topic id, leaving out topics that do not exist."""
     found = [(image.topics.get(name), indexes) for name, indexes in partitions.items()]
     return dict(sorted((topic.topic_id, tuple(sorted(set(indexes)))) for topic, indexes in found if topic is not None))
 
 
 def by_name(partitions: Partitions, image: Image) -> ByName:
-    """Of the topics that there are."""
+    """Convert partitions by topic id to partitions by topic name, leaving out topics that do not exist."""
     named = [(image.topic_names.get(topic_id), indexes) for topic_id, indexes in partitions.items()]
     return dict(sorted((name, indexes) for name, indexes in named if name is not None))

@@ -1,10 +1,19 @@
-"""The next step of one member from what it has to what it shall have (KIP-848).
+"""Reconciliation (KIP-848): moves one member step by step from its current assignment to its target assignment.
 
-    Stable               it has all that it shall have in its epoch
-    UnrevokedPartitions  it must give some up, and has not said yet that it did; it stays in its epoch until then
-    UnreleasedPartitions it is in the target epoch, and waits for partitions that others have not given up yet
+    Stable                 the member has all partitions of its target for its epoch
+    UnrevokedPartitions    it must revoke partitions, and stays in its old epoch until it confirms that it has
+    UnreleasedPartitions   it is in the target epoch, and waits for partitions that are still owned by others, or withheld
 
-A partition is given to a member only when nobody else owns it: its last owner has confirmed that it reads it no more, or is gone.
+A member gets a partition only when no other member owns it: the previous owner has confirmed the revocation, or has left.
+
+For example, A has the partitions 0 and 1 in epoch 2. B joins, and the target for epoch 3 is A: 0, B: 1. Each line shows the
+sender's position after its heartbeat:
+
+    heartbeat         epoch   state                  assigned   revoking
+    B joins           3       UnreleasedPartitions                          A still owns 1
+    A, owning 0, 1    2       UnrevokedPartitions    0          1           the response tells A to keep only 0
+    A, owning 0       3       Stable                 0                      1 is free now
+    B                 3       Stable                 1
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -13,13 +22,17 @@ from uuid import UUID
 from .records import STABLE, UNRELEASED_PARTITIONS, UNREVOKED_PARTITIONS, Epochs, Partitions, Position
 
 Owned = Mapping[UUID, Sequence[int]] | None
-"""What a member says it has; None if it says nothing, which is: as before."""
+"""The partitions that a member reports as owned, by topic id. None means that they are unchanged since its last report."""
 
 
 def next_position(
     position: Position, *, target_epoch: int, target: Partitions, owned: Owned, is_free: Callable[[UUID, int], bool]
 ) -> Position:
-    """The same object, if there is no step to take."""
+    """Return a member's position after one step of reconciliation toward `target`.
+
+    The member first revokes the partitions that are not in its target. It then enters `target_epoch`, and gets the missing ones
+    for which `is_free` is true. If nothing changes, return the same object.
+    """
     if position.state == STABLE and position.epoch == target_epoch:
         return position
     if position.state == UNREVOKED_PARTITIONS and _still_has(position.revoking, owned):
@@ -33,7 +46,7 @@ def next_position(
 def _forward(
     position: Position, target_epoch: int, target: Partitions, kept: Epochs, is_free: Callable[[UUID, int], bool]
 ) -> Position:
-    """Nothing is left to give up: it gets what is free of what it lacks."""
+    """Move a member that has nothing to revoke to the target epoch, and assign it those missing partitions that are free."""
     assigned: Epochs = {}
     state = STABLE
     for topic_id, partitions in target.items():
@@ -50,14 +63,17 @@ def _forward(
 
 
 def _stepped(position: Position, epoch: int, state: int, assigned: Epochs, revoking: Epochs) -> Position:
-    """The epoch before is remembered, for a member that did not receive the new one."""
+    """Build the next position, or return the same object if nothing changes.
+
+    The previous epoch is remembered, because the response with the new one may be lost.
+    """
     previous = position.previous_epoch if epoch == position.epoch else position.epoch
     stepped = Position(epoch, previous, state, assigned, revoking)
     return position if stepped == position else stepped
 
 
 def _divided(assigned: Epochs, target: Partitions) -> tuple[Epochs, Epochs]:
-    """What is kept and what is not."""
+    """Split a member's assigned partitions into those that are in its target and those that it must revoke."""
     kept: Epochs = {}
     surplus: Epochs = {}
     for topic_id, epochs in assigned.items():
@@ -69,6 +85,7 @@ def _divided(assigned: Epochs, target: Partitions) -> tuple[Epochs, Epochs]:
 
 
 def _still_has(partitions: Epochs, owned: Owned) -> bool:
+    """Return whether a member may still own any of these partitions. Without a report, it is assumed to."""
     if owned is None:
         return True
     return any(partition in partitions.get(topic_id, {}) for topic_id, held in owned.items() for partition in held)

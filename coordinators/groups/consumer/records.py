@@ -1,6 +1,6 @@
 """The records of consumer groups (KIP-848) in `__consumer_offsets`, in Apache Kafka's own format.
 
-Everything is big-endian. A key has `text`s of an int16 length and UTF-8. A value is an int16 version, always 0, and then fields
+All numbers are big-endian. In a key, `text` is an int16 length and UTF-8. A value is an int16 version, always 0, and then fields
 in Kafka's compact form: `text`, `bytes` and arrays `[]` begin with their length plus one as a varint, 0 is null (`?`), and each
 struct ends with its tags.
 
@@ -17,7 +17,7 @@ struct ends with its tags.
                                    (uuid topic id | [] int32 partitions | tags: 0 [] int32 epochs in which they were assigned)
            16 ResolvedRegex        [] text topics | int64 version of the metadata | int64 time of the resolution
 
-Type 4 is Kafka 4.0's; since 4.1 the hash in type 3 stands for it, which is what we write. A value of None is a tombstone.
+Kafka 4.0 wrote type 4. Since 4.1, and here, the hash in type 3 replaces it. A value of None is a tombstone.
 """
 
 from collections.abc import Callable
@@ -32,25 +32,25 @@ from quorumlog.wire.encoding import NO_TAGS, count, nullable_text, text, unsigne
 from quorumlog.wire.values import Value
 
 Partitions = dict[UUID, tuple[int, ...]]
-"""By topic id: partitions in order. Never changed once it is in a record."""
+"""Sorted partition numbers by topic id. Never changed once it is in a record."""
 
 Epochs = dict[UUID, dict[int, int]]
 """By topic id and partition: the epoch in which the member got it. Never changed once it is in a record."""
 
 STABLE, UNREVOKED_PARTITIONS, UNRELEASED_PARTITIONS = range(3)
-UNKNOWN_STATE = 127  # of a newer version
+UNKNOWN_STATE = 127  # stands for a state that a newer version has written
 
 
 class ConsumerGroupMetadata(Value, frozen=True):
-    """Key type 3. `epoch` None is a tombstone."""
+    """The log record of a consumer group's epoch (key type 3). `epoch` is None in a tombstone."""
 
     group_id: str
     epoch: int | None
-    metadata_hash: int = 0  # of the topics that are read, with their partitions; signed
+    metadata_hash: int = 0  # of the subscribed topics and their partition counts; signed
 
 
 class PartitionMetadata(Value, frozen=True):
-    """Key type 4: only that there is one, for nothing is done with it but to delete it."""
+    """Kafka 4.0's log record of a group's topics (key type 4). Only its existence is kept, in order to delete it."""
 
     group_id: str
     exists: bool
@@ -62,14 +62,14 @@ class ClassicProtocol(Value, frozen=True):
 
 
 class ClassicMember(Value, frozen=True):
-    """What a member of the classic protocol sent."""
+    """The session timeout and protocols from the JoinGroup of a classic member in a consumer group."""
 
     session_timeout_ms: int
     protocols: tuple[ClassicProtocol, ...]
 
 
 class Subscription(Value, frozen=True):
-    """What a member sent about itself."""
+    """The data that a member has sent about itself: its identity, topics, rebalance timeout and preferred assignor."""
 
     instance_id: str | None = None
     rack_id: str | None = None
@@ -79,15 +79,16 @@ class Subscription(Value, frozen=True):
     topic_regex: str = ""
     rebalance_timeout_ms: int = -1
     assignor: str | None = None
-    classic: ClassicMember | None = None
+    classic: ClassicMember | None = None  # set if the member uses the classic protocol
 
     @property
     def reads(self) -> tuple[tuple[str, ...], str]:
+        """The topic names and the regular expression that the member subscribes to."""
         return self.topic_names, self.topic_regex
 
 
 class GroupMember(Value, frozen=True):
-    """Key type 5."""
+    """The log record of a member's subscription (key type 5). `subscription` is None in a tombstone."""
 
     group_id: str
     member_id: str
@@ -95,14 +96,14 @@ class GroupMember(Value, frozen=True):
 
 
 class TargetEpoch(Value, frozen=True):
-    """Key type 6: the epoch for which the target assignment was made."""
+    """The log record of the group epoch for which the target assignment was computed (key type 6)."""
 
     group_id: str
     epoch: int | None
 
 
 class TargetAssignment(Value, frozen=True):
-    """Key type 7: what a member shall have."""
+    """The log record of the partitions that a member should eventually own (key type 7)."""
 
     group_id: str
     member_id: str
@@ -111,17 +112,17 @@ class TargetAssignment(Value, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """Where a member stands on its way to its target."""
+    """A member's current assignment, with its epoch and its state of reconciliation (`reconcile.py`)."""
 
-    epoch: int = 0
-    previous_epoch: int = 0
+    epoch: int = 0  # the member epoch; -2 while a static member has left temporarily
+    previous_epoch: int = 0  # still accepted, because the response with the new epoch may have been lost
     state: int = STABLE
-    assigned: Epochs = field(default_factory=dict)
-    revoking: Epochs = field(default_factory=dict)
+    assigned: Epochs = field(default_factory=dict)  # the partitions that it may read
+    revoking: Epochs = field(default_factory=dict)  # those that it owns until it confirms their revocation; not in `assigned`
 
 
 class CurrentAssignment(Value, frozen=True):
-    """Key type 8."""
+    """The log record of a member's current assignment and epoch (key type 8). `position` is None in a tombstone."""
 
     group_id: str
     member_id: str
@@ -132,12 +133,12 @@ class Resolved(Value, frozen=True):
     """The topics whose whole name a regular expression matches."""
 
     topics: tuple[str, ...]  # sorted
-    version: int = 0
+    version: int = 0  # the index of the metadata image in which they were matched
     timestamp_ms: int = 0
 
 
 class ResolvedRegex(Value, frozen=True):
-    """Key type 16."""
+    """The log record of the topics that match a subscribed regular expression (key type 16)."""
 
     group_id: str
     regex: str
@@ -195,7 +196,7 @@ def encode_value(record: ConsumerRecord) -> bytes | None:
 
 
 def decode(key_type: int, key: bytes, value: bytes | None) -> ConsumerRecord | None:
-    """None for a type that this version does not know. Raises CorruptRecord."""
+    """Decode a record of a consumer group. Return None for an unknown key type. Raises CorruptRecord."""
     if key_type not in KEY_TYPES.values():
         return None
     cursor = Cursor(key, 2)
@@ -207,11 +208,11 @@ def decode(key_type: int, key: bytes, value: bytes | None) -> ConsumerRecord | N
     return record
 
 
-# --- values, written
+# --- encoding values
 
 
 def _tagged(value: bytes) -> bytes:
-    """The one tag that a struct of ours can have, number 0."""
+    """Encode a section of tagged fields that has only tag 0, with this value."""
     return b"\1\0" + unsigned_varint(len(value)) + value
 
 
@@ -237,7 +238,7 @@ def _encode_subscription(member: Subscription) -> bytes:
 
 
 def _encode_classic(member: ClassicMember) -> bytes:
-    """As a struct that may be null, which the 1 says it is not."""
+    """Encode the data of a classic member as a nullable struct. The leading 1 means that it is not null."""
     parts = [b"\1", INT32.pack(member.session_timeout_ms), count(len(member.protocols), flexible=True)]
     for protocol in member.protocols:
         parts += [text(protocol.name, flexible=True), unsigned_varint(len(protocol.metadata) + 1), protocol.metadata, NO_TAGS]
@@ -276,7 +277,7 @@ def _int32s(items: tuple[int, ...]) -> bytes:
     return count(len(items), flexible=True) + Struct(f">{len(items)}i").pack(*items)
 
 
-# --- keys and values, read
+# --- decoding keys and values
 
 Item = TypeVar("Item")
 
@@ -289,7 +290,7 @@ def _open_value(value: bytes) -> Cursor:
 
 
 def _done(cursor: Cursor, item: Item) -> Item:
-    """What was read, if the value ends with it and its tags."""
+    """Skip the trailing tags, check that the value has no further bytes, and return `item`."""
     cursor.skip_tags()
     cursor.finish()
     return item
@@ -300,7 +301,7 @@ def _key_text(key: Cursor, name: str) -> str:
 
 
 def _read_tagged(value: Cursor, read: Callable[[Cursor], Item], default: Item) -> Item:
-    """The field with the tag 0. Other tags are skipped."""
+    """Read the tagged field 0 with `read`, or return `default` if it is absent. Other tags are skipped."""
     item = default
     for tag in value.tags():
         if tag == 0:

@@ -1,7 +1,7 @@
-"""The topics that a group's regular expression names (KIP-848): the coordinator matches them, with RE2's syntax and speed.
+"""Matches the regular expressions of subscriptions against topic names (KIP-848), with RE2's syntax and in linear time.
 
-One expression must not delay other clients: its cost is bounded before anything is matched. When topics are created later, only
-these are matched.
+One expression must not delay other clients, so its cost is checked before anything is matched. When topics are created later,
+only the new names are matched.
 """
 
 from dataclasses import dataclass
@@ -13,21 +13,26 @@ from quorumlog.wire.regex import compiled
 
 FIELD = "SubscribedTopicRegex"
 WORK_MAX = 200_000_000
-"""Size of the compiled pattern times characters of all topic names: about 0.1 s for the worst of them, 10 ms for usual ones."""
+"""The limit on compiled pattern size times the characters of all topic names: about 0.1 s at worst, and usually 10 ms."""
 CACHED_MAX = 1_000
 
 
 @dataclass(slots=True)
 class _Matched:
+    """A compiled regular expression, with the topic names that were tested against it and those that matched."""
+
     pattern: Any | None
-    """None if RE2 does not accept it: another coordinator did."""
+    """None if RE2 rejects an expression that another coordinator had accepted."""
     names: frozenset[str]
-    """Those that have been matched."""
+    """The topic names that have been tested."""
     topics: frozenset[str]
 
 
 class TopicPatterns:
-    """What the expressions of all groups of a shard match, so that equal ones cost once. Owned by ConsumerGroups."""
+    """A cache of the topics that match each regular expression, shared by all groups of a shard.
+
+    It is owned by ConsumerGroups.
+    """
 
     def __init__(self) -> None:
         self._matched: dict[str, _Matched] = {}
@@ -35,7 +40,7 @@ class TopicPatterns:
         self._names: frozenset[str] = frozenset()
 
     def check(self, regex: str, image: Image) -> None:
-        """Raises ClusterError for an expression that RE2 does not take, or one that would take too long."""
+        """Raise a ClusterError if RE2 rejects the expression, or if matching it against all topics could take too long."""
         if regex in self._matched:
             return
         pattern = compiled(regex, FIELD)
@@ -48,7 +53,7 @@ class TopicPatterns:
             )
 
     def topics(self, regex: str, image: Image) -> tuple[str, ...]:
-        """The topics whose whole name it matches, in order. Kafka's own internal topics are no exception, as in Kafka."""
+        """Return the sorted topics whose whole name matches the expression. Internal topics are included, as in Kafka."""
         names = self._names_of(image)
         matched = self._matched.get(regex) or self._add(regex)
         if matched.pattern is not None and matched.names is not names:

@@ -1,4 +1,4 @@
-"""The steps by which a consumer group follows its members and topics, each logged at once:
+"""The steps that update a consumer group after a change of its members or topics. Each step logs its records at once.
 
 Members.enter -> refresh_patterns -> advance_epoch -> assign -> reconcile
 """
@@ -31,7 +31,7 @@ from .regex import TopicPatterns
 
 
 class GroupUpdates:
-    """Owned by ConsumerGroups."""
+    """The operations that log changes to a consumer group's members, epoch and assignments. Owned by ConsumerGroups."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -41,13 +41,13 @@ class GroupUpdates:
     # --- members
 
     def remove(self, group: ConsumerGroup, member: Member) -> None:
-        """In Kafka's order: a member goes with its subscription."""
+        """Log the tombstones of a member, in Kafka's order. The last one, of its subscription, removes the member."""
         self._log(CurrentAssignment(group.group_id, member.member_id, None))
         self._log(TargetAssignment(group.group_id, member.member_id, None))
         self._log(GroupMember(group.group_id, member.member_id, None))
 
     def replace_static(self, group: ConsumerGroup, old: Member, new_id: str) -> None:
-        """The instance goes on under another id, with all that it had."""
+        """Move a static member's subscription, target and current assignment to a new member id."""
         target = group.targets.get(old.member_id, {})
         position = replace(old.position, epoch=JOIN_EPOCH, previous_epoch=JOIN_EPOCH)
         subscription = old.subscription
@@ -59,7 +59,10 @@ class GroupUpdates:
     # --- the group
 
     def refresh_patterns(self, group: ConsumerGroup) -> bool:
-        """Regular expressions that nobody uses any more go; the others match the topics that there are. Did any topic change?"""
+        """Match the group's regular expressions against the current topics, and return whether any result changed.
+
+        Changed results are logged, and expressions that no member uses any more are deleted.
+        """
         image = self._context.image
         changed = False
         for regex in sorted(group.resolved.keys() - group.readers.keys()):
@@ -76,7 +79,7 @@ class GroupUpdates:
         return changed
 
     def advance_epoch(self, group: ConsumerGroup, *, forced: bool) -> None:
-        """A new epoch, if the members or what they read changed (`forced`), or the topics that they read."""
+        """Raise the group epoch if the members or subscriptions (`forced`), or the subscribed topics, have changed."""
         image = self._context.image
         if not forced and group.checked_topics is image.topics:
             return
@@ -88,7 +91,7 @@ class GroupUpdates:
         group.checked_topics = image.topics
 
     def assign(self, group: ConsumerGroup) -> None:
-        """A target for each member, once in each epoch."""
+        """Compute and log the target assignment, unless the group already has one for its epoch."""
         if group.target_epoch >= group.epoch:
             return
         candidates, counts = _candidates(group, self._context.image)
@@ -100,13 +103,13 @@ class GroupUpdates:
         self._log(TargetEpoch(group.group_id, group.epoch))
 
     def assignor_of(self, group: ConsumerGroup) -> str:
-        """The one that most members request; the first that is configured, if none does."""
+        """Return the name of the configured assignor that most members request, or the first one if none is requested."""
         configured = [name for name in self._context.config_of(group.group_id).group_consumer_assignors if name in ASSIGNORS]
         requested = Counter(member.subscription.assignor for member in group.members.values())
         return max(configured or ASSIGNORS, key=lambda name: requested[name])
 
     def reconcile(self, group: ConsumerGroup, member: Member, owned: Owned, now: float) -> Position:
-        """Its next position, logged if it is another one."""
+        """Take one step of reconciliation for a member, log its position if that has changed, and return it."""
         member_id = member.member_id
         position = next_position(
             member.position,
@@ -121,7 +124,10 @@ class GroupUpdates:
 
 
 def availability(context: Context, group: ConsumerGroup, member_id: str, now: float) -> Callable[[UUID, int], bool]:
-    """Whether the member can get a partition now: no other one owns it, and it does not wait for its parent."""
+    """Return a function that tests whether the member can be given a partition now.
+
+    It can if it already owns the partition, or if the partition has no owner and does not wait for its parent.
+    """
     withheld: dict[UUID, frozenset[int]] = {}
 
     def is_free(topic_id: UUID, partition: int) -> bool:
@@ -135,6 +141,7 @@ def availability(context: Context, group: ConsumerGroup, member_id: str, now: fl
 
 
 def _candidates(group: ConsumerGroup, image: Image) -> tuple[list[Candidate], dict[UUID, int]]:
+    """Return the input of an assignor: the members, and the partition count of each subscribed topic."""
     counts: dict[UUID, int] = {}
 
     @cache

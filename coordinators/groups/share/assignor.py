@@ -1,7 +1,14 @@
-"""Kafka's assignor `simple`: even first, then sticky. If there are more members than partitions, members share them.
+"""Assigns partitions to the members of a share group. Kafka's assignor `simple` prefers balance first, and stickiness second.
 
 Topics with the same subscribers are assigned together. Each of their partitions gets the same number of members, so that all
-are read equally fast. The assignor `all` gives each partition to each of its subscribers.
+are read equally fast. If there are more members than partitions, members share them. With 2 partitions and 3 or 4 members, each
+partition gets 2 members:
+
+                    A       B    C    D
+    3 members       0, 1    0    1
+    D joins         0       0    1    1       only A loses a partition
+
+The assignor `all` gives each partition to each of its subscribers.
 """
 
 from collections import defaultdict
@@ -20,7 +27,10 @@ def assign(
     *,
     to_all: bool = False,
 ) -> dict[str, list[TopicIdPartition]]:
-    """The sorted partitions of each member. `held` is the assignment so far. No member gets what is `withheld`."""
+    """Return the new, sorted partitions of each member of a share group.
+
+    `held` is the current assignment. No member gets a `withheld` partition. With `to_all`, each subscriber gets all the others.
+    """
     by_subscribers: defaultdict[tuple[str, ...], list[TopicIdPartition]] = defaultdict(list)
     for topic_id, count in sorted(partition_counts.items()):
         if members := tuple(sorted(member for member, topics in subscriptions.items() if topic_id in topics)):
@@ -36,6 +46,7 @@ def assign(
 def _spread(
     members: tuple[str, ...], places: list[TopicIdPartition], held: Mapping[str, Collection[TopicIdPartition]]
 ) -> dict[TopicIdPartition, list[str]]:
+    """Return the members for each partition: equally many for each, and as many current ones as an even load allows."""
     readers: dict[TopicIdPartition, list[str]] = {place: [] for place in places}
     sharing = -(-len(members) // len(places))
     least, extras = divmod(sharing * len(places), len(members))
@@ -52,7 +63,7 @@ def _spread(
 
 
 def _fill(readers: dict[TopicIdPartition, list[str]], loads: dict[str, int], sharing: int) -> None:
-    """Give each vacancy to the member with the fewest partitions that does not have this one."""
+    """Add members to each partition until it has `sharing` of them, always choosing the least loaded one that lacks it."""
     queue = [(load, member) for member, load in loads.items()]
     heapify(queue)
     for chosen in readers.values():

@@ -1,4 +1,4 @@
-"""The state of one share group, as its records make it."""
+"""The state of one share group, as replayed from its records."""
 
 from collections.abc import Sequence
 from itertools import repeat
@@ -16,27 +16,31 @@ SHARE = "share"
 
 
 class LoadPositions(Value, frozen=True):
-    """An effect: the leaders shall load these positions, to fix their start or to write their dead letters."""
+    """An effect that asks leaders to load these positions, to set their start or to write their dead-letter records."""
 
     group_id: str
     places: tuple[TopicIdPartition, ...]
 
 
 class ShareGroup:
-    """Implements `Group`. Owned by the shard; only `replay` changes what is logged."""
+    """One share group at its coordinator: its epoch, members and stored positions.
+
+    It implements `Group`, and is owned by the shard. Only `replay` changes the logged fields.
+    """
 
     type_name = protocol_type = SHARE
 
     def __init__(self, group_id: str) -> None:
         self.group_id = group_id
-        self.epoch = 0
+        self.epoch = 0  # rises when the members, their subscriptions or their assignments change
         self.members: dict[str, pb.Member] = {}
         self.positions: dict[TopicIdPartition, Position] = {}
-        self.assigned_topics: dict[UUID, int] | None = None  # their partition counts at the last assignment; not logged
-        self.withheld: frozenset[TopicIdPartition] = frozenset()  # from the last assignment; not logged
-        self.missing_topics: frozenset[str] = frozenset()  # members had subscribed to them at the last assignment; not logged
-        self.assignor = ""  # of the last assignment; not logged
-        self.expelled: dict[str, None] = {}  # the last members whose heartbeats have stopped; not logged
+        # The other fields are not logged. The first four are the inputs of the last assignment.
+        self.assigned_topics: dict[UUID, int] | None = None  # the partition count of each subscribed topic
+        self.withheld: frozenset[TopicIdPartition] = frozenset()  # new partitions that waited for their parents
+        self.missing_topics: frozenset[str] = frozenset()  # subscribed topics that did not exist
+        self.assignor = ""
+        self.expelled: dict[str, None] = {}  # the latest members that were removed for missing heartbeats
 
     def replay(self, record: ShareRecord) -> None:
         match record:
@@ -54,14 +58,20 @@ class ShareGroup:
                 self.epoch = group.epoch
 
     def start_offset(self, place: TopicIdPartition) -> int | None:
-        """All records before it have been finished once. None if the group has not read the partition."""
+        """Return the offset below which each record has been finished at least once. A replay does not lower it.
+
+        Return None if the group has not read the partition.
+        """
         position = self.positions.get(place)
         if position is None or position.start_offset is None:
             return None
         return max(position.start_offset, position.totals.reached_offset)
 
     def replacing(self, place: TopicIdPartition, position: pb.Position | None) -> list[ShareRecord]:
-        """The records that replace or delete a position. Any first part of them leaves a valid state."""
+        """Return the records that replace a partition's position, or delete it if `position` is None.
+
+        They also delete its changes. The state is valid after any prefix of them.
+        """
         numbers = range(len(self.positions[place].changes) if place in self.positions else 0)
         return [SharePosition(self.group_id, place, position), *(ShareChange(self.group_id, place, one, None) for one in numbers)]
 
@@ -87,8 +97,9 @@ class ShareGroup:
         self.check_commit(member_id=member_id, instance_id=instance_id, generation=generation, version=0)
 
     def check_fetch(self, *, member_id: str | None, member_epoch: int) -> None:
-        """OffsetFetch finds no offsets, as in Kafka."""
+        """Accept every OffsetFetch. It finds no offsets in a share group, as in Kafka."""
 
 
 def places_of(member: pb.Member) -> list[TopicIdPartition]:
+    """Return the partitions that are assigned to a member."""
     return [place for topic in member.assignment for place in zip(repeat(UUID(bytes=topic.topic_id)), topic.partitions)]

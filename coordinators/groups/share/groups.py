@@ -1,9 +1,9 @@
-"""The members of share groups.
+"""Membership in share groups: heartbeats, assignments and sessions (KIP-932).
 
-    heartbeat   check -> log the subscription -> assign, if members or topics have changed -> answer
+    heartbeat   check -> log the subscription -> assign, if members or topics have changed -> respond
 
 A partition needs no revocation, because several members may read it: the leader's locks keep them apart. So a member gets its
-new assignment with its next heartbeat. Codes, and the order in which a request is checked, are Apache Kafka's.
+new assignment with its next heartbeat. The error codes and the order of the checks are Apache Kafka's.
 """
 
 from collections.abc import Iterable
@@ -25,13 +25,13 @@ from .group import SHARE, LoadPositions, ShareGroup, places_of
 from .records import ShareChange, ShareGroupEpoch, ShareMember, SharePosition, ShareRecord, TopicIdPartition
 
 JOIN_EPOCH, LEAVE_EPOCH = 0, -1
-MEMBER_ID_CHARACTERS_MAX = 255  # it is kept with each lock
+MEMBER_ID_CHARACTERS_MAX = 255  # the id is stored with each lock
 EXPELLED_MAX = 1_000
 SUBSCRIPTION_BYTES_MAX = 256 << 10  # leaves room in a record for the assignment
 
 
 class ShareGroups:
-    """Owned by the shard."""
+    """The part of a shard that handles the heartbeats, assignments and sessions of all share groups."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -40,6 +40,7 @@ class ShareGroups:
     # --- records
 
     def replay(self, record: ShareRecord) -> None:
+        """Apply a record to its share group, creating or deleting the group if necessary."""
         groups = self._context.groups
         group = groups.get(record.group_id)
         if isinstance(record, ShareGroupEpoch) and record.value is None:
@@ -47,11 +48,12 @@ class ShareGroups:
                 del groups[record.group_id]
         elif isinstance(group, ShareGroup):
             group.replay(record)
-        elif record.value is not None and not isinstance(record, ShareChange):  # after a compaction, each may be the first
+        elif record.value is not None and not isinstance(record, ShareChange):  # compaction can leave any of them first
             group = groups[record.group_id] = ShareGroup(record.group_id)
             group.replay(record)
 
     def on_loaded(self, now: float) -> None:
+        """Start a full session for each member after loading."""
         for group in share_groups_in(self._context):
             for member_id in sorted(group.members):
                 self._begin_session(group, member_id, now)
@@ -59,6 +61,7 @@ class ShareGroups:
     # --- ShareGroupHeartbeat
 
     def heartbeat(self, request: Request[requests.ShareGroupHeartbeat], now: float) -> None:
+        """Handle ShareGroupHeartbeat: let a member join, stay or leave, and reply with its epoch and assignment."""
         message = request.message
         _check_request(message)
         group = self._group_for(message)
@@ -81,6 +84,7 @@ class ShareGroups:
         self._context.journal.reply(request.waiter, self._answer(group, message))
 
     def _group_for(self, message: requests.ShareGroupHeartbeat) -> ShareGroup:
+        """Return the share group of a heartbeat, or a new, unregistered one if a member joins a group that does not exist."""
         if message.member_epoch == JOIN_EPOCH and message.group_id not in self._context.groups:
             return ShareGroup(message.group_id)
         return share_group(self._context, message.group_id)
@@ -97,7 +101,7 @@ class ShareGroups:
             raise ClusterError(ErrorCode.fenced_member_epoch, reason)
 
     def _assign(self, group: ShareGroup, now: float, *, forced: bool) -> None:
-        """Begin a new epoch if the members have changed (`forced`), or the topics that they read."""
+        """Recompute and log the assignment if the members (`forced`), their topics or the assignor have changed."""
         topics = self._context.image.topics
         read = [topics[name] for name in group.subscribed_topics() if name in topics]
         counts = {topic.topic_id: len(topic.partitions) for topic in read}
@@ -117,13 +121,16 @@ class ShareGroups:
         assigned = assignor.assign(subscriptions, counts, held, withheld, to_all=config.share_assignor == "all")
         changed = {one: places for one, places in assigned.items() if places != held[one]}
         if forced or changed:
-            # First: if only a part of the records is committed, members must still be sent what has changed.
+            # Log the epoch first: if only some of the records are committed, members must still be sent what has changed.
             self._log(ShareGroupEpoch(group.group_id, pb.Group(epoch=group.epoch + 1)))
         for member_id, places in sorted(changed.items()):
             self._log(ShareMember(group.group_id, member_id, _with_assignment(group.members[member_id], places)))
 
     def _fix_starts(self, group: ShareGroup, topics: Iterable[Topic]) -> None:
-        """A group gets all that is sent after it has subscribed, also if a member comes to the partition much later."""
+        """Ask the leaders to set the start offsets of unread partitions now, for a group that starts at the latest offset.
+
+        The group then gets every record produced after it has subscribed, even if a member first reads the partition much later.
+        """
         unread = []
         for topic in sorted(topics, key=lambda one: one.name):
             for place in [(topic.topic_id, index) for index in sorted(topic.partitions)]:
@@ -137,7 +144,7 @@ class ShareGroups:
             self._context.journal.effect(LoadPositions(group.group_id, tuple(unread)))
 
     def _withheld(self, group: ShareGroup, topics: Iterable[Topic], now: float) -> frozenset[TopicIdPartition]:
-        """New partitions that wait for their parents. Without order by key, a share group has no order to keep."""
+        """Return the new partitions that must wait for their parents. A group without order by key waits for none."""
         context = self._context
         if context.config_of(group.group_id).share.share_ordering != "key":
             return frozenset()
@@ -148,10 +155,11 @@ class ShareGroups:
         )
 
     def _answer(self, group: ShareGroup, message: requests.ShareGroupHeartbeat) -> Body:
+        """Advance the member to the group's epoch, and return its heartbeat response."""
         member = group.members[message.member_id]
         if member.epoch != group.epoch:
             member = _copy(member)
-            # The epoch that it has sent is the one that it keeps if this response is lost.
+            # If this response is lost, the member sends the same epoch again, which must remain valid.
             member.previous_epoch, member.epoch = message.member_epoch, group.epoch
             self._log(ShareMember(group.group_id, message.member_id, member))
         body: Body = {
@@ -172,9 +180,9 @@ class ShareGroups:
         self._context.timers.set((SHARE, group.group_id, member_id), now + timeout_ms / 1000)
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
-        """A member has been silent for too long. Its locks end, too.
+        """Remove a member whose session has expired, and list it as expelled, so that the leaders end its locks.
 
-        A member that leaves keeps them: librdkafka does that during a long job, and still acknowledges it.
+        In contrast, a member that leaves keeps its locks: librdkafka leaves during a long job, and still acknowledges it.
         """
         _, group_id, member_id = map(str, key)
         group = share_group(self._context, group_id)
@@ -189,7 +197,7 @@ class ShareGroups:
     # --- describing
 
     def describe(self, group_id: str) -> Body:
-        """A group of ShareGroupDescribe. Raises GROUP_ID_NOT_FOUND."""
+        """Return the ShareGroupDescribe entry for a group. Raises GROUP_ID_NOT_FOUND."""
         group = share_group(self._context, group_id)
         return {
             "group_id": group_id,
@@ -218,7 +226,7 @@ class ShareGroups:
 
 
 def share_group(context: Context, group_id: str) -> ShareGroup:
-    """Raises GROUP_ID_NOT_FOUND."""
+    """Return the share group with this id. Raises GROUP_ID_NOT_FOUND."""
     group = context.groups.get(group_id)
     if not isinstance(group, ShareGroup):
         raise ClusterError(ErrorCode.group_id_not_found, f"Group {group_id} not found, or not a share group.")
@@ -248,7 +256,7 @@ def _refuse(reason: str) -> NoReturn:
 
 
 def _sent(known: pb.Member, request: Request[requests.ShareGroupHeartbeat]) -> pb.Member:
-    """What a member has said before, with what it says now; null is as before."""
+    """Return a copy of the member, updated with the fields of its heartbeat. A null field keeps its previous value."""
     member, message = _copy(known), request.message
     member.client_id, member.client_host = request.client_id, request.client_host
     if message.rack_id is not None:

@@ -1,7 +1,7 @@
-"""The stored positions of share groups. The leaders of the partitions decide on them, and the coordinator keeps them.
+"""Stores the positions of share groups at their coordinator. The leaders of the partitions compute them.
 
-A leader draws a lease when it loads a position, and only the holder of the newest lease can store. A deposed leader, or one whose
-position was reset, therefore cannot answer a member: each response waits until its state is stored.
+A leader chooses a random *lease* when it loads a position, and only the holder of the newest lease can store it. Each response to
+a member waits until its state is stored. So a deposed leader, or one whose position was reset, cannot respond to a member.
 """
 
 from collections.abc import Container, Mapping
@@ -27,13 +27,13 @@ from .groups import share_group, share_groups_in
 from .position import Position
 from .records import ShareChange, ShareGroupEpoch, TopicIdPartition
 
-LETTERS = "letters"
-RESUME_S = 10.0  # after which a leader is reminded of dead letters; a new one does not know of them
-KEY_BYTES = 64  # of a record, beside the group id
+LETTERS = "letters"  # the first element of the keys of this module's timers
+RESUME_S = 10.0  # between reminders of unwritten dead-letter records, which a new leader does not know of
+KEY_BYTES = 64  # an allowance for a record's key, besides the group id
 
 
 class Positions:
-    """Owned by the shard."""
+    """The part of a shard that loads, stores, resets and deletes the positions of all share groups."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -47,7 +47,10 @@ class Positions:
                 self._watch_letters(group, place, now)
 
     def fit_level(self) -> None:
-        """After a downgrade, store each position as older versions read it. Its leader must load it again."""
+        """Rewrite the positions that have changes or backlogs, if the cluster's level is too low for these formats.
+
+        A rewritten position has no lease, so its leader must load it again.
+        """
         for group in share_groups_in(self._context) if self._context.image.level < QUEUES else ():
             for place, held in sorted(group.positions.items()):
                 if (held.changes or held.stored.progress.backlogs) and (progress := held.progress()) is not None:
@@ -61,6 +64,11 @@ class Positions:
     # --- requests of leaders
 
     def keep(self, message: pb.PositionRequests, waiter: Waiter, now: float) -> None:
+        """Handle a leader's requests for one group, and reply with a result for each.
+
+        A request of version 0 takes the lease and loads the position. Any other one checks the lease, and stores the state that
+        it has.
+        """
         answers = pb.PositionAnswers()
         for request in message.requests:
             answer, place = answers.answers.add(), (UUID(bytes=request.topic_id), request.partition)
@@ -79,6 +87,7 @@ class Positions:
     def _lease(
         self, group: ShareGroup, place: TopicIdPartition, request: pb.PositionRequests.Request, answer: pb.PositionAnswers.Answer
     ) -> None:
+        """Give a position's lease to the requesting leader, and put the stored progress into `answer`. Raises ClusterError."""
         image = self._context.image
         topic = image.topics.get(image.topic_names.get(place[0], ""))
         if topic is None or (state := topic.partitions.get(place[1])) is None:
@@ -99,12 +108,16 @@ class Positions:
             self._replace(group, place, position)
 
     def _count_read(self, group: ShareGroup, topic: Topic) -> int:
-        """Later partitions begin at their start. So do those that an open growth keeps from the group."""
+        """Return the partition count to store with a new position. Partitions beyond it will be read from their start.
+
+        With order by key, the count leaves out the new partitions of a growth that is still open.
+        """
         steps = steps_of(self._context.image, topic.name)
         is_ordered = self._context.config_of(group.group_id).share.share_ordering == "key"
         return steps[-1].before if is_ordered and steps and steps[-1].ends is None else len(topic.partitions)
 
     def _store(self, group: ShareGroup, place: TopicIdPartition, request: pb.PositionRequests.Request) -> None:
+        """Check a leader's lease, and log the snapshot or change in its request if that is new. Raises ClusterError."""
         held = group.positions.get(place)
         if held is None or held.stored.lease != request.lease:
             raise ClusterError(ErrorCode.fenced_state_epoch, "the position was reset, or another leader has loaded it")
@@ -123,10 +136,12 @@ class Positions:
             raise ClusterError(ErrorCode.fenced_state_epoch, "the coordinator has lost changes of the position")
 
     def _watch_letters(self, group: ShareGroup, place: TopicIdPartition, now: float) -> None:
+        """Set the timer that reminds the leader, if the position has dead-letter records to write."""
         if group.positions[place].archiving:
             self._context.timers.set((LETTERS, group.group_id, place), now + RESUME_S)
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
+        """Remind a partition's leader to load a position whose dead-letter records are still unwritten."""
         group = self._context.groups.get(str(key[1]))
         place: TopicIdPartition = key[2]  # type: ignore[assignment]  # the shard's timers have keys of many shapes
         if isinstance(group, ShareGroup) and place in group.positions and group.positions[place].archiving:
@@ -136,7 +151,10 @@ class Positions:
     # --- requests of mirrors
 
     def copy(self, group_id: str, starts: Mapping[TopicPartition, Offset], waiter: Waiter) -> None:
-        """Take the start offsets that a group has at the source, unless it reads them here, or has read further here."""
+        """Store the start offsets that a share group has at the source of a mirror, creating the group if necessary.
+
+        An offset is skipped if members of the group subscribe to its topic here, or have read further here.
+        """
         if group_id not in self._context.groups:
             self._journal.log(ShareGroupEpoch(group_id, pb.Group()))
         if isinstance(group := self._context.groups[group_id], ShareGroup):
@@ -150,7 +168,10 @@ class Positions:
         self._journal.reply(waiter, {})
 
     def _copy(self, group: ShareGroup, place: TopicIdPartition, copied: pb.Position) -> None:
-        """A record whose dead letter waits here was finished at the source, or is delivered again."""
+        """Replace a position with the mirror's copy, unless that has the same start offset or the group has read further here.
+
+        Unwritten dead-letter records can be dropped: their records were finished at the source, or will be delivered again.
+        """
         held = group.positions.get(place)
         if held is not None and held.start_offset is not None:
             advance = copied.progress.start_offset - held.start_offset
@@ -159,7 +180,7 @@ class Positions:
         self._replace(group, place, copied)
 
     def starts_in(self, topics: Container[str]) -> dict[pending_offsets.GroupPartition, Offset]:
-        """Of all groups."""
+        """Return the start offsets of all share groups in these topics."""
         names = self._context.image.topic_names
         return {
             pending_offsets.GroupPartition(group.group_id, names[topic_id], index): position.start_offset
@@ -171,7 +192,10 @@ class Positions:
     # --- requests of operators
 
     def read(self, group_id: str) -> dict[TopicIdPartition, pb.Progress | None]:
-        """Also the partitions that members read, and of which nothing is stored yet. Raises GROUP_ID_NOT_FOUND."""
+        """Return a group's progress in each partition, with None for subscribed partitions that have nothing stored yet.
+
+        Raises GROUP_ID_NOT_FOUND.
+        """
         group, topics = share_group(self._context, group_id), self._context.image.topics
         read = [topics[name] for name in sorted(group.subscribed_topics()) if name in topics]
         found: dict[TopicIdPartition, pb.Progress | None] = {
@@ -180,7 +204,10 @@ class Positions:
         return found | {place: one.progress() for place, one in group.positions.items()}
 
     def alter(self, request: Request[requests.AlterShareGroupOffsets]) -> None:
-        """Creates a missing group. Delivery counts are forgotten."""
+        """Handle AlterShareGroupOffsets: reset the start offsets of an empty group, creating the group if necessary.
+
+        Delivery counts are forgotten.
+        """
         message = request.message
         if message.group_id not in self._context.groups:
             self._journal.log(ShareGroupEpoch(message.group_id, pb.Group()))
@@ -188,6 +215,7 @@ class Positions:
         self._journal.reply(request.waiter, {"responses": [self._altered(group, topic) for topic in message.topics]})
 
     def _altered(self, group: ShareGroup, wanted: requests.AlterShareGroupOffsetsTopic) -> Body:
+        """Reset the positions in one requested topic, and return its response entry."""
         topic = self._context.image.topics.get(wanted.topic_name)
         partitions: list[Body] = []
         for item in wanted.partitions:
@@ -196,7 +224,7 @@ class Positions:
                 answer |= {"error_code": ErrorCode.unknown_topic_or_partition, "error_message": "there is no such partition"}
             elif item.start_offset < -1:
                 answer |= {"error_code": ErrorCode.invalid_request, "error_message": f"the offset is {item.start_offset}"}
-            else:  # -1: by share.auto.offset.reset
+            else:  # -1 lets share.auto.offset.reset decide
                 start = pb.Progress(start_offset=item.start_offset, end_offset=item.start_offset, leader_epoch=-1)
                 position = pb.Position(partition_count=len(topic.partitions), progress=None if item.start_offset < 0 else start)
                 self._replace(group, (topic.topic_id, item.partition_index), position)
@@ -204,6 +232,7 @@ class Positions:
         return {"topic_name": wanted.topic_name, "topic_id": topic.topic_id if topic else NO_TOPIC_ID, "partitions": partitions}
 
     def delete(self, request: Request[requests.DeleteShareGroupOffsets]) -> None:
+        """Handle DeleteShareGroupOffsets: delete the positions of an empty group in the requested topics."""
         group = self._empty(request.message.group_id)
         responses: list[Body] = []
         for name in dict.fromkeys(one.topic_name for one in request.message.topics):
@@ -219,6 +248,7 @@ class Positions:
         self._journal.reply(request.waiter, {"responses": responses})
 
     def _empty(self, group_id: str) -> ShareGroup:
+        """Return a share group, or raise NON_EMPTY_GROUP if it has members or unwritten dead-letter records."""
         group = share_group(self._context, group_id)
         if group.members:
             raise ClusterError(ErrorCode.non_empty_group, f"share group {group_id} has {counted(len(group.members), 'member')}")
@@ -226,7 +256,7 @@ class Positions:
         return group
 
     def check_no_letters(self, group_id: str) -> None:
-        """Raises NON_EMPTY_GROUP if the group has dead letters to write, which would be lost with its positions."""
+        """Raise NON_EMPTY_GROUP if a group has unwritten dead-letter records, which would be lost with its positions."""
         group = self._context.groups.get(group_id)
         positions = group.positions.values() if isinstance(group, ShareGroup) else ()
         if count := sum(one.archiving for one in positions):

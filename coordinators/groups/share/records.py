@@ -1,4 +1,4 @@
-"""The records of share groups in `__consumer_offsets`. Kafka has other ones; its tools skip these.
+"""The records of share groups in `__consumer_offsets`. Their formats are not Kafka's, and Kafka's tools skip them.
 
     key    1000  ShareGroupEpoch    int16 type | text group
            1001  ShareMember        int16 type | text group | text member id
@@ -30,24 +30,33 @@ TopicIdPartition = tuple[UUID, int]  # topic id and partition
 
 
 class ShareGroupEpoch(Value, frozen=True):
+    """The log record of a share group itself, with its epoch. `value` is None in a tombstone."""
+
     group_id: str
     value: pb.Group | None
 
 
 class ShareMember(Value, frozen=True):
+    """The log record of a share group's member, with its subscription and assignment. `value` is None in a tombstone."""
+
     group_id: str
     member_id: str
     value: pb.Member | None
 
 
 class SharePosition(Value, frozen=True):
+    """The log record with a full snapshot of a share group's position in one partition, or its tombstone."""
+
     group_id: str
     place: TopicIdPartition
     value: pb.Position | None
 
 
 class ShareChange(Value, frozen=True):
-    """The changes since the last record of the position have the numbers 0, 1, 2 and so on."""
+    """The log record of one incremental change to a share group's position, or its tombstone.
+
+    The changes since the last `SharePosition` are numbered from 0.
+    """
 
     group_id: str
     place: TopicIdPartition
@@ -74,7 +83,7 @@ def encode_value(record: ShareRecord) -> bytes | None:
 
 
 def decode(key_type: int, key: bytes, value: bytes | None) -> ShareRecord:
-    """Raises CorruptRecord."""
+    """Decode a record of a share group. Raises CorruptRecord."""
     try:
         cursor = Cursor(key, INT16.size)
         group_id = cursor.required_text(flexible=False, name="group")
