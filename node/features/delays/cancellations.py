@@ -31,8 +31,10 @@ from ...peers.parsing import parsed
 from ..feature import Parts
 from .runner import Runner
 
-FIND, CANCEL = "FindDelayed", "CancelDelayed"
-TIMEOUT_S, CALL_TIMEOUT_S = 5.0, 6.0
+FIND = "FindDelayed"
+CANCEL = "CancelDelayed"
+TIMEOUT_S = 5.0
+CALL_TIMEOUT_S = 6.0
 REPLAY_S = 0.01
 DRIFT = 0.001  # between the rates of two clocks
 READ_AT_ONCE_MAX = 200  # ids, or records of one id
@@ -46,8 +48,11 @@ class Cancellations:
     """
 
     def __init__(self, parts: Parts, runners: PartitionTasks[Runner]) -> None:
-        self._node_id, self._peers, self._is_fresh = parts.config.node_id, parts.peers, parts.is_fresh
-        self._leading, self._runners = parts.leading, runners
+        self._node_id = parts.config.node_id
+        self._peers = parts.peers
+        self._is_fresh = parts.is_fresh
+        self._leading = parts.leading
+        self._runners = runners
         self._servers = {
             FIND: partial(self._serve, pb.DelayedSearch, self._find_here),
             CANCEL: partial(self._serve, pb.DelayedRecords, self._cancel_here),
@@ -60,26 +65,31 @@ class Cancellations:
 
         If there are more than TARGETS_MAX, some may be missing from the result.
         """
-        wanted = [pb.DelayedSearch.Cancellation(id=name, key=key) for name, key in keyed]
-        topic_id, own = partition.topic_id.bytes, partition.tp.partition
+        cancellations = [pb.DelayedSearch.Cancellation(id=record_id, key=key) for record_id, key in keyed]
+        topic_id = partition.topic_id.bytes
+        own_number = partition.tp.partition
         age_s = (self._leading.clock.now() - first_at) * (1 - DRIFT)
         requests = {
-            leader: pb.DelayedSearch(topic_id=topic_id, partitions=numbers, cancellations=wanted, own_partition=own, age_s=age_s)
+            leader: pb.DelayedSearch(
+                topic_id=topic_id, partitions=numbers, cancellations=cancellations, own_partition=own_number, age_s=age_s
+            )
             for leader, numbers in self._by_leader(partition).items()
         }
         return await self._call_all(partition, FIND, requests)
 
     async def cancel(self, partition: Partition, targets: Sequence[Target]) -> None:
         """Have the leaders of the topic's partitions cancel these waiting records, and wait until that is committed."""
-        requests, by_number = {}, _by_partition(targets)
+        requests = {}
+        by_number = _by_partition(targets)
         for leader, numbers in self._by_leader(partition).items():
-            if encoded := encode_targets(one for number in numbers for one in by_number.get(number, ())):
+            if encoded := encode_targets(target for number in numbers for target in by_number.get(number, ())):
                 requests[leader] = pb.DelayedRecords(topic_id=partition.topic_id.bytes, targets=encoded)
         await self._call_all(partition, CANCEL, requests)
 
     def _by_leader(self, partition: Partition) -> dict[NodeId, list[int]]:
         """Return the numbers of all partitions of this partition's topic, grouped by their leader."""
-        topic, numbers = self._leading.cluster.image.topic(partition.tp.topic), defaultdict(list)
+        topic = self._leading.cluster.image.topic(partition.tp.topic)
+        numbers = defaultdict(list)
         for number, state in sorted(topic.partitions.items()) if topic is not None else ():
             numbers[state.leader].append(number)
         return numbers
@@ -90,10 +100,10 @@ class Cancellations:
         """Send each leader its request, and return the targets of all responses. Raises ClusterError if one fails."""
         calls = (self._call(leader, method, request.SerializeToString()) for leader, request in requests.items())
         responses = await asyncio.gather(*calls)
-        if error := next((one.error for one in responses if one.error), None):
+        if error := next((response.error for response in responses if response.error), None):
             reason = f"{partition.tp}: a cancellation needs the other partitions of its topic, but {error}"
             raise ClusterError(ErrorCode.not_enough_replicas, reason)
-        return [target for one in responses for target in decode_targets(one.targets)]
+        return [target for response in responses for target in decode_targets(response.targets)]
 
     async def _call(self, leader: NodeId, method: str, request: bytes) -> pb.DelayedRecords:
         """Send a request to one leader, which may be this node. A failure is returned in the `error` of the response."""
@@ -122,32 +132,44 @@ class Cancellations:
 
     async def _find_here(self, search: pb.DelayedSearch) -> list[Target]:
         """Return the waiting records that match a search in the partitions that this node leads, once they are committed."""
-        keys, found = defaultdict[bytes, set[bytes]](set), list[Target]()
-        for one in search.cancellations:
-            keys[one.id].add(one.key)
+        keys = defaultdict[bytes, set[bytes]](set)
+        targets = list[Target]()
+        for cancellation in search.cancellations:
+            keys[cancellation.id].add(cancellation.key)
         runners = self._runners_of(search.topic_id, search.partitions)
         first_at = self._leading.clock.now() - search.age_s
-        pairs = ((number, name) for number in runners for name in keys if number != search.own_partition or is_offset(name))
+        pairs = (
+            (number, record_id)
+            for number in runners
+            for record_id in keys
+            if number != search.own_partition or is_offset(record_id)
+        )
         async for part in InParts(pairs, READ_AT_ONCE_MAX):
-            for number, name in part:
-                found += await self._search(runners[number], name, keys[name], first_at, TARGETS_MAX - len(found))
+            for number, record_id in part:
+                targets += await self._search(runners[number], record_id, keys[record_id], first_at, TARGETS_MAX - len(targets))
         await self._committed(runners.values())
-        return found
+        return targets
 
-    async def _search(self, runner: Runner, name: bytes, keys: set[bytes], first_at: float, most: int) -> list[Target]:
+    async def _search(self, runner: Runner, record_id: bytes, keys: set[bytes], first_at: float, limit: int) -> list[Target]:
         """Return one partition's waiting records with this id and one of the keys that arrived before `first_at`.
 
         The search stops when it has more than `limit` records.
         """
-        found, after, end = list[Target](), -1, runner.end_at(first_at)
-        while len(found) <= most:
-            items = [one for one in islice((await self._table(runner)).by_id(name, after), READ_AT_ONCE_MAX) if one.origin < end]
-            found += (Target(runner.partition.tp.partition, one.origin, one.due_ms) for one in items if key_of(one) in keys)
+        targets = list[Target]()
+        after = -1
+        end = runner.end_at(first_at)
+        while len(targets) <= limit:
+            items = [
+                item
+                for item in islice((await self._table(runner)).by_id(record_id, after), READ_AT_ONCE_MAX)
+                if item.origin < end
+            ]
+            targets += (Target(runner.partition.tp.partition, item.origin, item.due_ms) for item in items if key_of(item) in keys)
             if len(items) < READ_AT_ONCE_MAX:
                 break
             after = items[-1].origin
             await sleep(0)
-        return found
+        return targets
 
     async def _cancel_here(self, request: pb.DelayedRecords) -> list[Target]:
         """Cancel the requested records that still wait on this node, and wait for the commit. Return an empty list."""
@@ -156,7 +178,7 @@ class Cancellations:
         for number, runner in runners.items():
             async for part in InParts(targets[number], CANCELLED_AT_ONCE_MAX):
                 table = await self._table(runner)
-                if origins := [one.origin for one in part if table.has(one)]:
+                if origins := [target.origin for target in part if table.has(target)]:
                     runner.cancel(origins)
         await self._committed(runners.values())
         return []
@@ -191,7 +213,7 @@ class Cancellations:
 
         If a response were sent earlier, a failover could undo a cancellation that it depends on.
         """
-        for runner, end in [(one, (await self._table(one)).position.offset) for one in runners]:
+        for runner, end in [(runner, (await self._table(runner)).position.offset) for runner in runners]:
             self._check_leads(runner)
             if runner.partition.high_watermark < end:
                 await self._leading.replicas.committed.reached(runner.partition.tp, end)
@@ -203,7 +225,7 @@ class Cancellations:
 
 
 def _by_partition(targets: Iterable[Target]) -> dict[int, list[Target]]:
-    found = defaultdict(list)
-    for one in targets:
-        found[one.partition].append(one)
-    return found
+    by_partition = defaultdict(list)
+    for target in targets:
+        by_partition[target.partition].append(target)
+    return by_partition

@@ -24,7 +24,8 @@ from ...tasks import wait_at_most
 
 METHOD = "ReadClock"
 OTHERS_MAX = 2
-INTERVAL_S, TIMEOUT_S = 1.0, 2.0
+INTERVAL_S = 1.0
+TIMEOUT_S = 2.0
 PREFERRED_S = 10.0  # a reading is kept for so long if the newer ones agree with it, and are less exact
 VALID_S = 60.0  # a reading of a node that has stopped responding counts for so long
 EQUAL_MS = 20  # clocks that may differ by so little count as equal
@@ -55,7 +56,10 @@ class Clocks:
     """
 
     def __init__(self, node_id: NodeId, clock: Clock, peers: Peers, cluster: ClusterView) -> None:
-        self._node_id, self._clock, self._peers, self._cluster = node_id, clock, peers, cluster
+        self._node_id = node_id
+        self._clock = clock
+        self._peers = peers
+        self._cluster = cluster
         self._readings: dict[NodeId, Reading] = {}
         self._failed_at: dict[NodeId, float] = {}
         self._offsets_ms = 0.0, 0.0  # from the monotonic clock, at the last jump
@@ -69,8 +73,9 @@ class Clocks:
 
         It is the lower of this node's clock and the median, unless this node's clock is far behind.
         """
-        own_ms, now = self._clock.wall_ms(), self._clock.now()
-        times = sorted([own_ms, *(one.least_ms(now) for one in self._readings.values())])
+        own_ms = self._clock.wall_ms()
+        now = self._clock.now()
+        times = sorted([own_ms, *(reading.least_ms(now) for reading in self._readings.values())])
         median_ms = times[(len(times) - 1) // 2]
         return own_ms if -EQUAL_MS <= median_ms - own_ms <= OUTVOTED_MS else median_ms
 
@@ -79,8 +84,9 @@ class Clocks:
 
         It is the higher of this node's clock and the median, unless this node's clock is far ahead.
         """
-        own_ms, now = self._clock.wall_ms(), self._clock.now()
-        times = sorted([own_ms, *(one.most_ms(now) for one in self._readings.values())])
+        own_ms = self._clock.wall_ms()
+        now = self._clock.now()
+        times = sorted([own_ms, *(reading.most_ms(now) for reading in self._readings.values())])
         median_ms = times[len(times) // 2]
         return 1 + (own_ms if -OUTVOTED_MS <= median_ms - own_ms <= EQUAL_MS else median_ms)  # clocks round down
 
@@ -105,18 +111,19 @@ class Clocks:
 
     def _others_in(self, image: Image) -> list[NodeId]:
         """Return the ids of the other brokers that are not fenced."""
-        return [one for one, broker in sorted(image.brokers.items()) if one != self._node_id and not broker.fenced]
+        return [node_id for node_id, broker in sorted(image.brokers.items()) if node_id != self._node_id and not broker.fenced]
 
     async def read_once(self) -> None:
         """Read the clocks of up to two other nodes, and wait until the next reading is due."""
         self._is_outdated.clear()
-        others, since = self._others_in(self._cluster.image), self._clock.now() - VALID_S
-        self._readings = {one: reading for one, reading in self._readings.items() if reading.received_at > since}
+        others = self._others_in(self._cluster.image)
+        since = self._clock.now() - VALID_S
+        self._readings = {node_id: reading for node_id, reading in self._readings.items() if reading.received_at > since}
         if self._readings or (not others and self._cluster.image.is_live(self._node_id)):
             self.is_known.set()
         else:
             self.is_known.clear()
-        others.sort(key=lambda one: self._failed_at.get(one, -math.inf))
+        others.sort(key=lambda node_id: self._failed_at.get(node_id, -math.inf))
         await asyncio.gather(*map(self._read, others[:OTHERS_MAX]))
         await wait_at_most(self._is_outdated, INTERVAL_S if self.is_known.is_set() else INTERVAL_S / 10)
 
@@ -129,9 +136,10 @@ class Clocks:
             self._failed_at[node_id] = sent_at  # its last reading stays until another node has responded instead
             return
         now = self._clock.now()
-        new, old = Reading(wall_ms, sent_at, now), self._readings.pop(node_id, None)
-        is_better = old is not None and new.least_ms(now) <= old.least_ms(now) and old.most_ms(now) <= new.most_ms(now)
-        self._readings[node_id] = old if old is not None and is_better and now - old.received_at < PREFERRED_S else new
+        new = Reading(wall_ms, sent_at, now)
+        old = self._readings.pop(node_id, None)
+        is_old_better = old is not None and new.least_ms(now) <= old.least_ms(now) and old.most_ms(now) <= new.most_ms(now)
+        self._readings[node_id] = old if old is not None and is_old_better and now - old.received_at < PREFERRED_S else new
         if len(self._readings) > OTHERS_MAX:
             del self._readings[next(iter(self._readings))]
         self.is_known.set()

@@ -51,9 +51,11 @@ class Delays(Feature, Step, Listener):
         self.clocks = Clocks(parts.config.node_id, leading.clock, parts.peers, leading.cluster)
         self.runners: PartitionTasks[Runner] = leading.partition_tasks.register(self._begin, _may_have_records, on_followers=True)
         self._cancellations = Cancellations(parts, self.runners)
-        self._retries, self._first_attempts = Retries(), FirstAttempts()
+        self._retries = Retries()
+        self._first_attempts = FirstAttempts()
         self._lasting = WeakKeyDictionary[Partition, Lasting]()
-        self._changes, self._schedule = parts.changes, PartitionSchedule(parts.changes)
+        self._changes = parts.changes
+        self._schedule = PartitionSchedule(parts.changes)
         self._is_reading_clocks = False
         self._report_at = 0.0
         leading.replicas.effects.subscribe(self)
@@ -145,10 +147,8 @@ class Delays(Feature, Step, Listener):
         Outside a transaction, the targets are cancelled now. A transaction stores them, and the runner cancels them after the
         commit. `first_at` is the time of the batch's first attempt. Raises ClusterError.
         """
-        targets, is_transactional = (
-            await self._cancellations.find(partition, split.keyed, first_at),
-            batch.header.is_transactional,
-        )
+        targets = await self._cancellations.find(partition, split.keyed, first_at)
+        is_transactional = batch.header.is_transactional
         batch = replace(batch, split=split.with_targets(targets, are_cancelled=not is_transactional))
         if not is_transactional:
             batch = replace(batch, refusal=self._leading.writes.refusal_of(partition, batch))
@@ -165,7 +165,8 @@ class Delays(Feature, Step, Listener):
         """Return the batch with the time from which its delays count, or with a refusal, for example at the waiting limit."""
         if batch.refusal is not None or batch.split is None:
             return batch
-        if (runner := self.runners.get(partition)) is None or not self.clocks.is_known.is_set():
+        runner = self.runners.get(partition)
+        if runner is None or not self.clocks.is_known.is_set():
             reason = f"{partition.tp}: no other node has told its time yet, which delayed records need"
             return replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason))
         if batch.config is not partition.config and _cancels_by_key(partition, batch):  # a new inspection has no targets
@@ -186,7 +187,8 @@ class Delays(Feature, Step, Listener):
 
         A limit must not stop the cancellations that a client has batched with other records.
         """
-        split, header = batch.split, batch.header
+        split = batch.split
+        header = batch.header
         if split is None or batch.refusal is None or header.is_transactional:
             return
         if _can_overtake(partition, batch):
@@ -194,11 +196,12 @@ class Delays(Feature, Step, Listener):
                 self._retries.expect(partition.tp, header, split, self._leading.clock.now())
             else:
                 self._retries.end(partition.tp, header, split)
-        alone = split.only_cancellations()
-        if batch.refusal.code is ErrorCode.policy_violation and 0 < len(alone.requests) < header.record_count:
+        cancellations = split.only_cancellations()
+        if batch.refusal.code is ErrorCode.policy_violation and 0 < len(cancellations.requests) < header.record_count:
             with suppress(ClusterError):  # the producer gets the first refusal
                 self._leading.writes.write(
-                    partition, Inspected(alone.rest, read_header(alone.rest), partition.config, split=alone)
+                    partition,
+                    Inspected(cancellations.rest, read_header(cancellations.rest), partition.config, split=cancellations),
                 )
 
     def on_accepted(self, partition: Partition, batch: Inspected) -> None:
@@ -245,7 +248,9 @@ class Delays(Feature, Step, Listener):
     def observers(self) -> dict[str, Observe]:
         def of_led(value: Callable[[Runner], float]) -> Observe:
             return lambda: [
-                Observation(value(one), labels_of(one.partition.tp)) for one in self.runners if one.partition.role is Role.LEADER
+                Observation(value(runner), labels_of(runner.partition.tp))
+                for runner in self.runners
+                if runner.partition.role is Role.LEADER
             ]
 
         def overdue_s(runner: Runner) -> float:
@@ -277,15 +282,17 @@ def _refusal_at_limit(runner: Runner, split: Split, is_transactional: bool) -> C
 
     A batch may use the room that its cancellations free, unless its transaction can still abort them.
     """
-    tp, count, most = runner.partition.tp, split.delayed_count, int(runner.partition.config.declared[DELAY_WAITING_MAX])
-    if not count or runner.waiting + count <= most:
+    tp = runner.partition.tp
+    count = split.delayed_count
+    limit = int(runner.partition.config.declared[DELAY_WAITING_MAX])
+    if not count or runner.waiting + count <= limit:
         return None
     if (cancelled := runner.count_cancelled(split, count)) is None:
         return ClusterError(ErrorCode.not_enough_replicas, f"{tp}: its leader is counting the delayed records")
     added = count if is_transactional else count - cancelled
-    if added <= 0 or runner.waiting + added <= most:
+    if added <= 0 or runner.waiting + added <= limit:
         return None
-    reason = f"{tp}: {runner.waiting} records wait, and the batch has {added} more; {DELAY_WAITING_MAX} is {most}"
+    reason = f"{tp}: {runner.waiting} records wait, and the batch has {added} more; {DELAY_WAITING_MAX} is {limit}"
     return ClusterError(ErrorCode.policy_violation, reason)
 
 

@@ -20,7 +20,8 @@ from ...leading.reports import Question, Reporter
 from .clocks import Clocks
 from .runner import Runner
 
-PAGE_RECORDS, PAGE_BYTES = 500, 4 << 20  # read from the store for one request
+PAGE_RECORDS = 500  # read from the store for one request
+PAGE_BYTES = 4 << 20
 KEY_BYTES_MAX = 200
 TIME_MAX = 1 << 61
 
@@ -29,7 +30,10 @@ class WaitingReports:
     """The reports about a topic's waiting delayed records: their counts per partition, and pages of the records."""
 
     def __init__(self, leading: Leading, runners: PartitionTasks[Runner], clocks: Clocks) -> None:
-        self._replicas, self._cluster, self._runners, self._clocks = leading.replicas, leading.cluster, runners, clocks
+        self._replicas = leading.replicas
+        self._cluster = leading.cluster
+        self._runners = runners
+        self._clocks = clocks
 
     def reporters(self) -> list[Reporter]:
         return [
@@ -39,7 +43,8 @@ class WaitingReports:
 
     def _counts(self, question: Question) -> list[Waiting]:
         """Report the number, size and next due time of the topic's waiting records, for each partition led here."""
-        counts, now_ms = [], self._clocks.latest_ms()
+        counts = []
+        now_ms = self._clocks.latest_ms()
         for partition in self._replicas.of_topic(question.resource, self._cluster.image):
             if partition.role is Role.LEADER:
                 table = self._table(partition)
@@ -50,13 +55,14 @@ class WaitingReports:
     def _page(self, question: Question) -> list[WaitingRecord]:
         """Report one page of a partition's waiting records, by id or by due time. The client needs READ on the topic."""
         question.authorizer.require(question.client, Operation.READ, ResourceType.TOPIC, question.resource)
-        number, name, due_ms, offset = _parsed(question.argument)
+        number, record_id, due_ms, offset = _parse_query(question.argument)
         table = self._table(self._replicas.get(TopicPartition(question.resource, number), self._cluster.image))
         if table is None:
             return []
-        page, size = [], 0
-        for item in islice(table.by_id(name, after=offset) if name else table.by_time((due_ms, offset)), PAGE_RECORDS):
-            page.append(_described(item))
+        page = []
+        size = 0
+        for item in islice(table.by_id(record_id, after=offset) if record_id else table.by_time((due_ms, offset)), PAGE_RECORDS):
+            page.append(_describe_record(item))
             if (size := size + len(item.body)) > PAGE_BYTES:
                 break
         return page
@@ -72,24 +78,25 @@ class WaitingReports:
         return None if runner is None else runner.table()
 
 
-def _parsed(text: str) -> tuple[int, bytes, int, Offset]:
+def _parse_query(text: str) -> tuple[int, bytes, int, Offset]:
     """Parse the JSON query for a page into the partition, the id, and the due time and offset after which the page begins.
 
     Raises INVALID_REQUEST.
     """
     try:
         query = json.loads(text)
-        number, name = int(query["partition"]), bytes.fromhex(query.get("id", ""))
+        number = int(query["partition"])
+        record_id = bytes.fromhex(query.get("id", ""))
         due_ms, offset = map(int, query.get("after", (0, -1)))
-        if len(name) > ID_BYTES_MAX or not (0 <= due_ms < TIME_MAX and -1 <= offset < TIME_MAX):
+        if len(record_id) > ID_BYTES_MAX or not (0 <= due_ms < TIME_MAX and -1 <= offset < TIME_MAX):
             raise ValueError("a value is out of range")
     except (ValueError, TypeError, KeyError, AttributeError, OverflowError, RecursionError) as error:
         raise ClusterError(ErrorCode.invalid_request, f"the query of {WAITING_RECORDS.name} is not valid: {error!r}") from None
-    return number, name, due_ms, offset
+    return number, record_id, due_ms, offset
 
 
-def _described(item: Item) -> WaitingRecord:
+def _describe_record(item: Item) -> WaitingRecord:
     """Convert a waiting record to an item of the report, with its id and the beginning of its key in hexadecimal."""
     key = key_of(item)
-    shown = None if key is None else key[:KEY_BYTES_MAX].hex()
-    return {"offset": item.origin, "due_ms": item.due_ms, "id": item.id.hex(), "key": shown, "bytes": len(item.body)}
+    key_hex = None if key is None else key[:KEY_BYTES_MAX].hex()
+    return {"offset": item.origin, "due_ms": item.due_ms, "id": item.id.hex(), "key": key_hex, "bytes": len(item.body)}

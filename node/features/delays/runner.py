@@ -63,9 +63,14 @@ class Runner(PartitionTask):
         `on_change` is called when the size of the waiting records has changed, or the log has lost its last entry. `cancel`
         cancels records in any partitions of the topic.
         """
-        self.partition, self.lasting, self._schedule = partition, lasting, Schedule(partition, lasting.table)
+        self.partition = partition
+        self.lasting = lasting
+        self._schedule = Schedule(partition, lasting.table)
         lasting.table = self._schedule.table
-        self._leading, self._clock, self._clocks, self._on_change = leading, leading.clock, clocks, on_change
+        self._leading = leading
+        self._clock = leading.clock
+        self._clocks = clocks
+        self._on_change = on_change
         self._task: asyncio.Task[None] | None = None
         self._cancel = cancel
         self._cancelling: asyncio.Task[None] | None = None
@@ -73,7 +78,8 @@ class Runner(PartitionTask):
         self._woken = asyncio.Event()
         self._admitted = 0  # delayed records that the table may not have yet
         self._awaited = 0  # the end of the leader's last entry. It decides again when this is committed
-        self._tidy_at, self._was_tidying = 0.0, False
+        self._tidy_at = 0.0
+        self._was_tidying = False
         self._is_current = not partition.has_delayed_records  # the table was up to date at some time
         self.next_due_ms: int | None = None  # for the metrics, which must not read the store
         self.wake()
@@ -134,8 +140,8 @@ class Runner(PartitionTask):
         """
         if (table := self.current_table()) is None:
             return None
-        found = sum(table.has(one) for one in split.targets or () if one.partition == self.partition.tp.partition)
-        return found + table.count_cancelled(split.items(self.partition.log_end_offset + 1, 0), most)
+        target_count = sum(table.has(target) for target in split.targets or () if target.partition == self.partition.tp.partition)
+        return target_count + table.count_cancelled(split.items(self.partition.log_end_offset + 1, 0), most)
 
     def is_relieved_by(self, batch: Inspected) -> bool:
         """Return whether the batch cancels at least one waiting record, and no fewer than it adds.
@@ -145,8 +151,8 @@ class Runner(PartitionTask):
         if (split := batch.split) is None:
             return False
         needed = max(1, split.delayed_count)
-        here = self.count_cancelled(replace(split, targets=None), needed)
-        return here is None or here + len(split.targets or ()) >= needed
+        local_count = self.count_cancelled(replace(split, targets=None), needed)
+        return local_count is None or local_count + len(split.targets or ()) >= needed
 
     def cancel(self, origins: Sequence[Offset]) -> None:
         """Append a CANCELLED entry for the waiting records with these original offsets. Raises ClusterError."""
@@ -163,7 +169,7 @@ class Runner(PartitionTask):
 
         The result is too high if the time is older than the remembered arrivals.
         """
-        index = bisect(self._arrivals, time, key=lambda one: one[0])
+        index = bisect(self._arrivals, time, key=lambda arrival: arrival[0])
         return self._arrivals[index][1] if index < len(self._arrivals) else self.partition.log_end_offset
 
     def on_parked(self, count: int) -> None:
@@ -176,14 +182,16 @@ class Runner(PartitionTask):
 
         Returns when no waiting record needs that part, or when another node leads. The caller limits the time.
         """
-        self._schedule.wanted_start, self._tidy_at = max(self._schedule.wanted_start, offset), 0.0
+        self._schedule.wanted_start = max(self._schedule.wanted_start, offset)
+        self._tidy_at = 0.0
         self.wake()
         while self.partition.role is Role.LEADER and self.partition.kept_from < offset:
             await sleep(RETRY_S / 5)
 
     async def _run(self) -> None:
         """Keep the table up to date with the log, and on the leader append the entries that are due, until cancelled."""
-        partition, reported = self.partition, None
+        partition = self.partition
+        reported = None
         while True:
             self._woken.clear()
             wait_s = CHECK_S
@@ -221,7 +229,8 @@ class Runner(PartitionTask):
             return CHECK_S
         if not self._clocks.is_known.is_set():
             return RETRY_S / 5
-        now_ms, may_tidy = self._clocks.earliest_ms(), self._clock.now() >= self._tidy_at
+        now_ms = self._clocks.earliest_ms()
+        may_tidy = self._clock.now() >= self._tidy_at
         if self._was_tidying:  # moves take turns with deliveries
             decision = self._schedule.decide(now_ms) or self._tidy()
         else:
@@ -263,7 +272,8 @@ class Runner(PartitionTask):
 
     def _append(self, decision: Decision) -> float:
         """Append a decision to the log. Return the seconds until the next check: 0, or a pause if the append was refused."""
-        delivered, append = decision.delivered or (), partial(self._schedule.append, decision)
+        delivered = decision.delivered or ()
+        append = partial(self._schedule.append, decision)
         new_bytes, moved_bytes = (sum(len(item.body) for item in items) for items in (delivered, decision.entry.items))
         try:
             self._leading.writes.write_decided(self.partition, append, new_bytes=new_bytes, moved_bytes=moved_bytes)

@@ -20,7 +20,8 @@ class Schemas(Feature):
     )
 
     def __init__(self, parts: Parts) -> None:
-        leading, self._tasks = parts.leading, parts.leading.tasks
+        leading = parts.leading
+        self._tasks = parts.leading.tasks
         self.registry = SchemaRegistry(parts)
         self.checks = SchemaChecks(self.registry.serve, leading.clock, parts.run_in_thread)
         leading.writes.add_step(lambda partition: self.checks if partition.config.needs_schemas else None)

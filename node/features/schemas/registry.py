@@ -53,7 +53,8 @@ class SchemaRegistry(Coordinator[LedSchemas]):
     def __init__(self, parts: Parts) -> None:
         """Create the registry and its worker threads, which `close` ends. A client's schema can take long to process."""
         super().__init__(new_schemas_topic(parts.config), parts.config, parts.leading, parts.controller)
-        self._peers, self._is_fresh = parts.peers, parts.is_fresh
+        self._peers = parts.peers
+        self._is_fresh = parts.is_fresh
         self._worker = parts.host.make_worker("schemas")
         self._readers = {cost: parts.host.make_worker(f"schemas-{cost.value}") for cost in (Cost.READS, Cost.PARSES)}
         self._is_closed = False
@@ -122,8 +123,8 @@ class SchemaRegistry(Coordinator[LedSchemas]):
             if request.can_repeat:
                 return None
             return Answer.of_error(RegistryError(Code.FORWARDING_FAILED, f"It is unknown whether node {leader} did it: {error}"))
-        about = tuple(subject.decode(errors="surrogatepass") for subject in answer.about)
-        return Answer(answer.status, answer.body, about) if answer.status else None
+        subjects = tuple(subject.decode(errors="surrogatepass") for subject in answer.about)
+        return Answer(answer.status, answer.body, subjects) if answer.status else None
 
     async def _begin(self, request: Request) -> Answer | None:
         """Handle a request while `_schemas` has no leader. Return None if the caller must try again.
@@ -140,7 +141,8 @@ class SchemaRegistry(Coordinator[LedSchemas]):
 
     def _decision(self, state: State, request: Request) -> Callable[[], tuple[Answer, tuple[Record, ...]]]:
         """Return a function for a worker thread that computes the request's response and the records to log."""
-        now_ms, image = self._clock.wall_ms(), self._cluster.image
+        now_ms = self._clock.wall_ms()
+        image = self._cluster.image
         bytes_max = next((led.record_bytes_max for led in self.served()), FIRST_RECORD_BYTES_MAX)
 
         def context_of(topic: str) -> str:
@@ -161,10 +163,12 @@ class SchemaRegistry(Coordinator[LedSchemas]):
 
     async def _on_call(self, _source: NodeId, data: bytes) -> bytes:
         """Execute a request that another node has forwarded. Status 0 in the response means that it should try again."""
-        one = parsed(pb.RegistryRequest, data)
-        answer = await self._answer(Request(one.method, one.path, one.query, one.takes_all, one.body)) or Answer(0, b"")
-        about = [subject.encode(errors="surrogatepass") for subject in answer.about]
-        return pb.RegistryAnswer(status=answer.status, about=about, body=answer.body).SerializeToString()
+        message = parsed(pb.RegistryRequest, data)
+        answer = await self._answer(
+            Request(message.method, message.path, message.query, message.takes_all, message.body)
+        ) or Answer(0, b"")
+        subjects = [subject.encode(errors="surrogatepass") for subject in answer.about]
+        return pb.RegistryAnswer(status=answer.status, about=subjects, body=answer.body).SerializeToString()
 
     async def _answer(self, request: Request) -> Answer | None:
         """Execute a request on the leader, as a read or as a possible write. Return None if it is safe to try again."""
@@ -180,7 +184,8 @@ class SchemaRegistry(Coordinator[LedSchemas]):
             return None
         try:
             led = self.led_by_us(TOPIC)
-            state, loaded = led.present(), led.loaded()
+            state = led.present()
+            loaded = led.loaded()
             answer, _ = await reader.run(self._decision(state, request))
             if led.loaded() is not loaded:
                 return None
@@ -221,9 +226,9 @@ class SchemaRegistry(Coordinator[LedSchemas]):
             return Answer.of_error(RegistryError(Code.TIMED_OUT, f"It is unknown whether this is done: {outcome}"))
         if not records and not self._is_fresh():
             return None  # nothing had to be committed, so nothing else would stop a leader that was replaced
-        found = outcome["answer"]
-        assert isinstance(found, Answer), outcome
-        return found
+        final_answer = outcome["answer"]
+        assert isinstance(final_answer, Answer), outcome
+        return final_answer
 
 
 def new_schemas_topic(config: NodeConfig) -> NewTopic:

@@ -32,13 +32,15 @@ from ...tasks import wait_at_most
 logger = logging.getLogger(__name__)
 
 OK = 200  # of HTTP
-AT_ONCE_UNITS, UNITS_MAX = 2_000, 3_000_000  # see `Effort`: what may block the event loop, and what a thread may do
+AT_ONCE_UNITS = 2_000  # see `Effort`: what may block the event loop, and what a thread may do
+UNITS_MAX = 3_000_000
 AT_ONCE_BYTES_MAX = 1 << 20  # decompressed
 PART_BYTES_MAX = 1 << 20  # of a key or value; more if `max.message.bytes` is higher. Decoded data take up to 50 times as much
 ANSWER_WITHIN_S = 2.0  # the client waits, also with its batches for other topics
 REFRESH_S = 30.0
 REPORT_S = 10.0  # between two log lines about refused records. Most clients do not show the reason to their users
-REMEMBERED_MAX, TEXTS_MAX = 2_000, 8 << 20  # schemas, and characters of their texts
+REMEMBERED_MAX = 2_000  # schemas, and characters of their texts
+TEXTS_MAX = 8 << 20
 
 RunInThread = Callable[[Callable[[], None]], Awaitable[None]]
 
@@ -51,7 +53,9 @@ class SchemaChecks(Step):
 
     def __init__(self, serve: Callable[[Request], Awaitable[Answer]], clock: Clock, run_in_thread: RunInThread) -> None:
         """Create the step with an empty cache. `serve` sends a request to the schema registry."""
-        self._serve, self._clock, self._run_in_thread = serve, clock, run_in_thread
+        self._serve = serve
+        self._clock = clock
+        self._run_in_thread = run_in_thread
         self._known = Facts()  # only of schemas that exist
         self._question = Question()
         self._waiting: list[asyncio.Future[Facts | None]] = []
@@ -81,8 +85,8 @@ class SchemaChecks(Step):
         """
         if batch.refusal is not None:
             return batch
-        most = max(partition.settings.decompressed_bytes_max, GROWTH_ALLOWED * batch.config.max_message_bytes)
-        examination = self._examination(partition, batch, decompressed_bytes_max=most)
+        bytes_max = max(partition.settings.decompressed_bytes_max, GROWTH_ALLOWED * batch.config.max_message_bytes)
+        examination = self._examination(partition, batch, decompressed_bytes_max=bytes_max)
         deadline = self._clock.now() + ANSWER_WITHIN_S
         while True:
             try:
@@ -91,7 +95,7 @@ class SchemaChecks(Step):
                 return replace(batch, refusal=ClusterError(ErrorCode.invalid_record, f"{partition.tp}: {error}"))
             if not examination.question:
                 return self._judged(partition, batch, examination)
-            facts = await self._answer_to(examination.question, deadline - self._clock.now())
+            facts = await self._look_up(examination.question, deadline - self._clock.now())
             if facts is None:
                 reason = f"{partition.tp}: the schema registry does not respond, and the batch has schemas that are new here"
                 return replace(batch, refusal=ClusterError(ErrorCode.not_enough_replicas, reason))
@@ -120,7 +124,7 @@ class SchemaChecks(Step):
 
     # --- questions to the leader of `_schemas`
 
-    async def _answer_to(self, question: Question, timeout_s: float) -> Facts | None:
+    async def _look_up(self, question: Question, timeout_s: float) -> Facts | None:
         """Queue a lookup of schemas for the next request to the registry, and wait for the result.
 
         The result never comes from a request that was sent before this call. Return None if there is none in time.
@@ -150,7 +154,7 @@ class SchemaChecks(Step):
             waiting, self._waiting = self._waiting, []
             if not has_question or self._clock.now() >= refresh_at:
                 refresh_at = self._clock.now() + REFRESH_S
-                question.add(self._all_known(question))
+                question.add(self._refresh_question(question))
             if not question:
                 continue
             facts = await self._request(question)
@@ -158,7 +162,7 @@ class SchemaChecks(Step):
                 if not answer.done():
                     answer.set_result(facts)
 
-    def _all_known(self, question: Question) -> Question:
+    def _refresh_question(self, question: Question) -> Question:
         """Return a lookup of all cached schemas and subjects. For a schema that `question` has too, its entry is kept."""
         schemas = {name: fact.guid for name, fact in self._known.schemas.items() if fact is not None}
         return Question(schemas | question.schemas, dict.fromkeys(self._known.subjects))
@@ -175,15 +179,16 @@ class SchemaChecks(Step):
 
     def _remember(self, facts: Facts) -> None:
         """Update the cache with the registry's facts, drop schemas that no longer exist, and evict the oldest entries."""
-        schemas, subjects = self._known.schemas, self._known.subjects
+        schemas = self._known.schemas
+        subjects = self._known.subjects
         schemas.update(facts.schemas)
         for name in [name for name, fact in facts.schemas.items() if fact is None]:
             del schemas[name]
         subjects.update(facts.subjects)
-        texts = sum(fact.size for fact in schemas.values() if fact is not None)
-        while len(schemas) > REMEMBERED_MAX or texts > TEXTS_MAX:
+        text_size = sum(fact.size for fact in schemas.values() if fact is not None)
+        while len(schemas) > REMEMBERED_MAX or text_size > TEXTS_MAX:
             fact = schemas.pop(next(iter(schemas)))
-            texts -= 0 if fact is None else fact.size
+            text_size -= 0 if fact is None else fact.size
         while len(subjects) > REMEMBERED_MAX:
             del subjects[next(iter(subjects))]
 
