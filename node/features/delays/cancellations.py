@@ -36,7 +36,7 @@ CANCEL = "CancelDelayed"
 TIMEOUT_S = 5.0
 CALL_TIMEOUT_S = 6.0
 REPLAY_S = 0.01
-DRIFT = 0.001  # between the rates of two clocks
+DRIFT = 0.001  # the allowed relative difference between the rates of two nodes' clocks
 READ_AT_ONCE_MAX = 200  # ids, or records of one id
 TARGETS_MAX = DELAYED_MAX  # a leader ends its search when it has found more
 

@@ -29,7 +29,7 @@ TIMEOUT_S = 2.0
 PREFERRED_S = 10.0  # a reading is kept for so long if the newer ones agree with it, and are less exact
 VALID_S = 60.0  # a reading of a node that has stopped responding counts for so long
 EQUAL_MS = 20  # clocks that may differ by so little count as equal
-OUTVOTED_MS = 3_000
+OUTVOTED_MS = 3_000  # this node's clock does not count if it is further from the median
 JUMP_MS = 400
 
 
@@ -62,9 +62,9 @@ class Clocks:
         self._cluster = cluster
         self._readings: dict[NodeId, Reading] = {}
         self._failed_at: dict[NodeId, float] = {}
-        self._offsets_ms = 0.0, 0.0  # from the monotonic clock, at the last jump
+        self._offsets_ms = 0.0, 0.0  # of the wall clock and of `earliest_ms` from the monotonic clock, at the last jump
         self._is_outdated = asyncio.Event()
-        self.is_known = asyncio.Event()  # another clock was read, or no other node is in service
+        self.is_known = asyncio.Event()  # set if another clock was read, or no other node is in service
         peers.serve_call(METHOD, self._on_call)
         cluster.subscribe(self._on_image)
 

@@ -20,7 +20,7 @@ from ...leading.reports import Question, Reporter
 from .clocks import Clocks
 from .runner import Runner
 
-PAGE_RECORDS = 500  # read from the store for one request
+PAGE_RECORDS = 500  # with the next limit: what one request reads from the store
 PAGE_BYTES = 4 << 20
 KEY_BYTES_MAX = 200
 TIME_MAX = 1 << 61

@@ -28,10 +28,10 @@ from ...leading.partition_tasks import PartitionTask
 from ...tasks import wait_at_most
 from .clocks import Clocks
 
-CHECK_S = 1.0  # for what has no notification, such as a follower's high watermark
+CHECK_S = 1.0  # between checks for changes without a notification, such as a follower's high watermark
 IDLE_S = 3600.0
 RETRY_S = 0.1
-REPLAYED_AT_ONCE_MAX = 32  # entries, for a request
+REPLAYED_AT_ONCE_MAX = 32  # entries that `current_table` replays for one request
 ARRIVALS_MAX = 4_096
 
 
@@ -40,7 +40,7 @@ class Lasting:
     """The state of a replica's delayed records that outlasts a leader epoch, and passes from one runner to the next."""
 
     table: Table | None = None
-    delivered: int = 0  # records
+    delivered: int = 0  # records that this node has delivered as the leader, for the metrics
 
 
 class Runner(PartitionTask):
@@ -74,13 +74,13 @@ class Runner(PartitionTask):
         self._task: asyncio.Task[None] | None = None
         self._cancel = cancel
         self._cancelling: asyncio.Task[None] | None = None
-        self._arrivals = deque[tuple[float, Offset]](maxlen=ARRIVALS_MAX)  # of recent batches: the time, and the log's end
+        self._arrivals = deque[tuple[float, Offset]](maxlen=ARRIVALS_MAX)  # per recent batch: its time, and the log end before it
         self._woken = asyncio.Event()
         self._admitted = 0  # delayed records that the table may not have yet
-        self._awaited = 0  # the end of the leader's last entry. It decides again when this is committed
-        self._tidy_at = 0.0
-        self._was_tidying = False
-        self._is_current = not partition.has_delayed_records  # the table was up to date at some time
+        self._awaited = 0  # the end of the leader's last entry; the next decision waits for its commit
+        self._tidy_at = 0.0  # the earliest time of the next search for records to move
+        self._was_tidying = False  # the last decision was MOVED or FLOOR, so a delivery has priority next
+        self._is_current = not partition.has_delayed_records  # the table has caught up with the log at least once
         self.next_due_ms: int | None = None  # for the metrics, which must not read the store
         self.wake()
 

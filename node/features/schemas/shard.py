@@ -84,7 +84,7 @@ class LedSchemas(LedShard[SchemaShard]):
     The schema registry owns it as long as this node leads the partition.
     """
 
-    _known_end = 0  # the log up to here is in the state
+    _known_end = 0  # the state includes the log up to this offset
 
     @property
     def record_bytes_max(self) -> int:

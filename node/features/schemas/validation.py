@@ -31,16 +31,16 @@ from ...tasks import wait_at_most
 
 logger = logging.getLogger(__name__)
 
-OK = 200  # of HTTP
-AT_ONCE_UNITS = 2_000  # see `Effort`: what may block the event loop, and what a thread may do
-UNITS_MAX = 3_000_000
+OK = 200  # the HTTP status
+AT_ONCE_UNITS = 2_000  # of `Effort`: the work that may block the event loop
+UNITS_MAX = 3_000_000  # of `Effort`: the work that a thread may do for one batch
 AT_ONCE_BYTES_MAX = 1 << 20  # decompressed
 PART_BYTES_MAX = 1 << 20  # of a key or value; more if `max.message.bytes` is higher. Decoded data take up to 50 times as much
 ANSWER_WITHIN_S = 2.0  # the client waits, also with its batches for other topics
 REFRESH_S = 30.0
 REPORT_S = 10.0  # between two log lines about refused records. Most clients do not show the reason to their users
-REMEMBERED_MAX = 2_000  # schemas, and characters of their texts
-TEXTS_MAX = 8 << 20
+REMEMBERED_MAX = 2_000  # cached schemas, and cached subjects
+TEXTS_MAX = 8 << 20  # characters in the texts of the cached schemas
 
 RunInThread = Callable[[Callable[[], None]], Awaitable[None]]
 
@@ -57,7 +57,7 @@ class SchemaChecks(Step):
         self._clock = clock
         self._run_in_thread = run_in_thread
         self._known = Facts()  # only of schemas that exist
-        self._question = Question()
+        self._question = Question()  # the lookups for the next request, whose result goes to `_waiting`
         self._waiting: list[asyncio.Future[Facts | None]] = []
         self._has_question = asyncio.Event()
         self._report_at = 0.0
