@@ -31,12 +31,13 @@ EVERY_ACL = {
 
 
 class AclCopier:
-    """Owned by a sync."""
+    """The sync step that copies ACLs from the source. `Sync` owns it."""
 
     def __init__(self) -> None:
         self._seen: set[str] = set()  # at the source, while the cluster cannot record what the mirror has created
 
     async def copy(self, now: Round) -> None:
+        """Create the source's selected ACLs here, delete the copies that it has revoked, and report other ACLs as differences."""
         response = await now.source.ask(Request(ApiKey.DESCRIBE_ACLS, EVERY_ACL, range(1, 4)))
         check(response.error_code, "its ACLs")
         at_source = set(_acls_in(response))
@@ -58,7 +59,7 @@ class AclCopier:
 
 
 def _selected(now: Round, acls: Iterable[Acl]) -> dict[str, Acl]:
-    """By their keys. Denials come first, so that they are created first."""
+    """Return those of the ACLs that the mirror copies, by key. Denials come first, so that they are created first."""
     if now.config.rules:
         promoted = set(split_list(now.config.topics_ended))
         chosen = {acl for acl in acls if acl.resource_type in RULES_TYPES and not _names_one(acl, promoted)}
@@ -68,13 +69,17 @@ def _selected(now: Round, acls: Iterable[Acl]) -> dict[str, Acl]:
 
 
 def _key(acl: Acl) -> str:
+    """Return the readable description under which a mirror records an ACL."""
     verb, kind = "allows" if acl.permission is Permission.ALLOW else "denies", acl.resource_type.name.lower().replace("_", " ")
     resource = f"{kind}{' prefix' if acl.pattern_type is PatternType.PREFIXED else ''} {acl.resource_name!a}"
     return f"ACL that {verb} {acl.operation.name} on {resource} to {acl.principal!a} from host {acl.host}"
 
 
 async def _opening_tenants(now: Round, acls: set[Acl]) -> set[Acl]:
-    """An ACL for all users does not count inside a tenant, but its copy would count here as long as the tenant is missing."""
+    """Return the source's ACLs for all users whose copies would expose a tenant's topics, and report them as differences.
+
+    An ACL for all users does not apply inside a tenant, but its copy would apply here as long as this cluster lacks the tenant.
+    """
     for_all = [acl for acl in acls if acl.principal == EVERYBODY and acl.permission is Permission.ALLOW]
     tenants = await tenants_at_source(now) if for_all else None
     prefixes, opening = {one.prefix for one in tenants_of(now.image).by_name.values()}, set[Acl]()
@@ -88,6 +93,7 @@ async def _opening_tenants(now: Round, acls: set[Acl]) -> set[Acl]:
 
 
 async def _write(now: Round, theirs: Mapping[str, Acl], ours: Mapping[str, Acl], keys: list[str]) -> None:
+    """Create those of the ACLs with these keys that the source has, and delete the others."""
     if missing := tuple(theirs[key] for key in keys if key in theirs):
         check_items(await now.decide(CreateAcls(missing)))
     if revoked := tuple(AclFilter(*astuple(ours[key])) for key in keys if key not in theirs):
@@ -95,10 +101,15 @@ async def _write(now: Round, theirs: Mapping[str, Acl], ours: Mapping[str, Acl],
 
 
 def _names_one(acl: Acl, topics: set[str]) -> bool:
+    """Return whether the ACL names one of these topics literally."""
     return (acl.resource_type, acl.pattern_type) == (ResourceType.TOPIC, PatternType.LITERAL) and acl.resource_name in topics
 
 
 def _acls_in(response: Struct) -> Iterator[Acl]:
+    """Yield the ACLs of a DescribeAcls response, for the resource types that a mirror can copy.
+
+    Raises SourceError if an ACL has a value that is unknown here.
+    """
     for resource in response.resources:
         for one in resource.acls if resource.resource_type in RULES_TYPES else ():
             try:

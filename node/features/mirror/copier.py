@@ -4,7 +4,7 @@
     _fetch_from: OffsetForLeaderEpoch -> LedCopy.on_epoch_end -> (the controller records the epoch)
                  Fetch -> Writes.write_decided -> Copy.take
 
-A partition has at most two responses that are not committed, so slow followers slow the copy.
+A partition has at most two appended responses that are not committed, so slow followers slow the copy down.
 """
 
 import asyncio
@@ -43,7 +43,10 @@ WITH_CURRENT_EPOCH = range(2, 1 << 15)  # versions of OffsetForLeaderEpoch
 
 
 class Copier:
-    """Lives as long as the mirror runs with the same settings. Its owner closes `tasks`."""
+    """The fetch loops of one running mirror, which copy records into the partitions that this node leads.
+
+    It lives as long as the mirror runs with the same settings. Its owner closes `tasks`.
+    """
 
     def __init__(
         self, name: str, config: MirrorConfig, leading: Leading, dialer: Dialer, led: Callable[[], list[LedCopy]], tasks: Tasks
@@ -59,6 +62,7 @@ class Copier:
     # --- finding the leaders
 
     async def _route(self) -> None:
+        """Find the source's leader for each partition that has no route, repeatedly, until cancelled."""
         for one in self._led():
             one.follow(None)
         with closing(Source(self._config, self._dialer)) as source:
@@ -68,6 +72,10 @@ class Copier:
                 await sleep(ROUTE_PAUSE_S if is_found else FAILED_ROUTE_PAUSE_S)
 
     async def _locate(self, source: Source, lost: list[LedCopy]) -> bool:
+        """Route these partitions by the source's metadata, and start a fetch loop for each new leader.
+
+        Return False if the metadata request has failed.
+        """
         try:
             topics = await source.topics(sorted({one.partition.tp.topic for one in lost}))
         except SourceError as error:
@@ -88,6 +96,7 @@ class Copier:
         return True
 
     def _fail(self, led: list[LedCopy], error: SourceError) -> None:
+        """Mark all these partitions as failing, and log the error unless it repeats the previous one."""
         if str(error) != self._error:
             logger.warning("mirror %s: %s", self._name, error)
         self._error = str(error)
@@ -97,6 +106,7 @@ class Copier:
     # --- fetching
 
     async def _fetch_from(self, endpoint: Endpoint) -> None:
+        """Check and fetch the partitions that one broker of the source leads, until none is routed to it."""
         with closing(Connection(self._config, self._dialer, endpoint)) as connection:
             for turn in count():
                 while (pause_s := self._throttled_until - self._clock.now()) > 0:
@@ -110,19 +120,22 @@ class Copier:
                 if unchecked := [one for one in due if one.needs_epoch_check]:
                     await self._check_epochs(endpoint, connection, unchecked)
                 elif ready:
-                    first = turn % len(ready)  # a full response has no room for the last ones
+                    first = turn % len(ready)  # rotate, because a full response leaves out the last partitions
                     wait_ms = IDLE_WAIT_MS if len(ready) == len(due) else BUSY_WAIT_MS
                     await self._fetch(endpoint, connection, ready[first:] + ready[:first], wait_ms)
                 else:
                     await wait_at_most(self._committed, ROUTE_PAUSE_S)
 
     def on_committed(self) -> None:
-        """The high watermark of one of its partitions has advanced."""
+        """Wake the fetch loops that wait for a commit, after the high watermark of a mirrored partition has advanced."""
         committed, self._committed = self._committed, asyncio.Event()
         committed.set()
 
     async def _check_epochs(self, endpoint: Endpoint, connection: Connection, led: list[LedCopy]) -> None:
-        """A new leader of the source may lack copied records, also if its compaction has removed the batch to compare."""
+        """Check with OffsetForLeaderEpoch that a new leader of the source has not lost copied records (KIP-320).
+
+        A comparison of the last batch is not enough, because compaction may have removed that batch at the source.
+        """
         try:
             ends = await _epoch_ends(connection, [one for one in led if 0 <= one.source_epoch < _epoch(one)])
         except SourceError as error:
@@ -137,6 +150,7 @@ class Copier:
                 one.fail(error)
 
     async def _fetch(self, endpoint: Endpoint, connection: Connection, ready: list[LedCopy], wait_ms: int) -> None:
+        """Send one Fetch for these partitions, and append the response. Errors are recorded in the affected partitions."""
         requested_at, offsets = self._clock.now(), {}
         for one in ready:
             try:
@@ -155,7 +169,7 @@ class Copier:
         return [one for one in self._led() if one.route is not None and one.route.endpoint == endpoint]
 
     async def _take(self, response: Struct, offsets: dict[LedCopy, Offset], requested_at: float) -> list[LedCopy]:
-        """Returns the partitions whose offsets are out of range."""
+        """Append the records of a Fetch response, update the throttle, and return the partitions whose offset is out of range."""
         wanted = {(key, one.partition.tp.partition): one for one in offsets for key in (one.partition.tp.topic, one.source_id)}
         out_of_range, size = [], 0
         for topic in response.responses:
@@ -180,6 +194,7 @@ class Copier:
         return out_of_range
 
     def _append(self, one: LedCopy, fetched: Struct) -> None:
+        """Append one partition's fetched records to its copy. If the disk is full, advance the log start, and raise DiskFull."""
         check(fetched.error_code, str(one.partition.tp))
         records, start = fetched.records or b"", fetched.log_start_offset
         take = partial(one.copy.take, records, start=start, end=fetched.high_watermark)
@@ -192,7 +207,10 @@ class Copier:
             one.awaited_offset = appended.base_offset
 
     async def _find_starts(self, connection: Connection, led: list[LedCopy]) -> None:
-        """A response that says "out of range" does not say at which end."""
+        """Request the source's log start offsets for partitions whose fetch was out of range, and pass them to the copies.
+
+        That error does not say whether the offset was before the start or after the end of the log.
+        """
         if not led:
             return
         topics = defaultdict(list)
@@ -211,11 +229,13 @@ class Copier:
                 self._fail_one(one, error)
 
     def _fail_one(self, one: LedCopy, error: Exception) -> None:
+        """Record an error of one partition, and let the node react to any damage that was found in its log."""
         one.fail(error)
         self._effects.perform(one.partition)  # it may have found damage
 
 
 def fetch_request(config: MirrorConfig, offsets: dict[LedCopy, Offset], wait_ms: int, *, is_committed: bool = False) -> Request:
+    """Build a Fetch request to the source for these partitions and offsets. `is_committed` selects `read_committed`."""
     topics: dict[str, dict[str, Any]] = {}
     for one, offset in offsets.items():
         name, index = one.partition.tp
@@ -229,7 +249,10 @@ def fetch_request(config: MirrorConfig, offsets: dict[LedCopy, Offset], wait_ms:
 
 
 async def _epoch_ends(connection: Connection, led: list[LedCopy]) -> dict[tuple[str, int], tuple[int, Offset]]:
-    """The error code and the end of each recorded epoch, if the source offers them. Raises SourceError."""
+    """Request from the source where each partition's recorded leader epoch ends; return (error code, offset) by partition.
+
+    The result is empty if the source does not support the request. Raises SourceError.
+    """
     if not led or not await connection.offers(ApiKey.OFFSET_FOR_LEADER_EPOCH, WITH_CURRENT_EPOCH):
         return {}
     topics = defaultdict(list)
@@ -244,7 +267,10 @@ async def _epoch_ends(connection: Connection, led: list[LedCopy]) -> dict[tuple[
 
 
 def _route_of(one: LedCopy, topic: Struct | None, partition: Struct | None, source: Source) -> Route:
-    """Raises SourceError and Stopped."""
+    """Return the address and epoch of a partition's leader from the source's metadata.
+
+    Raises Stopped if the source's topic was deleted or created again, and SourceError for other errors.
+    """
     tp = one.partition.tp
     if topic is None or topic.error_code == ErrorCode.unknown_topic_or_partition:
         raise Lacking(f"the source has no topic {tp.topic} any more")
@@ -257,4 +283,5 @@ def _route_of(one: LedCopy, topic: Struct | None, partition: Struct | None, sour
 
 
 def _epoch(one: LedCopy) -> int:
+    """Return the current leader epoch of the partition at the source, or -1 if it has no route."""
     return -1 if one.route is None else one.route.leader_epoch

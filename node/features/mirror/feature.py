@@ -37,6 +37,8 @@ REPORT_PAUSE_S = 0.1
 
 
 class Running(Value, frozen=True):
+    """The settings, tasks and workers of one mirror that is running on this node."""
+
     config: MirrorConfig
     tasks: Tasks
     copier: Copier
@@ -45,7 +47,10 @@ class Running(Value, frozen=True):
 
 
 class Mirrors(Feature):
-    """It has no task while the cluster has no mirror."""
+    """The feature that runs the cluster's mirrors, which copy topics and other state from another cluster.
+
+    It has no task while the cluster has no mirror.
+    """
 
     TITLE = "Mirrors"
     METRICS = (
@@ -98,10 +103,12 @@ class Mirrors(Feature):
         ]
 
     def _verification(self, question: Question) -> list[Verified]:
+        """Start or continue the requested comparison of a mirror with its source, and report each partition's progress."""
         running = self._running.get(question.resource)
         return [] if running is None else running.verifier.request(question.argument)
 
     def _transactions(self, question: Question) -> list[TransactionPart]:
+        """Report a mirror's open transactions, and those whose commits were copied within the requested milliseconds."""
         since = self._clock.now() - int(question.argument) / 1000
         return [part for one in self.led_of(question.resource) for part in one.transactions(since)]
 
@@ -109,6 +116,7 @@ class Mirrors(Feature):
         return None if time is None else round(1000 * (self._clock.now() - time))
 
     def described(self, mirror: str) -> MirrorState | None:
+        """Return a mirror's state on this node for operators, or None if there is no such mirror."""
         image, running = self._cluster.image, self._running.get(mirror)
         if (state := state_of(image, mirror)) is None:
             return None
@@ -135,6 +143,7 @@ class Mirrors(Feature):
         }
 
     def led_of(self, mirror: str) -> list[LedCopy]:
+        """Return the copies of those partitions of a mirror that this node leads."""
         return [one for one in self._led if one.mirror == mirror]
 
     def _problems_of(self, mirror: str) -> list[str]:
@@ -144,6 +153,7 @@ class Mirrors(Feature):
     # --- following the metadata
 
     def _mirror_of(self, partition: Partition) -> str | None:
+        """Return the name of the mirror that copies this partition, or None."""
         return partition.mirror if partition.tp.topic in self._cluster.image.mirrored else None
 
     def _begin(self, partition: Partition) -> LedCopy:
@@ -164,6 +174,7 @@ class Mirrors(Feature):
             self._run_as_configured(image)
 
     def _run_as_configured(self, image: Image) -> None:
+        """Stop the mirrors whose settings have changed or are gone, and start those that should run."""
         configs = {name: mirror_config(given) for name, given in sorted(image.mirror_configs.items())}
         for name in [name for name, running in self._running.items() if running.config != configs.get(name)]:
             self._running.pop(name).tasks.cancel()  # at once: no record of the source may follow the end of a mirror
@@ -174,6 +185,7 @@ class Mirrors(Feature):
             self._reporting = self._tasks.spawn(self._report(), "reports of mirrors")
 
     def _run(self, name: str, config: MirrorConfig) -> Running:
+        """Start the sync, the copier and the verifier of one mirror."""
         tasks, sync = Tasks(self._tasks.on_fatal), Sync(name, config, self._parts, self._dialer, self._ends)
         tasks.spawn(sync.run(), f"sync of mirror {name}")
         copier = Copier(name, config, self._parts.leading, self._dialer, lambda: self.led_of(name), tasks)
@@ -184,6 +196,7 @@ class Mirrors(Feature):
     # --- reports to the controller
 
     async def _report(self) -> None:
+        """Report changes of the copies to the controller, and end the copies of ended mirrors, as long as a mirror exists."""
         while self._cluster.image.mirror_configs:
             reports: defaultdict[UUID, list[MirrorReport]] = defaultdict(list)
             for one in self._led:
@@ -200,7 +213,7 @@ class Mirrors(Feature):
     # --- the ends of the copies, for the offsets of groups
 
     async def _ends(self, mirror: str) -> Ends:
-        """Raises PeerGone."""
+        """Request from all leaders in this cluster how far a mirror's partitions are copied. Raises PeerGone."""
         image, request, requested_at = self._cluster.image, mirror.encode(), self._clock.now()
         places = [(topic, index) for topic in topics_of(image, mirror) for index in image.topics[topic].partitions]
         leaders = Counter(image.leader_of(*place) for place in places if image.mirror_of(*place))
@@ -216,7 +229,11 @@ class Mirrors(Feature):
         return Ends(offsets, requested_at - lag_s, stopped)
 
     async def _on_call(self, _source: NodeId, request: bytes) -> bytes:
-        """A partition that has stopped, or is copied for the first time, could hold back the offsets of all groups for days."""
+        """Respond to another node with the high watermarks of the copies that this node leads, and the mirror's largest lag.
+
+        The lag leaves out partitions that have stopped, are ending, or are copied for the first time. They could hold back the
+        offsets of all groups for days.
+        """
         led = self.led_of(request.decode(errors="replace"))
         times = [one.complete_at for one in led if not (one.is_stopped or one.is_ending or one.copy.is_beginning)]
         return pb.MirroredEnds(
@@ -232,5 +249,6 @@ def _end_of(one: Partition) -> pb.MirroredEnds.End:
 
 
 def _by_partition(image: Image, ends: Iterable[pb.MirroredEnds.End]) -> dict[TopicPartition, Offset]:
+    """Convert the ends in a leader's response to high watermarks by partition, without topics that no longer exist."""
     named = ((image.topic_names.get(UUID(bytes=one.topic_id)), one) for one in ends)
     return {TopicPartition(topic, one.partition): one.high_watermark for topic, one in named if topic is not None}

@@ -1,4 +1,25 @@
-"""One mirrored partition that this node leads: its copy, why that does not advance, and its lag."""
+"""One mirrored partition that this node leads: its copy, its failures, its lag, and what it reports to the controller.
+
+A copy has no stored position: it continues at the end of its log. So after each error and each change of leader, it first checks
+that the source's log still continues its own. `copier.py` sends the requests, and `partitions/mirroring.py` compares the batches.
+
+Example: the copy ends at offset 10, and its last batch is [5-9]. It was copied in the source's leader epoch 3. Then the source
+elects a leader with epoch 4, whose log is compacted:
+
+    copy before    [0-4] [5-9]
+    source         [0-4] [5-9] [10-11]                [15-19]
+    copy after     [0-4] [5-9] [10-11] [filler 12-14] [15-19]
+
+1. The next fetch fails. `LedCopy.fail` drops the route, and `LedCopy.follow` gets the new one from the source's metadata.
+2. The copier requests the end of epoch 3 (KIP-320), and passes it to `LedCopy.on_epoch_end`. An end of 10 or more is fine.
+   An end of 8 would mean that the source has lost the copied offsets 8 and 9: the partition has diverged.
+3. `LedCopy.report` reports epoch 4 to the controller. Fetching resumes when the metadata has it.
+4. The fetch begins at offset 5, not 10. If the source's batch [5-9] has the same CRC as ours, the later batches are appended,
+   with a filler for the gap. If it differs, and compaction does not explain that, the partition has diverged.
+5. The next fetch begins at 20, without a comparison.
+
+A partition that has diverged stops. The controller records that, because the source may later delete the evidence.
+"""
 
 import logging
 import math
@@ -33,23 +54,28 @@ COMMITS_MAX = 1_000  # that are remembered for the report of a failover
 
 
 class Route(NamedTuple):
-    """The leader at the source."""
+    """The address and the leader epoch of a partition's leader in the source cluster."""
 
     endpoint: Endpoint
     leader_epoch: LeaderEpoch
 
 
 class Commit(NamedTuple):
+    """A transaction's commit marker that was copied from the source, remembered for the report of a failover."""
+
     copied_at: float
     producer_id: int
     offset: Offset
 
 
 class LedCopy(PartitionTask):
-    """Lives for one leader epoch."""
+    """The state of one mirrored partition on its leader: its route to the source, its progress and its failures.
+
+    It lives for one leader epoch.
+    """
 
     def __init__(self, partition: Partition, image: Image, clock: Clock, on_committed: Callable[[str], None]) -> None:
-        """`on_committed` gets the name of the mirror."""
+        """Create the state from the partition and the metadata. `on_committed` gets the mirror's name at each commit."""
         mirrored = image.mirrored[partition.tp.topic]
         self.partition, self.leader_epoch, self._clock = partition, partition.leader_epoch, clock
         self.mirror, self.source_id = mirrored.mirror, mirrored.source_id
@@ -89,7 +115,10 @@ class LedCopy(PartitionTask):
 
     @property
     def is_due(self) -> bool:
-        """Whether it is to be fetched, once its last batches are committed."""
+        """Whether the partition should be fetched: it is not stopped, ending, damaged or waiting for a retry.
+
+        The copier also waits until the earlier batches are committed.
+        """
         is_stopped = self.stop is not None or self.divergence is not None or self.is_ending
         return not is_stopped and self._is_led and self.partition.damage is None and self._clock.now() >= self._retry_at
 
@@ -99,21 +128,29 @@ class LedCopy(PartitionTask):
 
     @property
     def is_copying(self) -> bool:
+        """Whether the copy is running: its last fetch agreed with the source, and it has not failed, stopped or ended since."""
         return self._state()[0] == "copying" and self._is_led and not self.is_ending
 
     @property
     def is_epoch_recorded(self) -> bool:
-        """Nothing is copied from a new leader of the source until the controller has its epoch, which the next check needs."""
+        """Whether the controller has recorded the source's current leader epoch, or none needs to be recorded.
+
+        Nothing is copied from a new leader of the source until then, because the next check for truncation needs that epoch.
+        """
         return not self._has_level or self.route is None or self.route.leader_epoch in (-1, self.source_epoch)
 
     @property
     def needs_epoch_check(self) -> bool:
+        """Whether the source has a new leader epoch whose log was not yet checked for truncation (KIP-320)."""
         if self.route is None or self.is_epoch_recorded:
             return False
         return self.route.leader_epoch != self._checked_epoch or self._checked_epoch < self.source_epoch
 
     def on_epoch_end(self, end: Offset) -> None:
-        """The source's new leader has the recorded epoch up to `end`; -1 if that is not known. Raises Stopped."""
+        """Check that the source's new leader still has all copied records, and raise Stopped if it does not.
+
+        `end` is where the recorded leader epoch ends in the new leader's log, or -1 if that is not known.
+        """
         assert self.route is not None
         if (epoch := self.route.leader_epoch) < self.source_epoch:
             raise Lacking(f"the source has leader epoch {epoch}, and had {self.source_epoch}: its topic was created again")
@@ -121,11 +158,16 @@ class LedCopy(PartitionTask):
         self._checked_epoch = epoch
 
     def follow(self, route: Route | None) -> None:
+        """Set the source's leader to fetch from, or None to look it up again.
+
+        If the route changes, the next fetch compares the last copied batch with the source's.
+        """
         if route != self.route:
             self.copy.require_comparison()
         self.route = route
 
     def on_recorded(self, image: Image) -> None:
+        """Adopt what the controller has recorded for this partition, such as a stop, the source's epoch or the mirror's end."""
         topic, index = self.partition.tp
         mirrored = image.mirrored[topic]
         self.is_ending = state_of(image, self.mirror, topic) == ENDED
@@ -142,7 +184,10 @@ class LedCopy(PartitionTask):
         self.stop = stop
 
     def end(self, writes: Writes) -> bool:
-        """Append the batches that end the mirror, once. True when they are committed."""
+        """Append, once, the batches that end the mirror in this partition, and return whether they are committed.
+
+        They abort the open transactions, and make all replicas forget the source's producers.
+        """
         if self._ended_at is None:
             try:
                 appended = writes.write_decided(self.partition, self.copy.end)
@@ -155,7 +200,11 @@ class LedCopy(PartitionTask):
         return self.partition.high_watermark >= self._ended_at
 
     def report(self, *, has_ended: bool) -> MirrorReport | None:
-        """What the controller has not recorded. The next leader of a compacted copy must know how long it has lagged."""
+        """Return a report of the partition's state that the controller has not recorded yet, or None if nothing is new.
+
+        A compacted copy also reports now and then when it last had all records, because its next leader must know how long it has
+        lagged.
+        """
         partition, caught_up_ms = self.partition, self.copy.caught_up_ms
         interval_ms = max(partition.config.delete_retention_ms, ABSENCE_MS_MIN) // 4
         is_newer = partition.is_compacted and self.is_copying and caught_up_ms - self._recorded_ms > interval_ms
@@ -175,6 +224,10 @@ class LedCopy(PartitionTask):
         )
 
     def on_fetched(self, requested_at: float) -> None:
+        """Record a successful fetch that was sent at `requested_at`: clear the failure, and track commits and progress.
+
+        Does nothing while the comparison with the source is still pending.
+        """
         if not self.copy.is_compared:
             return
         if self._failure is not None:
@@ -189,7 +242,10 @@ class LedCopy(PartitionTask):
         self._note_commit()
 
     def _note_unseen(self) -> None:
-        """A delayed record or the deletion of a key outlasts its marker. Nothing shows what a removed offset has had."""
+        """Remember an unknown commit if the source may have removed transaction markers before they were copied.
+
+        A delayed record or a tombstone outlasts its marker, and nothing shows what a removed offset contained.
+        """
         partition, copy, now = self.partition, self.copy, self._clock.now()
         may_skip = self.complete_at == -math.inf or copy.is_suspect
         may_have_expired = may_skip or 1000 * (now - self.complete_at) > partition.config.delete_retention_ms
@@ -199,11 +255,15 @@ class LedCopy(PartitionTask):
             self._unseen = [Commit(now, -1, copy.removed_to)]
 
     def _note_commit(self) -> None:
+        """Advance `complete_at` if the high watermark has reached the source's end offset of an earlier fetch."""
         if self._goal is not None and self.partition.high_watermark >= self._goal[0]:
             self.complete_at, self._goal, self.copy.is_beginning = self._goal[1], None, False
 
     def fail(self, error: Exception) -> None:
-        """Note one of FAILURES. The partition is tried again with fresh metadata, unless it has diverged."""
+        """Record an error from FAILURES, and mark the partition as failing or stopped.
+
+        The partition is retried after a pause, with fresh metadata, unless it has diverged.
+        """
         if isinstance(error, DamagedBatch):
             self.partition.status.note_damage(error)
         is_stop = isinstance(error, Stopped)
@@ -223,16 +283,18 @@ class LedCopy(PartitionTask):
 
     @property
     def lag_records(self) -> int:
+        """The number of the source's offsets that are not committed here yet; -1 if the source's end is not known."""
         return -1 if self.copy.source_end < 0 else max(0, self.copy.source_end - self.partition.high_watermark)
 
     @property
     def lag_ms(self) -> int:
-        """For so long the source may have had records that are not here."""
+        """The time for which the source may have had records that are missing here; 0 if the copy is up to date."""
         if self.lag_records == 0 and self._checked_at is not None and self._clock.now() - self._checked_at < FRESH_S:
             return 0
         return max(0, self._clock.wall_ms() - max(self._led_since_ms, self.copy.caught_up_ms))
 
     def described(self, *, is_paused: bool) -> reports.Copy:
+        """Return the partition's state, offsets and lag, as the mirror's report shows them to operators."""
         state, reason = self._state()
         if state != "stopped" and (self.is_ending or is_paused):
             state = "ending" if self.is_ending else "paused"
@@ -250,7 +312,10 @@ class LedCopy(PartitionTask):
         )
 
     def transactions(self, since: float) -> Iterator[reports.TransactionPart]:
-        """Those that are open, and those whose commits were copied since this time."""
+        """Yield the partition's open transactions, and those whose commits were copied since the monotonic time `since`.
+
+        An item with the producer id -1 means that the transactions before its offset are not known.
+        """
         partition, commits = self.partition, [one for one in self._commits if one.copied_at >= since]
         if len(commits) == COMMITS_MAX and commits[0].producer_id >= 0:
             commits.insert(0, commits[0]._replace(producer_id=-1))
@@ -261,6 +326,7 @@ class LedCopy(PartitionTask):
                 yield reports.TransactionPart(producer_id, *partition.tp, start, True)
 
     def _state(self) -> tuple[str, str | None]:
+        """Return the state of the copy (starting, copying, failing or stopped), and the reason for a failure or a stop."""
         if (stop := self.stop or self.divergence) is not None:
             return "stopped", stop
         return self._failure or ("starting" if self._checked_at is None else "copying", None)

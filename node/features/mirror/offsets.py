@@ -30,13 +30,15 @@ Positions = dict[str, list[CopiedOffset]]  # by group
 
 
 class Reading(NamedTuple):
+    """The groups' positions as read from the source in one pass, with the times at which the pass began and ended."""
+
     positions: Positions
     began_at: float | None  # None if it may lack groups
     ended_at: float
 
 
 class PositionCopier(ABC):
-    """Owned by a sync."""
+    """The base class of the sync steps that copy the positions of one type of group from the source. `Sync` owns it."""
 
     TITLE: ClassVar[str]
     IS_SHARE: ClassVar[bool]
@@ -48,6 +50,10 @@ class PositionCopier(ABC):
         self._wanted: dict[GroupPartition, Offset] | None = None  # what was last written
 
     async def copy(self, now: Round) -> None:
+        """Read the groups' positions at the source, and write them here once the records from before the reading are copied.
+
+        If the records are late, the reading is kept for the next round. Positions that differ here are reported as differences.
+        """
         reading = self._waiting = self._waiting or await self._read(now)
         if (ends := await self._ends_after(now, reading)) is not None:
             self._waiting, self._released, self._wanted = None, reading.positions, {}
@@ -61,6 +67,7 @@ class PositionCopier(ABC):
             now.differences += self._differences(self._wanted, await self._held(now))
 
     async def _read(self, now: Round) -> Reading:
+        """Read from the source the positions of the selected groups of this type that this node coordinates here."""
         positions, groups, topics = Positions(), await now.groups(), now.topics()
         for group_id, group in groups.items():
             if (group.protocol_type == SHARE) == self.IS_SHARE:
@@ -71,7 +78,10 @@ class PositionCopier(ABC):
         return Reading(positions, None if now.problems else now.began_at, now.parts.host.clock.now())
 
     async def _ends_after(self, now: Round, reading: Reading) -> Ends | None:
-        """None if records from before the reading are still missing. Below level 4, a first copy would look the same."""
+        """Wait briefly until all records from before the reading are copied, and return the copies' ends; None if they are not.
+
+        Below level 4 there is no wait, because a first copy cannot be distinguished from one that lags.
+        """
         if not any(reading.positions.values()):
             return Ends({}, reading.ended_at)
         while True:
@@ -83,6 +93,11 @@ class PositionCopier(ABC):
             await sleep(PAUSE_S)
 
     async def _write(self, now: Round, group_id: str, offsets: list[CopiedOffset], ends: Ends) -> list[CopiedOffset]:
+        """Store one group's offsets here, limited to the copies' high watermarks, and return the offsets that it should have.
+
+        The result includes the offsets of stopped partitions, which are not stored. Raises SourceError, after storing the others,
+        if a partition is not being copied yet.
+        """
         wanted = {TopicPartition(one.topic, one.partition): one for one in offsets}
         copied = [one._replace(offset=min(one.offset, ends.offsets[tp])) for tp, one in wanted.items() if tp in ends.offsets]
         if copied:
@@ -96,7 +111,7 @@ class PositionCopier(ABC):
         return copied + [one for tp, one in wanted.items() if tp in ends.stopped]  # those show as differences
 
     async def _held(self, now: Round) -> dict[GroupPartition, Offset]:
-        """The positions that the selected groups have here, in the mirrored topics."""
+        """Return the positions that the selected groups have on this coordinator, in the mirrored topics."""
         topics, held = now.topics(), dict[GroupPartition, Offset]()
         for led in now.parts.groups.served():
             if offsets := self._stored(led.loaded(), topics):
@@ -106,9 +121,11 @@ class PositionCopier(ABC):
         return held
 
     def _differences(self, wanted: Mapping[GroupPartition, Offset], held: Mapping[GroupPartition, Offset]) -> Iterator[str]:
-        """A group keeps its own offsets if it reads the topic here, has read further here, or was deleted at the source.
+        """Yield a message for each group whose offsets here differ from those that the mirror has tried to copy.
 
-        After a growth in order, a coordinator gives its groups the offset 0 in the new partitions. That skips nothing.
+        A group keeps its own offsets if it reads the topic here, has read further here, or was deleted at the source. After a
+        growth in order, a coordinator gives its groups the offset 0 in the new partitions. That skips nothing, and is no
+        difference.
         """
         places = sorted(place for place in wanted.keys() | held.keys() if wanted.get(place, 0) != held.get(place))
         for group_id, (first, *others) in groupby(places, lambda place: place.group_id):
@@ -130,6 +147,8 @@ class PositionCopier(ABC):
 
 
 class ConsumerOffsets(PositionCopier):
+    """The sync step that copies the committed offsets of consumer groups."""
+
     TITLE, IS_SHARE = "group", False
 
     def _request(self, group_id: str) -> Request:
@@ -150,7 +169,10 @@ class ConsumerOffsets(PositionCopier):
 
 
 class SharePositions(PositionCopier):
-    """Kafka's protocol has only the start offset of each partition, so finished records behind it are delivered again."""
+    """The sync step that copies the start offsets of share groups.
+
+    Kafka's protocol offers only the start offset of each partition, so finished records after it are delivered again.
+    """
 
     TITLE, IS_SHARE = "share group", True
 

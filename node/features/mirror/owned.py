@@ -1,7 +1,7 @@
-"""Keeps the mirrored resources of one kind equal to those of the source.
+"""Keeps the mirrored resources of one kind, such as ACLs or quotas, equal to those of the source.
 
-A mirror changes and deletes only what it has created, and names the others.
-The controller records a thing as the mirror's before it is created, and until it is deleted. So that holds across failovers.
+A mirror changes and deletes only the resources that it has created, and reports the others as differences. The controller records
+a resource as the mirror's from before its creation until after its deletion, so this rule holds across failovers.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -22,7 +22,11 @@ AT_ONCE = 500
 async def follow(
     now: Round, theirs: Mapping[str, V], ours: Mapping[str, V], write: Callable[[list[str]], Awaitable[None]]
 ) -> None:
-    """The keys name things for operators, and are stored. `write` makes the things with some keys as they are in `theirs`."""
+    """Create, change and delete this cluster's resources (`ours`) so that they equal the source's (`theirs`).
+
+    A resource that the mirror has not created is only reported as a difference. The keys name the resources for operators, and
+    are stored. `write` makes the resources with the given keys equal to those in `theirs`.
+    """
     unequal = [key for key in dict.fromkeys([*theirs, *sorted(ours)]) if theirs.get(key) != ours.get(key)]
     changed = []
     for key in unequal:
@@ -41,16 +45,18 @@ async def follow(
 
 
 async def claim(now: Round, keys: Iterable[str]) -> None:
+    """Have the controller record the resources with these keys as created by this mirror, unless they are recorded already."""
     for some in portions([key for key in keys if key not in now.image.copied]):
         await now.decide(NoteCopied(now.mirror, added=tuple(some)))
 
 
 def portions(keys: list[str]) -> list[list[str]]:
+    """Split the keys into lists of at most `AT_ONCE`, one for each request to the controller."""
     return [keys[at : at + AT_ONCE] for at in range(0, len(keys), AT_ONCE)]
 
 
 def check_items(reply: Reply) -> None:
-    """Raises the first error of a reply with a result for each item."""
+    """Raise the first error in a controller's reply that has a result for each item."""
     for item in reply.items if isinstance(reply, ItemResults) else ():
         if item.error_code:
             raise ClusterError(item.error_code, item.error_message or item.error_code.name)

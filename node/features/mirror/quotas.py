@@ -15,6 +15,7 @@ Quota = tuple[QuotaEntity, str, float]
 
 
 async def copy_quotas(now: Round) -> None:
+    """Make this cluster's client quotas equal to the source's, and report those that cannot be copied."""
     response = await now.source.ask(Request(ApiKey.DESCRIBE_CLIENT_QUOTAS, {"components": [], "strict": False}))
     check(response.error_code, "its quotas")
     theirs: dict[str, Quota] = {}
@@ -40,6 +41,7 @@ async def copy_quotas(now: Round) -> None:
 
 
 def _key(entity: QuotaEntity, key: str) -> str:
+    """Return the readable name under which a mirror records one quota, such as `quota request_percentage of user 'ann'`."""
     named = zip(TYPES, (entity.user, entity.client_id, entity.ip), strict=True)
     return f"quota {key} of " + " with ".join(
         f"{kind} {name!a}" if name else f"each {kind}" for kind, name in named if name is not None

@@ -1,4 +1,4 @@
-"""Copies what consists of settings: those of groups, push subscriptions, and tenants."""
+"""Copies the resources that consist only of settings: the settings of groups, push subscriptions, and tenants."""
 
 from collections.abc import Mapping, Sequence
 
@@ -33,18 +33,20 @@ Settings = dict[str, dict[str, str]]  # by the name of the resource
 
 
 async def copy_tenants(now: Round) -> None:
+    """Make this cluster's tenants equal to the source's. Raises SourceError if the mirror's user may not list them."""
     if (theirs := await tenants_at_source(now)) is None:
         raise SourceError("the source shows them only to a user with DESCRIBE_CONFIGS on the cluster")
     await _follow(now, ResourceKind.TENANT, theirs, now.image.access.tenants)
 
 
 async def tenants_at_source(now: Round) -> Settings | None:
-    """None if the user may not see them."""
+    """Return the settings of the source's tenants by name, or None if the mirror's user may not list them."""
     names = await _listed(now, TENANT) if await now.source_level() >= TENANTS.level else []
     return None if names is None else await _own_settings(now, TENANT, names)
 
 
 async def copy_group_settings(now: Round) -> None:
+    """Copy the settings of the selected groups from the source, and report those that this cluster cannot apply."""
     if not await now.source.offers(ApiKey.CONSUMER_GROUP_DESCRIBE, 1):  # groups have settings since Kafka 4.0
         return
     names = await _selected(now, GROUP, now.image.group_configs)
@@ -60,7 +62,10 @@ async def copy_group_settings(now: Round) -> None:
 
 
 async def copy_subscriptions(now: Round) -> None:
-    """They arrive paused: a gateway of this cluster would otherwise post each record a second time."""
+    """Copy the source's push subscriptions of the mirrored topics, with their secrets, in the paused state.
+
+    If they were not paused, a gateway of this cluster would post each record a second time.
+    """
     if await now.source_level() < SUBSCRIPTIONS.level:
         return
     visible = await _own_settings(now, SUBSCRIPTION, await _selected(now, SUBSCRIPTION, now.image.subscription_configs))
@@ -83,17 +88,21 @@ async def copy_subscriptions(now: Round) -> None:
 
 
 def _without_reports(settings: Mapping[str, str]) -> dict[str, str]:
+    """Return a subscription's settings without those that only report its status."""
     return {key: value for key, value in settings.items() if key not in subscription.REPORTED}
 
 
 async def _selected(now: Round, resource_type: int, held: Mapping[str, object]) -> list[str]:
-    """The groups that may have such settings in either cluster. A group can have them before it exists."""
+    """Return the sorted ids of the selected groups that may have settings of this resource type in either cluster.
+
+    A group can have settings before it exists. `local` has the resources of this cluster.
+    """
     listed = await _listed(now, resource_type)
-    return sorted(filter(now.selects, {*held, *(await now.groups() if listed is None else listed)} - {""}))  # it can have none
+    return sorted(filter(now.selects, {*held, *(await now.groups() if listed is None else listed)} - {""}))  # "" has no settings
 
 
 async def _listed(now: Round, resource_type: int) -> list[str] | None:
-    """None if the source does not list them for this user."""
+    """Return the names of the source's resources of this type, or None if it does not list them for the mirror's user."""
     if not await now.source.offers(ApiKey.LIST_CONFIG_RESOURCES, 1):
         return None
     response = await now.source.ask(Request(ApiKey.LIST_CONFIG_RESOURCES, {"resource_types": [resource_type]}))
@@ -104,7 +113,10 @@ async def _listed(now: Round, resource_type: int) -> list[str] | None:
 
 
 async def _own_settings(now: Round, resource_type: int, names: Sequence[str], keys: Sequence[str] | None = None) -> Settings:
-    """Without defaults, and without the resources of groups that the user may not describe."""
+    """Return the explicit settings of these resources at the source, by name.
+
+    Defaults are left out, and so are the resources of groups that the mirror's user may not describe.
+    """
     found: Settings = {}
     for name, result in (await now.settings(resource_type, names, keys)).items():
         if result.error_code != ErrorCode.group_authorization_failed:
@@ -115,7 +127,10 @@ async def _own_settings(now: Round, resource_type: int, names: Sequence[str], ke
 
 
 async def _follow(now: Round, kind: ResourceKind, theirs: Settings, ours: Mapping[str, Mapping[str, str]]) -> None:
-    """A resource without settings does not exist."""
+    """Make this cluster's resources of one kind (`ours`) equal to the source's (`theirs`) with AlterConfigs.
+
+    A resource without settings counts as missing. A resource that this cluster refuses is reported as a difference.
+    """
     names = {f"{TITLES[kind]} {name}": name for name in (*theirs, *ours)}
 
     def by_key(resources: Mapping[str, Mapping[str, str]]) -> Settings:
@@ -126,7 +141,7 @@ async def _follow(now: Round, kind: ResourceKind, theirs: Settings, ours: Mappin
         return ResourceChanges(kind, name, tuple(changes), replaces=True)
 
     async def alter(keys: list[str], *, validate_only: bool = False) -> list[str]:
-        """Returns the refused ones."""
+        """Replace the settings of these resources with the source's, and return the keys that the controller refuses."""
         reply = await now.decide(AlterConfigs(tuple(replacement(names[key]) for key in keys), validate_only=validate_only))
         assert isinstance(reply, AlterConfigsReply), reply
         refused = []

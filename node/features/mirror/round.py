@@ -1,4 +1,4 @@
-"""One round of a sync: what its steps share, and what they find."""
+"""One round of a mirror's sync: what its steps share, and the problems and differences that they find."""
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager
@@ -27,7 +27,7 @@ SOFTWARE = {"client_software_name": "quorumlog-mirror", "client_software_version
 
 
 class Ends(NamedTuple):
-    """How far the records of a mirror are copied."""
+    """How far a mirror's partitions are copied: their high watermarks here, and the time up to which they are complete."""
 
     offsets: Mapping[TopicPartition, Offset]  # only where the copy agrees: elsewhere the source's offsets may mean other records
     complete_at: float  # all that the source had at this time is here
@@ -35,14 +35,17 @@ class Ends(NamedTuple):
 
 
 class Group(NamedTuple):
-    """A group of the source."""
+    """A consumer group or share group in the source cluster, with the address of its coordinator."""
 
     coordinator: Endpoint
     protocol_type: str
 
 
 class Round:
-    """Its requests raise SourceError, ClusterError and PeerGone, which `attempt` notes."""
+    """The context of one round of a mirror's sync: access to both clusters, and the problems and differences found.
+
+    The steps get it as the parameter `now`. Its requests raise SourceError, ClusterError and PeerGone, which `attempt` records.
+    """
 
     def __init__(
         self, name: str, config: MirrorConfig, parts: Parts, source: Source, ends: Callable[[], Awaitable[Ends]]
@@ -57,7 +60,7 @@ class Round:
 
     @contextmanager
     def attempt(self, subject: str) -> Iterator[None]:
-        """A failure is a problem of this subject, and the round goes on."""
+        """Catch a failed request in the `with` block, and record it as a problem of `subject`, so that the round continues."""
         try:
             yield
         except (SourceError, ClusterError, PeerGone) as error:
@@ -72,30 +75,32 @@ class Round:
 
     @property
     def has_level(self) -> bool:
-        """Whether this cluster can record what the mirror creates."""
+        """Whether this cluster's level is high enough to record which resources the mirror has created."""
         return self.image.level >= DISASTER_RECOVERY
 
     def topics(self) -> set[str]:
-        """Those that are being copied. Consumers may have begun to read the others here."""
+        """Return the names of the topics that the mirror is still copying. Consumers may already read the others here."""
         return {one for one in topics_of(self.image, self.mirror) if state_of(self.image, self.mirror, one) == RUNNING}
 
     def selects(self, group_id: str) -> bool:
+        """Return whether the group matches the mirror's `groups.pattern`."""
         return bool(self._pattern.fullmatch(group_id))
 
     async def decide(self, request: ControllerRequest) -> Reply:
+        """Send a request to this cluster's controller, and return its reply."""
         return await self.parts.controller.request(request, timeout_s=CONTROLLER_TIMEOUT_S)
 
     # --- the source
 
     async def source_level(self) -> int:
-        """0 if it is not quorumlog."""
+        """Return the source's quorumlog level, or 0 if the source is not quorumlog. It is requested once per round."""
         if self._source_level is None:
             features = (await self.source.ask(Request(ApiKey.API_VERSIONS, SOFTWARE))).finalized_features
             self._source_level = next((one.max_version_level for one in features or () if one.name == FEATURE), 0)
         return self._source_level
 
     async def groups(self) -> dict[str, Group]:
-        """The selected ones. Each broker lists those that it coordinates."""
+        """Return the source's groups that match `groups.pattern`, by id. They are listed once per round."""
         if self._groups is None:
             await self.source.topics(())
             self._groups = {}
@@ -110,13 +115,14 @@ class Round:
         return self._groups
 
     async def _may_hide_groups(self) -> bool:
+        """Return whether the source may list only some groups, because the mirror's user lacks DESCRIBE on the cluster."""
         if not await self.source.offers(ApiKey.DESCRIBE_CLUSTER):
             return False
         response = await self.source.ask(Request(ApiKey.DESCRIBE_CLUSTER, {"include_cluster_authorized_operations": True}))
         return lacks(response.cluster_authorized_operations, Operation.DESCRIBE)
 
     async def settings(self, resource_type: int, names: Sequence[str], keys: Sequence[str] | None = None) -> dict[str, Struct]:
-        """The results of DescribeConfigs, with whatever error codes they have."""
+        """Describe the settings of these resources at the source, and return the results by name, with unchecked error codes."""
         resources = [{"resource_type": resource_type, "resource_name": name, "configuration_keys": keys} for name in names]
         results: dict[str, Struct] = {}
         for at in range(0, len(names), RESOURCES_AT_ONCE):

@@ -1,4 +1,4 @@
-"""Requests to the cluster that a mirror copies: connections with TLS and SASL, and where its partitions are led."""
+"""Sends requests to the source, the cluster that a mirror copies: connections with TLS and SASL, and the source's metadata."""
 
 import asyncio
 from collections.abc import Callable, Generator, Sequence
@@ -25,17 +25,17 @@ CODES = {int(code): code for code in ErrorCode}
 
 
 class SourceError(Exception):
-    """A request to the source has failed. The message contains no secret."""
+    """The error of a failed request to a mirror's source cluster. Its message contains no secret."""
 
 
 def check(code: int, subject: str) -> None:
-    """Raises SourceError unless the code is that of success."""
+    """Raise SourceError if the source has responded with an error code. `subject` names what was requested."""
     if code:
         raise SourceError(f"the source responds with {CODES[code].name.upper() if code in CODES else code} for {subject}")
 
 
 class Dialer(Value, frozen=True):
-    """What the node lends to each connection."""
+    """The node's resources for opening connections to a source cluster and logging in."""
 
     dial: Dial
     client_id: str
@@ -44,7 +44,10 @@ class Dialer(Value, frozen=True):
 
 
 class Connection:
-    """To one broker of the source. It opens at the first request, and again after a failure. Its one user closes it."""
+    """A connection to one broker of the source cluster, which opens at the first request and again after a failure.
+
+    It has a single user, which closes it.
+    """
 
     def __init__(self, config: SourceConfig, dialer: Dialer, endpoint: Endpoint) -> None:
         self._config, self._dialer, self._endpoint = config, dialer, endpoint
@@ -56,7 +59,10 @@ class Connection:
         return self._line is not None
 
     async def send(self, request: Request) -> Struct:
-        """The response, with whatever error codes it has. Raises SourceError."""
+        """Send a request, connecting first if necessary, and return the response without checking its error codes.
+
+        Raises SourceError.
+        """
         try:
             if self._line is None:
                 async with asyncio.timeout(CONNECT_TIMEOUT_S):
@@ -68,7 +74,7 @@ class Connection:
             raise SourceError(f"{self._endpoint.host}:{self._endpoint.port}: {_reason(error)}") from error
 
     async def offers(self, api: ApiKey, versions: range) -> bool:
-        """Raises SourceError."""
+        """Return whether the broker supports the API in one of these versions. Connects if necessary. Raises SourceError."""
         if self._line is None:
             await self.send(Request(ApiKey.API_VERSIONS, {}, range(1)))
         return self._conversation.version_of(api, versions) is not None
@@ -79,6 +85,7 @@ class Connection:
             self._line = None
 
     async def _open(self) -> None:
+        """Connect to the broker, negotiate the API versions, and log in."""
         self._conversation = Conversation(self._dialer.client_id)
         self._line = await self._dialer.dial(self._endpoint.host, self._endpoint.port, _tls(self._config))
         login = self._login()
@@ -93,6 +100,7 @@ class Connection:
         return self._conversation.decode(await self._line.exchange(self._conversation.encode(request), bytes_max))
 
     def _login(self) -> Login | None:
+        """Return the SASL login that the settings specify, or None if the connection does not use SASL."""
         config = self._config
         if not config.security_protocol.startswith("SASL"):
             return None
@@ -102,7 +110,10 @@ class Connection:
 
 
 class Source:
-    """Requests to any broker of the source, one at a time. Its one user closes it."""
+    """A client of the source cluster, with a connection to each broker that it has used.
+
+    It sends one request at a time. It has a single user, which closes it.
+    """
 
     def __init__(self, config: SourceConfig, dialer: Dialer) -> None:
         self._config, self._dialer = config, dialer
@@ -116,7 +127,10 @@ class Source:
         return any(one.is_open for one in self._connections.values())
 
     async def topics(self, names: Sequence[str] | None) -> dict[str, Struct]:
-        """The metadata of these topics, or of all. It also renews `brokers`. Raises SourceError."""
+        """Return the metadata of the named topics, or of all if `names` is None, and refresh `brokers`.
+
+        Tries each known broker until one responds. Raises SourceError.
+        """
         wanted = None if names is None else [{"name": name, "topic_id": NO_TOPIC_ID} for name in names]
         request = Request(ApiKey.METADATA, {"topics": wanted, "allow_auto_topic_creation": False}, range(4, 1 << 15))
         errors = []
@@ -133,24 +147,27 @@ class Source:
         raise errors[0]
 
     async def ask(self, request: Request) -> Struct:
-        """A request that any broker answers. Raises SourceError."""
+        """Send a request that any broker can serve to the current contact broker, and return the response. Raises SourceError."""
         return await self.send(self.contact, request)
 
     async def offers(self, api: ApiKey, from_version: int = 0) -> bool:
-        """Raises SourceError."""
+        """Return whether the contact broker supports the API in `from_version` or later. Raises SourceError."""
         return await self._connection(self.contact).offers(api, range(from_version, 1 << 15))
 
     def _connection(self, endpoint: Endpoint) -> Connection:
         return self._connections.setdefault(endpoint, Connection(self._config, self._dialer, endpoint))
 
     def distrust_contact(self) -> None:
-        """Request the next metadata from another broker: this one may be cut off from its cluster."""
+        """Switch to the next broker for metadata requests, because the current one may be isolated from its cluster."""
         others = [*self.brokers.values()]
         if others:
             self.contact = others[(others.index(self.contact) + 1) % len(others) if self.contact in others else 0]
 
     async def send(self, endpoint: Endpoint, request: Request) -> Struct:
-        """A request that changes nothing. Raises SourceError."""
+        """Send a read-only request to one broker, and return the response. Raises SourceError.
+
+        If a connection that was open fails without a timeout, the request is sent once more on a new one.
+        """
         connection = self._connection(endpoint)
         was_open = connection.is_open
         try:
@@ -166,6 +183,7 @@ class Source:
 
 
 def _next_request(opening: Generator[Request, Struct, None], response: Struct) -> Request | None:
+    """Pass a response to the connection's handshake, and return its next request, or None when it is complete."""
     try:
         return opening.send(response)
     except StopIteration:
@@ -185,6 +203,7 @@ def _tls(config: SourceConfig) -> Tls | None:
 
 
 def _reason(error: Exception) -> str:
+    """Describe a connection error in words for operators."""
     match error:
         case TimeoutError():
             return "no response in time"

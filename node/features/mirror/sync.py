@@ -1,4 +1,4 @@
-"""Copies a mirror's other state at intervals, with one step for each kind of state that the features declare as carried.
+"""Copies a mirror's state other than records at intervals, with one step for each kind of state that is declared as carried.
 
 The controller's node copies what is in the metadata. Each node copies the positions of the groups that it coordinates.
 """
@@ -30,6 +30,8 @@ DIFFERENCES_MAX = 1_000
 
 
 class Step(NamedTuple):
+    """One step of a mirror's sync, which copies one kind of state, such as topics or ACLs."""
+
     subject: str
     is_selected: bool
     copy: Callable[[Round], Awaitable[None]]
@@ -37,7 +39,10 @@ class Step(NamedTuple):
 
 
 class Sync:
-    """Lives as long as the mirror runs with the same settings."""
+    """The loop that periodically copies a mirror's topics, settings, ACLs and group offsets from the source.
+
+    It lives as long as the mirror runs with the same settings.
+    """
 
     def __init__(
         self, name: str, config: MirrorConfig, parts: Parts, dialer: Dialer, ends: Callable[[str], Awaitable[Ends]]
@@ -62,12 +67,14 @@ class Sync:
         self.positions_at: float | None = None  # when the positions of groups were read that were copied by its end
 
     async def run(self) -> None:
+        """Run rounds of the sync, with a pause of the configured interval between them, until cancelled."""
         with closing(self._source):
             while True:
                 self._conclude(await self._round())
                 await sleep(self._config.sync_interval_ms / 1000)
 
     async def _round(self) -> Round:
+        """Run each selected step that is this node's job once, and return the round with its problems and differences."""
         now = Round(self._name, self._config, self._parts, self._source, self._ends)
         is_controller = self._parts.is_controller()
         steps = (self.steps[state_kind] for state_kind in state_kinds(CopyMethod.MIRROR, Outcome.CARRIED))
@@ -79,6 +86,7 @@ class Sync:
         return now
 
     def _conclude(self, last: Round) -> None:
+        """Publish a finished round's results, and log its new problems. After a problem, switch to another source broker."""
         for problem in sorted(set(last.problems) - set(self.problems)):
             logger.warning("mirror %s: %s", self._name, problem)
         self.problems = last.problems

@@ -26,6 +26,7 @@ TOPIC = 2  # as a resource with settings
 
 
 async def copy_topics(now: Round) -> None:
+    """Create or update each mirrored topic here with the source's partition count, settings and lineage."""
     known = sorted({*now.config.named_topics, *now.topics()})
     topics = await now.source.topics(None if now.config.topics_pattern else known)
     names = sorted(one for one in {*known, *now.config.chosen(topics)} if state_of(now.image, now.mirror, one) == RUNNING)
@@ -38,6 +39,7 @@ async def copy_topics(now: Round) -> None:
 
 
 async def _copy_topic(now: Round, name: str, topic: Struct | None, settings: Struct | None) -> None:
+    """Create or update one topic from the source's metadata and settings. Raises SourceError if it cannot be mirrored."""
     if topic is None or settings is None or topic.error_code == ErrorCode.unknown_topic_or_partition:
         raise SourceError("the source has no such topic, or does not let this user describe it")
     check(topic.error_code, "its partitions")
@@ -58,6 +60,7 @@ async def _copy_topic(now: Round, name: str, topic: Struct | None, settings: Str
 
 
 def _lineage(values: Mapping[str, str]) -> tuple[Fork, ...]:
+    """Parse the forks of a topic's lineage from the source's DescribeConfigs values. Raises SourceError if they are invalid."""
     try:
         return forks_in(json.loads(text)) if (text := text_in(values, LINEAGE.name)) else ()
     except (ValidationError, ValueError, TypeError, KeyError, RecursionError) as error:
@@ -65,7 +68,10 @@ def _lineage(values: Mapping[str, str]) -> tuple[Fork, ...]:
 
 
 async def _followed(now: Round, topic: str, values: Mapping[str, str]) -> dict[str, str]:
-    """The settings as the copy gets them. Its records are copied also if a setting is not."""
+    """Return the settings that the mirrored topic gets here, derived from the source's values.
+
+    A setting that cannot be copied is reported and left out, so that the records are still copied.
+    """
     configs = {}
     for key in filter(values.__contains__, FOLLOWED):
         with now.attempt(f"a setting of topic {topic}"):
@@ -81,7 +87,10 @@ async def _followed(now: Round, topic: str, values: Mapping[str, str]) -> dict[s
 
 
 async def _copied_steps(now: Round, topic: str, steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    """A growth ends where the copy does. After a failover, groups would otherwise wait for records that are lost."""
+    """Return the source's steps of growth in order, with their end offsets limited to what is copied here.
+
+    After a failover, groups would otherwise wait for records that are lost.
+    """
     if steps[-1].ends is None:
         now.differences.append(f"topic {topic} is growing in order, and groups wait until `quorumlog topics grow` finishes")
     if steps == steps_of(now.image, topic):

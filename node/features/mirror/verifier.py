@@ -2,7 +2,7 @@
 
     Verifier.request -> _verify -> Fetch and Scans.scan -> Comparison.take_theirs, take_ours (thread)
 
-It works on the request of `mirror verify`, and by itself for a copy that may have missed a tombstone.
+It runs when `mirror verify` requests it, and automatically for a copy that may have missed a tombstone.
 """
 
 import asyncio
@@ -35,13 +35,18 @@ PAUSE_S, STALLED_S = 0.5, 30.0
 
 @dataclass(slots=True)
 class Verification:
+    """One requested comparison of mirrored partitions with the source: its scope, and each partition's progress."""
+
     is_whole: bool  # otherwise it skips what an earlier one has compared
     topics: frozenset[str]  # none: all
     ends_at: float = math.inf
     states: dict[LedCopy, Verified] = field(default_factory=dict)
 
     def state_of(self, one: LedCopy) -> Verified:
-        """What compaction leaves of a record depends on all later ones, so a compacted log is always compared whole."""
+        """Return a partition's progress in this verification; at the first call, choose the range of offsets to compare.
+
+        A compacted log is always compared whole, because what compaction leaves of a record depends on all later ones.
+        """
         if one not in self.states:
             partition = one.partition
             start = max(partition.log_start_offset, 0 if self.is_whole or partition.is_compacted else one.verified_offset)
@@ -50,7 +55,10 @@ class Verification:
 
 
 class Verifier:
-    """Lives as long as the mirror runs with the same settings."""
+    """The background worker that compares a mirror's partitions on this node with the source, record by record.
+
+    It lives as long as the mirror runs with the same settings.
+    """
 
     def __init__(self, config: MirrorConfig, parts: Parts, dialer: Dialer, led: Callable[[], list[LedCopy]]) -> None:
         self._config, self._parts, self._led, self._clock = config, parts, led, parts.leading.clock
@@ -71,6 +79,7 @@ class Verifier:
         return [wanted.state_of(one) for one in self._led() if not wanted.topics or one.partition.tp.topic in wanted.topics]
 
     async def run(self) -> None:
+        """Work on the requested verifications, and verify the copies that may have missed a tombstone, until cancelled."""
         with closing(self._source):
             while True:
                 self._has_work.clear()
@@ -84,6 +93,7 @@ class Verifier:
                 await wait_at_most(self._has_work, PAUSE_S)
 
     async def _examine_suspect(self, one: LedCopy) -> None:
+        """Compare a copy that may have missed a tombstone or a marker with the source, and stop it if they differ."""
         suspect_below, wanted = one.suspect_below, Verification(True, frozenset())
         await self._verify(one, wanted)
         state = wanted.state_of(one)
@@ -93,7 +103,11 @@ class Verifier:
             one.fail(Diverged(f"the copy has lagged for longer than delete.retention.ms, and {state.difference}"))
 
     async def _verify(self, one: LedCopy, wanted: Verification) -> None:
-        """A compaction or a new record during a comparison can look like a difference, so only one that remains counts."""
+        """Compare one partition with the source, and store the first difference or the problem in the verification.
+
+        In a compacted log, a compaction or a new record during the comparison can look like a difference. So a difference counts
+        there only if a second comparison finds it again.
+        """
         try:
             found = await self._compare(one, wanted)
             if found and one.partition.is_compacted:
@@ -108,13 +122,17 @@ class Verifier:
         one.verified_offset = min(found, default=state.offset)
 
     async def _catch_up(self, one: LedCopy, wanted: Verification) -> None:
+        """Wait until the copy has all records that the source has now. Raises SourceError if it stalls."""
         began_at = self._clock.now()
         while one.complete_at < began_at:
             self._check_goes_on(one, wanted, began_at)
             await sleep(PAUSE_S / 5)
 
     async def _compare(self, one: LedCopy, wanted: Verification) -> dict[Offset, str]:
-        """The differences. A log with very many keys is read several times, each time for some of the keys."""
+        """Read a partition's log in both clusters, and return a description of each difference by offset.
+
+        A log with very many keys is read several times, each time for some of the keys.
+        """
         partition, state, first_key, found = one.partition, wanted.state_of(one), 0, dict[Offset, str]()
         start = state.start_offset if partition.is_compacted else state.offset
         has_entries = partition.config.quorumlog_delay_enable or partition.has_delayed_records
@@ -134,12 +152,14 @@ class Verifier:
         return found
 
     def _check_goes_on(self, one: LedCopy, wanted: Verification, advanced_at: float) -> None:
+        """Raise SourceError if the partition is not being copied, or if the verification has stalled or was abandoned."""
         if not one.is_copying or one.route is None:
             raise SourceError("it is not being copied")
         if self._clock.now() > min(wanted.ends_at, advanced_at + STALLED_S):
             raise SourceError("the comparison does not advance")
 
     async def _read_theirs(self, one: LedCopy, comparison: Comparison) -> None:
+        """Fetch the next committed batches from the source into the comparison, and pause as the throttles require."""
         assert one.route is not None
         request = fetch_request(self._config, {one: comparison.offset}, IDLE_WAIT_MS, is_committed=True)
         response = await self._source.send(one.route.endpoint, request)
@@ -155,6 +175,7 @@ class Verifier:
         return await sleep(min(THROTTLE_S_MAX, response.throttle_time_ms / 1000))
 
     async def _read_ours(self, one: LedCopy, comparison: Comparison) -> None:
+        """Read the next batches of the local log into the comparison."""
         partition, start = one.partition, comparison.offset
         read = await anext(self._scans.scan(partition, start, comparison.end, View.STORED, leader_epoch=one.leader_epoch), None)
         records, end = (b"", comparison.end) if read is None else (b"".join(read.buffers), read.next_offset)
