@@ -1,9 +1,9 @@
 """Writes the dead-letter records of share partitions (KIP-1191).
 
-    the record is stored as archiving -> it is read -> its letter is committed -> the record is finished
+    the record is stored as archiving -> it is read -> its dead-letter record is committed -> the record is finished
 
-A record stays unfinished as long as its letter cannot be written. After a failover between the last two steps, the letter is
-written again.
+A record stays unfinished as long as its dead-letter record cannot be written. After a failover between the last two steps, the
+dead-letter record is written again.
 """
 
 import logging
@@ -38,7 +38,10 @@ FAILURES_UNTIL_LOGGED = 5  # a failover of the topic's leader is not worth an er
 
 
 class DeadLetters:
-    """Owned by `Shares`. Each share partition with archiving records has one task here."""
+    """The writer that appends a dead-letter record for each failed record, and then marks the failed record as finished.
+
+    `Shares` owns it. Each share partition with archiving records has one task here.
+    """
 
     def __init__(self, parts: Parts) -> None:
         self._forwarder, self._first_uses, self._broker_defaults = parts.forwarder, parts.first_uses, parts.config.broker_defaults
@@ -46,15 +49,17 @@ class DeadLetters:
         self._writing: set[SharePartition] = set()
 
     def write(self, share: SharePartition) -> None:
+        """Start a task that writes the share partition's pending dead-letter records, unless one is running."""
         if share not in self._writing:
             self._writing.add(share)
             self._tasks.spawn(self._write_all(share), f"dead-letter records of {share.partition.tp}")
 
     async def _write_all(self, share: SharePartition) -> None:
+        """Write dead-letter records in batches until the share partition has no archiving record. Retry failures with backoff."""
         failures = 0
         while (deliveries := share.deliveries) is not None and deliveries.archiving.size:
             chosen = _first_of(deliveries.archiving)
-            if await share.stored() is not None:  # otherwise a record could have a letter, and be accepted after a failover
+            if await share.stored() is not None:  # or a failover could redeliver a record that is dead-lettered
                 break
             try:
                 written = await self._write_some(share, chosen, deliveries)
@@ -71,11 +76,14 @@ class DeadLetters:
         self._writing.remove(share)
 
     async def _write_some(self, share: SharePartition, chosen: dict[Offset, Failure], deliveries: Deliveries) -> list[Offset]:
-        """The offsets whose letters are committed. Raises ClusterError and PeerGone."""
+        """Append one batch of dead-letter records for the chosen offsets, and return the offsets that can now be finished.
+
+        Raises ClusterError and PeerGone.
+        """
         config, partition = share.config, share.partition
         if not config.errors_deadletterqueue_topic_name:  # the operator has removed the setting
             return list(chosen)
-        if config.errors_deadletterqueue_topic_name == partition.tp.topic:  # they are there; each letter would cause another
+        if config.errors_deadletterqueue_topic_name == partition.tp.topic:  # each dead-letter record would cause another
             return list(chosen)
         target = self._target(config.errors_deadletterqueue_topic_name, partition.tp.partition)
         origin = Origin(
@@ -97,6 +105,10 @@ class DeadLetters:
         return list(records)
 
     def _target(self, topic: str, source_partition: int) -> TopicPartition:
+        """Return the partition of the dead-letter topic that takes the records of `source_partition`.
+
+        Raises ClusterError if the topic is unusable, or if it is missing; its creation is then requested.
+        """
         image = self._cluster.image
         if (problem := why_unusable(image, topic, self._broker_defaults)) is not None:
             raise ClusterError(ErrorCode.invalid_config, f"topic {topic} cannot take them: {problem}")
@@ -108,6 +120,7 @@ class DeadLetters:
 
 
 def _first_of(archiving: Ranges[Failure]) -> dict[Offset, Failure]:
+    """Return the first archiving offsets, at most `BATCH_LETTERS_MAX`, each with the cause of its failure."""
     chosen: dict[Offset, Failure] = {}
     for first, end, failure in archiving:
         chosen |= dict.fromkeys(range(first, end)[: BATCH_LETTERS_MAX - len(chosen)], failure)
@@ -117,7 +130,10 @@ def _first_of(archiving: Ranges[Failure]) -> dict[Offset, Failure]:
 
 
 async def _records(share: SharePartition, offsets: list[Offset]) -> dict[Offset, Record | None]:
-    """As many of these records as one batch takes. None for one that retention or compaction has removed, or that is invalid."""
+    """Read the original records at these offsets, as many as fit into one batch of dead-letter records.
+
+    An offset maps to None if retention or compaction has removed its record, or if the record is invalid.
+    """
     found: dict[Offset, Record] = {}
     wanted, size, bytes_max = set(offsets), 0, share.partition.settings.decompressed_bytes_max
     async for batch, header in share.reader.batches_with(spans_of(offsets)):

@@ -43,7 +43,7 @@ UNLOADED = ClusterError(ErrorCode.not_leader_or_follower, "the deliveries of thi
 
 
 class LedShares(PartitionTask):
-    """The share partitions of one partition, by group."""
+    """The partition task that holds the share partitions of all groups for one led partition, and drops them at its end."""
 
     def __init__(self, note_readiness: Callable[[SharePartition], None], partition: Partition) -> None:
         self.partition, self.by_group = partition, dict[str, SharePartition]()
@@ -63,6 +63,8 @@ class LedShares(PartitionTask):
 
 
 class Shares(Feature):
+    """The feature that serves share groups on the partitions that this node leads, and owns their sessions and deliveries."""
+
     TITLE = "Share groups"
     METRICS = (
         gauge("share.sessions", "Share sessions", kafka="ShareSessionsCount"),
@@ -112,18 +114,19 @@ class Shares(Feature):
         self._cluster.subscribe(self._on_image)
 
     def __iter__(self) -> Iterator[SharePartition]:
-        """A copy, also for another thread."""
+        """Iterate over a snapshot of all share partitions on this node. Safe to call from another thread."""
         return iter([share for led in self._led for share in list(led.by_group.values())])
 
     def config_of(self, group_id: str) -> ShareConfig:
         return effective_group_config(self._cluster.image, group_id, self._config.broker_defaults).share
 
     def find(self, group_id: str, place: TopicIdPartition) -> SharePartition | None:
+        """Return the group's share partition for a topic id and partition number, or None if this node has none in memory."""
         led = self._led.get(self._replicas.by_id.get(place))
         return None if led is None else led.by_group.get(group_id)
 
     def load(self, group_id: str, partition: Partition) -> SharePartition:
-        """The share partition, which may be loading. This node must lead the partition."""
+        """Return the group's share partition, and start to load it if it is new. This node must lead the partition."""
         of_groups = self._led.take(partition).by_group
         if (share := of_groups.get(group_id)) is None:
             outcomes = self.outcomes.setdefault(group_id, Counter())
@@ -134,34 +137,43 @@ class Shares(Feature):
         return share
 
     def check_leases(self, group_id: str, places: Iterable[TopicIdPartition]) -> None:
-        """A member begins to read these partitions. If their positions were reset, it need not wait for the next check."""
+        """Have the coordinator check the leases of these share partitions now, because a member begins to read them.
+
+        If their positions were reset, the member then need not wait for the periodic check.
+        """
         for place in places:
             if (share := self.find(group_id, place)) is not None:
                 self._keeper.send(share)
 
     def holds_locks(self, client: Client) -> bool:
+        """Return whether a share session of this connection has locked records, or still owes an acknowledgment."""
         return any(session.owed or self.held_by(session) for session in self.sessions.of(client))
 
     def held_by(self, session: ShareSession) -> int:
+        """Return the number of records that the session's member has locked on this node, without inherited locks."""
         return sum([share.held_by(session.member_id) for share in self._used_by(session)])
 
     def on_acknowledged(self, session: ShareSession, place: TopicIdPartition) -> None:
+        """Note that the member owes no more acknowledgments for a partition, unless it still has locks there."""
         if (share := self.find(session.group_id, place)) is None or not share.held_by(session.member_id):
             session.owed.discard(place)
 
     def release(self, session: ShareSession) -> None:
+        """End all locks of the session's member on this node, so that the records can be delivered again."""
         session.owed.clear()
         for share in self._used_by(session):
             share.release(session.member_id)
 
     def _used_by(self, session: ShareSession) -> list[SharePartition]:
+        """Return the share partitions in memory from which the session has received records."""
         return [share for place in session.used if (share := self.find(session.group_id, place)) is not None]
 
     def is_paused(self, config: ShareConfig) -> bool:
+        """Return whether a group with these settings gets no records now, because it is a queue and the node is stopping."""
         return self._is_draining and config.limits_members
 
     def expire_locks(self, group_id: str) -> int:
-        """For tests: end the locks of a group as if their time were over. Returns the number of their records."""
+        """End all locks of a group as if they had timed out, and return the number of their records. For tests."""
         count = 0
         for share in self:
             if share.group_id == group_id and share.deliveries is not None:
@@ -171,12 +183,18 @@ class Shares(Feature):
         return count
 
     def on_disconnected(self, client: Client) -> None:
-        """The end of a connection counts as a failed delivery, unless the node itself ends it."""
+        """Close the share sessions of a connection that has ended, so that its locked records count as failed deliveries.
+
+        Does nothing if the node itself closes the connection at shutdown.
+        """
         if not self._is_stopping:
             self.sessions.on_disconnected(client)
 
     async def prepare_stop(self) -> None:
-        """Queues hand out no more jobs, and short ones end. A client cannot acknowledge after the end of its connection."""
+        """Stop handing out jobs of queues, and wait up to `DRAIN_MAX_S` for the acknowledgments of running ones.
+
+        A client cannot acknowledge after its connection is closed.
+        """
         self._is_draining, deadline = True, self._clock.now() + DRAIN_MAX_S
         for share in self:
             self._note_readiness(share)
@@ -185,12 +203,14 @@ class Shares(Feature):
         self._is_stopping = True
 
     def _busy(self) -> list[ShareSession]:
+        """Return the sessions of queue workers that have an unacknowledged job whose lock has not expired."""
         return [session for session in self.sessions if session.owed and self._clock.now() < session.owed_until]
 
     async def stop(self) -> None:
         self.unload()
 
     def unload(self) -> None:
+        """Drop all share partitions from memory. The next request for one loads it again from the coordinator."""
         for share in self:
             share.drop(UNLOADED)
 
@@ -203,6 +223,7 @@ class Shares(Feature):
         ]
 
     async def _report_workers(self, question: Question) -> BusyWorkers:
+        """Report how many queue workers have a job from this node, and how many of them in a partition that has moved."""
         await asyncio.gather(*map(self._forget_ended, dict.fromkeys(one.group_id for one in self._busy())))
         busy, tenants = self._busy(), tenants_of(question.authorizer.image())
         report: BusyWorkers = {"total": len(busy), "moved": sum(bool(self._moved(one)) for one in busy)}
@@ -211,10 +232,14 @@ class Shares(Feature):
         return report
 
     def _moved(self, session: ShareSession) -> list[TopicIdPartition]:
+        """Return the partitions for which the session owes an acknowledgment, but whose deliveries this node no longer has."""
         return [place for place in sorted(session.owed) if self.find(session.group_id, place) is None]
 
     async def _forget_ended(self, group_id: str) -> None:
-        """If a client drops an acknowledgment, only the new leader notices the end of the job."""
+        """Check with the new leaders of moved partitions which jobs of the group have ended, and stop waiting for those.
+
+        If a client drops an acknowledgment, only the new leader notices the end of the job.
+        """
         places = dict.fromkeys(place for one in self.sessions.in_group(group_id) for place in self._moved(one))
         found = await self.inspections.findings(group_id, places, loads=True)
         for session in self.sessions.in_group(group_id):
@@ -247,16 +272,19 @@ class Shares(Feature):
     # --- requests that wait
 
     def _wake(self, share: SharePartition) -> None:
+        """Wake the waiting fetches of the sessions that read this share partition."""
         for session in self.sessions.in_group(share.group_id):
             for wake in session.wakes if share.place in session.wanted else ():
                 wake()
 
     def _note_readiness(self, share: SharePartition) -> None:
+        """Notify `Summons` whether the share partition has records to deliver."""
         self.summons.note(share.group_id, share.place, is_ready=share.bytes_ready > 0 and not self.is_paused(share.config))
 
-    # --- what the node says
+    # --- events of the node
 
     def _on_image(self, old: Image, image: Image, _records: object) -> None:
+        """Apply a change of the cluster's level or of the groups' settings to the share partitions."""
         if image.level < QUEUES <= old.level:
             self.unload()
         for share in self if old.level < QUEUES <= image.level else ():
@@ -268,12 +296,14 @@ class Shares(Feature):
                     share.apply_config(config)
 
     def _on_closed(self, session: ShareSession) -> None:
+        """Release the locks of a closed session, here and at the new leaders of partitions that have moved."""
         for place in session.used:
             if place in session.owed and self.find(session.group_id, place) is None:  # its lock has moved
                 self.indirect.acknowledge(session.group_id, session.member_id, place, ())
         self.release(session)
 
     def _on_dropped(self, share: SharePartition) -> None:
+        """Forget a dropped share partition, and wake the fetches that wait for it."""
         if (led := self._led.get(share.partition)) is not None:  # otherwise the partition task is ending
             del led.by_group[share.group_id]
             if not led.by_group:
@@ -282,10 +312,14 @@ class Shares(Feature):
         self._note_readiness(share)
 
     def _is_wanted(self, share: SharePartition) -> bool:
-        """Its members may all be busy. They are summoned only while it is loaded."""
+        """Return whether a member that polls one node at a time reads this share partition, so that it must stay loaded.
+
+        Such members may all be busy, and they are summoned only while it is loaded.
+        """
         return any(one.asks_in_turn and share.place in one.wanted for one in self.sessions.in_group(share.group_id))
 
     async def _check(self) -> None:
+        """Unload idle share partitions and check the leases of the others, every `CHECK_S`, as long as there are any."""
         while self._led:
             await sleep(CHECK_S)
             for share in self:

@@ -25,7 +25,7 @@ VERSION = 1
 
 
 class Fields(NamedTuple):
-    """Those of a ShareGroupHeartbeat request."""
+    """The fields of a forwarded ShareGroupHeartbeat request, as a stand-in for the decoded message."""
 
     group_id: str
     member_id: str
@@ -35,7 +35,10 @@ class Fields(NamedTuple):
 
 
 class Heartbeats:
-    """Owned by `Shares`."""
+    """The client and the server of the call that forwards a share group's heartbeats to its current coordinator.
+
+    `Shares` owns it.
+    """
 
     def __init__(self, parts: Parts) -> None:
         self._node_id, self._groups, self._peers = parts.config.node_id, parts.groups, parts.peers
@@ -43,13 +46,17 @@ class Heartbeats:
         parts.peers.serve_call(METHOD, self._on_call)
 
     def other_coordinator(self, group_id: str) -> NodeId | None:
+        """Return the id of the group's coordinator if that is another node, and else None."""
         leader = self._groups.node_of(group_id)
         return None if leader in (NO_LEADER, self._node_id) else leader
 
     async def forward(
         self, node: NodeId, message: requests.ShareGroupHeartbeat, *, client_id: str, host: str
     ) -> responses.ShareGroupHeartbeat:
-        """The caller has checked the permissions."""
+        """Send a member's heartbeat to the coordinator on `node`, and return the response for the client.
+
+        The caller has checked the permissions.
+        """
         sent = pb.Heartbeat(
             group_id=message.group_id,
             member_id=message.member_id,
@@ -91,6 +98,8 @@ class Heartbeats:
             raise
 
     async def _answer(self, sent: pb.Heartbeat) -> pb.HeartbeatAnswer:
+        """Apply a forwarded heartbeat to the group on this coordinator, and return the member's epoch and assignment."""
+
         def heartbeat(shard: GroupShard, waiter: Waiter) -> Result:
             rack_id, topics = sent.rack_id if sent.HasField("rack_id") else None, list(sent.topics) if sent.has_topics else None
             message = cast(requests.ShareGroupHeartbeat, Fields(sent.group_id, sent.member_id, sent.epoch, rack_id, topics))

@@ -1,4 +1,4 @@
-"""Acknowledgments that cannot be applied at once: those for a lock that has moved with its partition, and those of operators."""
+"""Handles acknowledgments that cannot be applied at once: those for a partition with a new leader, and those of operators."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -26,7 +26,10 @@ LEADER_TIMEOUT_S, CALL_TIMEOUT_S = 2.0, 10.0
 
 
 class Indirect:
-    """Owned by `Shares`, which loads the share partitions."""
+    """The handler of acknowledgments that must be forwarded to a new leader, and of operators' unlocks and replays.
+
+    `Shares` owns it, and loads the share partitions for it.
+    """
 
     def __init__(self, parts: Parts, load: Callable[[str, Partition], SharePartition]) -> None:
         self._node_id, self._peers, self._load = parts.config.node_id, parts.peers, load
@@ -34,7 +37,7 @@ class Indirect:
         parts.peers.serve_call(METHOD, self._on_call)
 
     def _begun(self, work: Callable[[], Awaitable[None]]) -> Stored:
-        """The work continues if its client disconnects."""
+        """Run `work` in a task that outlives the client's connection, and return a future for its ClusterError or None."""
 
         async def run() -> None:
             outcome.set_result(await _error_of(work()))
@@ -43,18 +46,23 @@ class Indirect:
         self._tasks.spawn(run(), "acknowledgments of a share group")
         return outcome
 
-    # --- of members
+    # --- for members
 
     def acknowledge(
         self, group_id: str, member_id: str, place: TopicIdPartition, acknowledgments: Sequence[Acknowledgment]
     ) -> Stored:
-        """A busy worker does not notice a new leader, and would not repeat its acknowledgment there."""
+        """Forward a member's acknowledgments to the partition's current leader, and return a future for the error or None.
+
+        A busy worker does not notice a new leader, and would not resend its acknowledgment there. Without acknowledgments, the
+        leader ends the member's inherited locks.
+        """
         message = pb.Acknowledgments(group_id=group_id, member_id=member_id, topic_id=place[0].bytes, partition=place[1])
         for first, end, kind in acknowledgments:
             message.ranges.add(first=first, end=end, kind=kind)
         return self._begun(partial(self._forward, message))
 
     async def _forward(self, message: pb.Acknowledgments) -> None:
+        """Apply acknowledgments at the partition's leader, which may be this node. Raises ClusterError."""
         tp = _partition_of(message, self._cluster.image)
         leader = self._cluster.image.leader_of(*tp)
         if leader in (self._node_id, NO_LEADER):
@@ -68,12 +76,14 @@ class Indirect:
             raise ClusterError(ErrorCode(outcome.error_code), outcome.error_message)
 
     async def _on_call(self, _source: NodeId, request: bytes) -> bytes:
+        """Apply the acknowledgments that a former leader has forwarded, after a short wait for this node to become the leader."""
         message = parsed(pb.Acknowledgments, request)
         await self._cluster.wait_until(lambda one: one.leader_of(*_partition_of(message, one)) == self._node_id, LEADER_TIMEOUT_S)
         error = await _error_of(self._apply(message))
         return b"" if error is None else pb.Outcome(error_code=error.code, error_message=error.message).SerializeToString()
 
     async def _apply(self, message: pb.Acknowledgments) -> None:
+        """Load the share partition on this leader, apply forwarded acknowledgments, and wait until the state is stored."""
         partition = self._replicas.get(_partition_of(message, self._cluster.image), self._cluster.image)
         partition.status.check_leads(-1)
         share = self._load(message.group_id, partition)
@@ -84,10 +94,13 @@ class Indirect:
             share.take_back(message.member_id)
         await _stored(share)
 
-    # --- of operators
+    # --- for operators
 
     def intervene(self, group_id: str, partition: Partition, ranges: Sequence[Acknowledgment], number: int | None) -> Stored:
-        """`number` is that of a replay. Raises INVALID_REQUEST."""
+        """Start an operator's request to release or reject locked records, or to replay finished ones.
+
+        `number` identifies a replay, and is None otherwise. Returns a future for the error or None. Raises INVALID_REQUEST.
+        """
         if any(kind is not Kind.RELEASE and (kind is not Kind.REJECT or number) for _, _, kind in ranges):
             raise ClusterError(
                 ErrorCode.invalid_request, "an operator can release or reject locked records, and release dead ones"
@@ -98,6 +111,7 @@ class Indirect:
 
 
 async def _intervene(share: SharePartition, ranges: Sequence[Acknowledgment], number: int | None) -> None:
+    """End the locks in these ranges, or replay their records if `number` is given, and wait until the state is stored."""
     if number is None:
         end_locks(await share.loaded(), ranges)
     else:
@@ -112,11 +126,13 @@ def _partition_of(message: pb.Acknowledgments, image: Image) -> TopicPartition:
 
 
 async def _stored(share: SharePartition) -> None:
+    """Wait until the share partition's current state is stored. Raises ClusterError if it is dropped instead."""
     if (error := await shielded(share.stored())) is not None:
         raise ClusterError(error.code, error.message)
 
 
 async def _error_of(work: Awaitable[None]) -> ClusterError | None:
+    """Await `work`, and return the ClusterError that it raises, or None."""
     try:
         await work
     except ClusterError as error:

@@ -27,7 +27,10 @@ CALL_TIMEOUT_S = 3.0
 
 
 class Inspected(Value, frozen=True):
-    """One partition. `progress` is None until the group has begun there, and `finding` if the leader does not answer."""
+    """A share group's state in one partition: its stored progress, and the live details from the partition's leader.
+
+    `progress` is None until the group has begun there. `finding` is None if the leader does not respond.
+    """
 
     progress: pb.Progress | None
     finding: pb.Findings.Finding | None
@@ -35,7 +38,7 @@ class Inspected(Value, frozen=True):
 
     @property
     def lag(self) -> int:
-        """The offsets that are not finished; -1 if that is not known."""
+        """The number of offsets that the group has not finished; -1 if that is not known."""
         if self.progress is None or self.finding is None:
             return -1
         unread = max(0, self.finding.high_watermark - self.progress.end_offset)
@@ -43,7 +46,10 @@ class Inspected(Value, frozen=True):
 
 
 class Inspections:
-    """Owned by `Shares`, which finds and loads the share partitions."""
+    """The client and the server of the call that collects a share group's live state from its partitions' leaders.
+
+    `Shares` owns it, and finds and loads the share partitions for it.
+    """
 
     def __init__(
         self,
@@ -59,7 +65,10 @@ class Inspections:
         groups.load_positions = self._load_positions
 
     async def inspect(self, group_id: str) -> dict[TopicPartition, Inspected]:
-        """Raises the coordinator's ClusterError."""
+        """Return the stored progress and the leader's live state for each partition of a group that this node coordinates.
+
+        Raises the coordinator's ClusterError.
+        """
         outcome = await self._groups.read_offsets(group_id, replying(lambda shard: {"positions": shard.positions(group_id)}))
         if isinstance(outcome, ClusterError):
             raise outcome
@@ -73,12 +82,15 @@ class Inspections:
         return dict(sorted(found.items()))
 
     def _inspected(self, progress: pb.Progress | None, finding: pb.Findings.Finding | None) -> Inspected:
+        """Combine a partition's stored progress with its leader's state, and count the unfinished offsets that were deleted."""
         if progress is None:
             return Inspected(None, finding)
         lost = 0 if finding is None else uncounted_losses(progress, finding.log_start_offset, self._clock.wall_ms())
         return Inspected(progress, finding, progress.deleted + lost)
 
     def _load_positions(self, effect: LoadPositions) -> None:
+        """Request in the background that the leaders load these share partitions, even if no member reads them."""
+
         async def remind() -> None:
             await self.findings(effect.group_id, effect.places, loads=True)
 
@@ -87,6 +99,10 @@ class Inspections:
     async def findings(
         self, group_id: str, places: Iterable[TopicIdPartition], *, loads: bool
     ) -> dict[TopicIdPartition, pb.Findings.Finding]:
+        """Request the group's live state in these partitions from their leaders; leave out those that do not respond.
+
+        With `loads`, each leader also starts to load the share partitions that it does not have in memory.
+        """
         image, by_leader = self._cluster.image, defaultdict[NodeId, list[TopicIdPartition]](list)
         for place in places:
             leader = image.leader_of(image.topic_names.get(place[0], ""), place[1])
@@ -104,6 +120,7 @@ class Inspections:
         }
 
     async def _call(self, leader: NodeId, inspection: pb.Inspection) -> pb.Findings:
+        """Send an inspection to a leader, which may be this node, and return its response. It is empty if the call fails."""
         if leader == self._replicas.node_id:
             return self._answer(inspection)
         try:
@@ -117,6 +134,7 @@ class Inspections:
         return self._answer(parsed(pb.Inspection, request)).SerializeToString()
 
     def _answer(self, inspection: pb.Inspection) -> pb.Findings:
+        """Describe the log offsets and the group's deliveries in each requested partition that this node leads."""
         findings = pb.Findings()
         for item in inspection.partitions:
             finding, place = findings.findings.add(), (UUID(bytes=item.topic_id), item.partition)

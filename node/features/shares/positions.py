@@ -2,7 +2,7 @@
 
     SharePartition.request -> (gRPC) -> GroupShard.keep_positions -> committed in `__consumer_offsets` -> SharePartition.on_answer
 
-A node has one call for each group under way. It takes all partitions that have changed, each in its newest state.
+A node has at most one call in flight per group. It carries the partitions that have changed, each in its newest state.
 """
 
 from quorumlog.host.ports import PeerGone, StorageError
@@ -24,7 +24,10 @@ PAUSE_MIN_S, PAUSE_MAX_S = 0.02, 0.5
 
 
 class PositionKeeper:
-    """Owned by `Shares`."""
+    """The client and the server of the call that loads and stores share partitions at their group's coordinator.
+
+    `Shares` owns it.
+    """
 
     def __init__(self, parts: Parts) -> None:
         self._node_id, self._groups, self._peers = parts.config.node_id, parts.groups, parts.peers
@@ -33,12 +36,14 @@ class PositionKeeper:
         parts.peers.serve_call(METHOD, self._on_call)
 
     def send(self, share: SharePartition) -> None:
+        """Queue a share partition for the next call to its coordinator, which loads it, stores it, or checks its lease."""
         if (waiting := self._waiting.get(share.group_id)) is None:
             waiting = self._waiting[share.group_id] = {}
             self._tasks.spawn(self._send_all(share.group_id, waiting), "positions of a share group")
         waiting[share] = None
 
     async def _send_all(self, group_id: str, waiting: dict[SharePartition, None]) -> None:
+        """Send one group's queued requests, one call at a time, until none is left. Back off after a failed call."""
         failures = 0
         while waiting:
             shares, message = _next_call(group_id, waiting)
@@ -55,7 +60,7 @@ class PositionKeeper:
         del self._waiting[group_id]
 
     async def _call(self, message: pb.PositionRequests) -> pb.PositionAnswers:
-        """Without answers if the coordinator cannot be reached, or cannot serve."""
+        """Send requests to the group's coordinator, and return its response, which is empty if it is unreachable or not ready."""
         leader = self._groups.node_of(message.group_id)
         if leader == NO_LEADER:
             return pb.PositionAnswers()
@@ -71,11 +76,12 @@ class PositionKeeper:
     async def _on_call(self, _source: NodeId, request: bytes) -> bytes:
         try:
             return (await self._answer(parsed(pb.PositionRequests, request))).SerializeToString()
-        except StorageError as error:  # as for a producer's batch that cannot be appended: this node must stop
+        except StorageError as error:  # a failed write stops the node, as it does for a producer's batch
             self._tasks.on_fatal(error)
             raise
 
     async def _answer(self, message: pb.PositionRequests) -> pb.PositionAnswers:
+        """Apply a leader's requests to the group's shard, and return the results after the commit; none if that fails."""
         outcome = await self._groups.submit(
             message.group_id, lambda shard, waiter: shard.keep_positions(message, waiter, self._clock.now())
         )
@@ -83,6 +89,7 @@ class PositionKeeper:
 
 
 def _next_call(group_id: str, waiting: dict[SharePartition, None]) -> tuple[list[SharePartition], pb.PositionRequests]:
+    """Remove as many share partitions from `waiting` as fit into one call, and return them with the call's message."""
     shares, message, size = list[SharePartition](), pb.PositionRequests(group_id=group_id), 0
     while waiting and len(shares) < CALL_PARTITIONS_MAX and size < CALL_BYTES_MAX:
         del waiting[share := next(iter(waiting))]

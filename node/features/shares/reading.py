@@ -23,7 +23,7 @@ from ...leading.scan import View
 from ..feature import Parts
 
 READ_BYTES_MIN, READ_BYTES_MAX = 4 << 10, 1 << 20
-# Work is counted in records that are parsed, about a microsecond each. Other requests have their turn after so much.
+# Work is counted in records that are parsed, about a microsecond each. Other requests run after `WORK_MAX`.
 WORK_MAX, WORK_OF_READ, WORK_OF_BATCH, BYTES_OF_WORK = 20_000, 100, 8, 1_000
 KEYS_OF_WORK = 50  # that the search for a backlog compares
 SEARCH_TIMEOUT_S = 30.0
@@ -32,7 +32,7 @@ UNITS_S = (86_400, 3_600, 60, 1)
 
 @dataclass(slots=True)
 class Taken:
-    """What one partition gives to one ShareFetch."""
+    """The records that one ShareFetch has locked in one partition, with their batches and the work that the read took."""
 
     ranges: list[tuple[Offset, Offset, int]]  # first, end, delivery count
     batches: list[Buffer] = field(default_factory=list)
@@ -42,11 +42,15 @@ class Taken:
 
     @property
     def is_interrupted(self) -> bool:
+        """Whether the read has used up its budget of work, and must let other requests run before it continues."""
         return self.work >= WORK_MAX
 
 
 class ShareReader:
-    """Owned by one share partition, for one set of its settings."""
+    """A share partition's reader of the log, with a cache of parsed batches.
+
+    The share partition owns it, and replaces it when the group's settings change.
+    """
 
     def __init__(self, parts: Parts, room: CacheRoom, partition: Partition, config: ShareConfig) -> None:
         self._cache = ContentsCache(config, room, partition.settings.decompressed_bytes_max)
@@ -58,6 +62,7 @@ class ShareReader:
 
     @property
     def end_offset(self) -> Offset:
+        """The offset below which the group may read: the last stable offset with `read_committed`, else the high watermark."""
         return self._partition.last_stable_offset if self._is_committed else self._partition.high_watermark
 
     def close(self) -> None:
@@ -68,7 +73,10 @@ class ShareReader:
     def take(
         self, deliveries: Deliveries, demand: Demand, room: int, prefetched: Prefetched, *, now: float, wall_ms: int
     ) -> Taken:
-        """Acquire records whose batches fit into `room` bytes; the first of a response always fits. Raises ClusterError."""
+        """Read the log, lock available records for a member, and return them in batches that fit into `room` bytes.
+
+        The first batch of a response always fits. Raises ClusterError.
+        """
         walk, partition = Walk(deliveries, demand, now=now, wall_ms=wall_ms), self._partition
         taken = Taken(walk.acquired)
         parses = deliveries.order is not None or self._config.has_expiry or bool(deliveries.backlogs.by_key)
@@ -98,7 +106,11 @@ class ShareReader:
         return taken
 
     def _offer(self, walk: Walk, read: ReadResult, taken: Taken, room: int, *, parses: bool) -> None:
-        covered = walk.offset or 0  # the read knows all offsets from here on
+        """Offer each batch of a read to the member's walk, and skip gaps, control batches and aborted batches.
+
+        With `parses`, each batch is decoded, because keys or timestamps are needed.
+        """
+        covered = walk.offset or 0  # the read covers all offsets from here on
         for batch, header in _batches(read):
             first, end = header.base_offset, header.next_offset
             if walk.offset is not None and covered <= walk.offset < first:
@@ -119,6 +131,10 @@ class ShareReader:
     def _offer_batch(
         self, walk: Walk, batch: Buffer, header: BatchHeader, contents: Contents | None, taken: Taken, room: int
     ) -> None:
+        """Lock the available records of one batch, and add the batch to `taken`; end the walk if it does not fit into `room`.
+
+        If the batch is parsed, or the member gets less than half of it, it is rewritten with only the member's records.
+        """
         taken.work += WORK_OF_BATCH + walk.searches * (1 + header.record_count // KEYS_OF_WORK)
         if walk.demand.has_records and taken.size + len(batch) > room:
             walk.offset = None
@@ -129,19 +145,20 @@ class ShareReader:
             taken.size += len(taken.batches[-1])
 
     def _parsed(self, batch: Buffer, header: BatchHeader, taken: Taken) -> Contents | None:
+        """Return the parsed contents of a batch, through the cache, and add the cost to the work of `taken`."""
         contents = self._cache.get(batch, header)
         taken.work += header.record_count + (0 if contents is None else len(contents.records) // BYTES_OF_WORK)
         return contents
 
     def bytes_ready(self, deliveries: Deliveries) -> int:
-        """About how many bytes a member could get."""
+        """Estimate the bytes of records that a member could get now."""
         offset = deliveries.next_offset()
         return 0 if offset is None else max(0, self.end_offset - offset) * self._record_bytes
 
     # --- for the share partition itself
 
     async def batches_with(self, spans: Iterable[Span]) -> AsyncIterator[tuple[memoryview, BatchHeader]]:
-        """Each batch that has offsets of these rising ranges, once. Raises ClusterError."""
+        """Yield, once each, the batches that contain offsets of these ascending ranges. Raises ClusterError."""
         partition, offset = self._partition, 0
         for first, end in spans:
             start = max(offset, first, partition.log_start_offset)
@@ -155,14 +172,17 @@ class ShareReader:
                 raise ClusterError(ErrorCode.offset_not_available, f"{partition.tp}: offset {scan.offset} cannot be read yet")
 
     async def contents_with(self, spans: Iterable[Span]) -> AsyncIterator[Contents]:
-        """As `batches_with`, for those whose records can be read."""
+        """Yield the parsed contents of the batches in these ascending ranges, without control, empty and invalid batches."""
         async for batch, header in self.batches_with(spans):
             if header.record_count and not header.is_control:
                 with suppress(BatchError):
                     yield contents_of(batch, header, self._config, self._partition.settings.decompressed_bytes_max)
 
     async def keys_at(self, spans: Sequence[Span]) -> dict[Offset, bytes | None]:
-        """Raises INVALID_RECORD_STATE if one of these offsets has no record, and another ClusterError if it cannot be read."""
+        """Return the key of the record at each offset of these ranges.
+
+        Raises INVALID_RECORD_STATE if an offset has no record, and another ClusterError if it cannot be read.
+        """
         wanted, keys = {offset for span in spans for offset in range(*span)}, dict[Offset, bytes | None]()
         async for one in self.contents_with([span for span in spans if span[1] <= self._partition.log_end_offset]):
             keys |= {offset: one.keys[offset - one.base] for offset in wanted.intersection(range(one.base, one.end)) - one.holes}
@@ -171,7 +191,10 @@ class ShareReader:
         return keys
 
     async def first_offset(self, latest: Offset, wall_ms: int) -> Offset:
-        """Where `share.auto.offset.reset` begins. Raises ClusterError."""
+        """Return the offset at which a new group begins, according to `share.auto.offset.reset`. Raises ClusterError.
+
+        `latest` is the offset to use for the end of the log.
+        """
         policy = self._config.share_auto_offset_reset
         if not policy.startswith(BY_DURATION):
             return latest if policy == "latest" else self._partition.log_start_offset
@@ -195,6 +218,7 @@ def _batches(read: ReadResult) -> Iterator[tuple[memoryview, BatchHeader]]:
 
 
 def _duration_ms(policy: str) -> int:
+    """Convert the ISO 8601 duration of a `by_duration:` reset policy to milliseconds."""
     found = re.fullmatch(DURATION, policy.removeprefix(BY_DURATION))
     assert found is not None, "the setting was checked"
     return round(1000 * sum(float(number or 0) * unit for number, unit in zip(found.groups(), UNITS_S, strict=True)))

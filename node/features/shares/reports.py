@@ -13,7 +13,10 @@ PROBLEM_CHARACTERS_MAX = 500
 
 
 async def deliveries_of(inspections: Inspections, question: Question) -> list[Deliveries]:
-    """Keys are data: they are shown only to a client that may read their topic. Raises ClusterError."""
+    """Report a share group's deliveries in each partition of the topics that the client may describe.
+
+    Record keys are data, so they are shown only to a client that may read their topic. Raises ClusterError.
+    """
     authorizer = question.authorizer
 
     def may(operation: Operation, tp: TopicPartition) -> bool:
@@ -24,6 +27,7 @@ async def deliveries_of(inspections: Inspections, question: Question) -> list[De
 
 
 def _fields(tp: TopicPartition, inspected: Inspected, *, shows_keys: bool) -> Deliveries:
+    """Convert one partition's inspected state to an item of the report. Keys are included only with `shows_keys`."""
     fields: Deliveries = {"topic": tp.topic, "partition": tp.partition, "start_offset": -1, "lag": inspected.lag}
     if (progress := inspected.progress) is not None:
         fields |= {"start_offset": progress.start_offset, "expired": progress.expired, "failed": progress.failed}

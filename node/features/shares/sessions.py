@@ -16,7 +16,7 @@ PARTITIONS_MAX = 20_000  # of one session
 
 @dataclass(slots=True)
 class Passes:
-    """How long and how often a member that another node has summoned need not wait here (`summons.py`)."""
+    """A member's permission to skip the wait for records on this node, because another node has summoned it (`summons.py`)."""
 
     epoch: int = 0  # of its session there
     until: float = 0.0
@@ -25,6 +25,8 @@ class Passes:
 
 @dataclass(slots=True, eq=False)
 class ShareSession:
+    """The state that one node keeps between the ShareFetch and ShareAcknowledge requests of one member (KIP-932)."""
+
     group_id: str
     member_id: str
     client: Client
@@ -40,16 +42,19 @@ class ShareSession:
 
     @property
     def asks_in_turn(self) -> bool:
-        """Whether its client requests from one node at a time, and only when it has finished its records."""
+        """Whether the member's client is librdkafka, which fetches from one node at a time, after it has finished its records."""
         return "rdkafka" in "".join(self.client.software)
 
     @property
     def may_fetch_ahead(self) -> bool:
-        """Whether its client may request more while it works, as franz-go does."""
+        """Whether the member's client may fetch more records while it still processes earlier ones, as franz-go does."""
         return not self.asks_in_turn and self.client.software[0] != "apache-kafka-java"
 
     def change(self, added: Iterable[TopicIdPartition], forgotten: Iterable[TopicIdPartition]) -> list[TopicIdPartition]:
-        """Returns the partitions that are new. Raises INVALID_REQUEST if there would be too many."""
+        """Add partitions to the session and remove the forgotten ones, and return those that are new.
+
+        Raises INVALID_REQUEST if there would be too many.
+        """
         new = dict.fromkeys([place for place in added if place not in self.wanted])
         if len(self.wanted) + len(new) > PARTITIONS_MAX:
             raise ClusterError(ErrorCode.invalid_request, f"a share session can have {PARTITIONS_MAX} partitions")
@@ -59,13 +64,13 @@ class ShareSession:
         return list(new)
 
     def on_served(self, place: TopicIdPartition) -> None:
-        """The other partitions come first from now on, so that a busy one starves none."""
+        """Note that the member got records from a partition, and move it to the end of the read order so that it starves none."""
         self.used[place] = None
         self.wanted[place] = self.wanted.pop(place, None)
 
 
 class ShareSessions:
-    """Owned by `Shares`."""
+    """The share sessions on one node, indexed by member, by connection and by group. `Shares` owns it."""
 
     def __init__(self, sessions_max: int, on_closed: Callable[[ShareSession], None]) -> None:
         self._sessions_max = sessions_max
@@ -81,7 +86,10 @@ class ShareSessions:
         return len(self._sessions)
 
     def step(self, group_id: str | None, member_id: str | None, epoch: int, client: Client) -> ShareSession:
-        """The session of a request. After one with the final epoch, the caller closes it. Raises ClusterError."""
+        """Return the session of a request: open a new one for epoch 0, and otherwise check and advance its epoch.
+
+        After a request with the final epoch, the caller closes the session. Raises ClusterError.
+        """
         if not group_id or not member_id or len(member_id) > MEMBER_ID_CHARACTERS_MAX:
             reason = f"the request needs a group id, and a member id of at most {MEMBER_ID_CHARACTERS_MAX} characters"
             raise ClusterError(ErrorCode.invalid_request, reason)
@@ -100,6 +108,7 @@ class ShareSessions:
         return session
 
     def _open(self, session: ShareSession, replaced: ShareSession | None) -> ShareSession:
+        """Register a new session in place of the member's previous one, if any. Raises ClusterError at the limit of sessions."""
         if replaced is not None:  # the member keeps its locks
             self._remove(replaced)
             replaced.is_open, session.used = False, replaced.used
@@ -116,6 +125,7 @@ class ShareSessions:
             self._on_closed(session)
 
     def of(self, client: Client) -> list[ShareSession]:
+        """Return the sessions of one client connection."""
         return list(self._of_clients.get(client, ()))
 
     def in_group(self, group_id: str) -> Collection[ShareSession]:

@@ -1,9 +1,24 @@
-"""The deliveries of one group in one partition that this node leads, with their timer and their stored copy.
+"""The deliveries of one share group in one partition that this node leads, with their timer and their stored copy (KIP-932).
 
     loading -> serving -> dropped
 
-Every change is stored at the group's coordinator, and a response waits for that (`stored`). If the state cannot be stored, it is
-dropped: the waiting responses fail, and the next request loads the stored state.
+Every change is stored at the group's coordinator, and a response waits for that (`SharePartition.stored`). If the state cannot be
+stored, it is dropped: the waiting responses fail, and the next request loads the stored state.
+
+Example: the way of the record at offset 7, when all earlier ones are finished and the group has a dead-letter topic.
+
+    event                     method                what happens to offset 7
+    member A fetches          request, on_answer    the leader takes a new lease, and loads the position: 7 is not read yet
+                              take                  locked by A, delivery count 1
+                              request, on_answer    the coordinator commits the new state; only now does A get the record
+    A's lock expires          _on_timer             available again, after a backoff if the settings demand one
+    member B fetches          take                  locked by B, delivery count 2; B's response waits as A's did
+    either: B accepts it      acknowledge           finished: the start offset becomes 8
+    or: B rejects it          acknowledge           archiving; when that is stored, `DeadLetters` appends a dead-letter record
+                              on_changed            finished, once the dead-letter record is committed
+
+If the leader fails while B has the lock, the next leader loads offset 7 as unfinished, with its delivery count. B keeps the lock
+only if the group stores its locks (`ShareConfig.keeps_locks`).
 """
 
 import asyncio
@@ -40,7 +55,7 @@ Stored = asyncio.Future[ClusterError | None]
 
 
 class Surroundings(Value, frozen=True):
-    """What all share partitions of a node use."""
+    """The services and callbacks of the node that all its share partitions use."""
 
     clock: Clock
     tasks: Tasks
@@ -55,7 +70,10 @@ class Surroundings(Value, frozen=True):
 
 
 class SharePartition:
-    """Owned by `Shares`, until it is dropped."""
+    """The delivery state of one share group in one partition on its leader, kept in sync with the group's coordinator.
+
+    `Shares` owns it until it is dropped.
+    """
 
     def __init__(
         self, group_id: str, partition: Partition, config: ShareConfig, outcomes: Counter[str], around: Surroundings
@@ -81,10 +99,11 @@ class SharePartition:
 
     @property
     def bytes_ready(self) -> int:
+        """An estimate of the bytes of records that a member could get now; 0 unless the deliveries are loaded."""
         return 0 if self.deliveries is None else self.reader.bytes_ready(self.deliveries)
 
     async def loaded(self) -> Deliveries:
-        """Raises ClusterError."""
+        """Wait until the deliveries are loaded, and return them. Raises ClusterError if they are dropped, or at a timeout."""
         await wait_at_most(self._load_ended, STORE_TIMEOUT_S)
         if self.deliveries is None:
             error = self.dropped or moved(f"the deliveries of {self.partition.tp} are not loaded yet")
@@ -94,7 +113,10 @@ class SharePartition:
     # --- requests of members
 
     def take(self, demand: Demand, room: int, prefetched: Prefetched) -> Taken | None:
-        """None while it is loading. Raises ClusterError."""
+        """Lock available records for a fetching member, and return them in batches that fit into `room` bytes.
+
+        Return None while the deliveries are not loaded. Raises ClusterError.
+        """
         clock = self._around.clock
         self.used_at = now = clock.now()
         if self.deliveries is None:
@@ -105,7 +127,7 @@ class SharePartition:
             self._settle()
 
     def acknowledge(self, member_id: str, acknowledgments: Sequence[Acknowledgment]) -> None:
-        """Raises ClusterError."""
+        """Apply a member's acknowledgments to its locked records, and start to store the new state. Raises ClusterError."""
         if self.deliveries is None:
             raise not_loaded(self.partition)
         try:
@@ -114,21 +136,29 @@ class SharePartition:
             self.on_changed()
 
     def held_by(self, member_id: str) -> int:
-        """Without inherited locks, which its client may never acknowledge."""
+        """Return the number of records that a member has locked here.
+
+        Locks inherited from an earlier leader do not count, because the client may never acknowledge them.
+        """
         held = () if self.deliveries is None else self.deliveries.locked.of(member_id)
         return sum([end - first for first, end, lock in held if not lock.is_inherited])
 
     def take_back(self, member_id: str) -> None:
+        """End the locks that a member has from an earlier leader, and make their records available without a backoff."""
         if self.deliveries is not None and self.deliveries.take_back(member_id):
             self.on_changed()
 
     def release(self, member_id: str) -> None:
+        """End all locks of a member that is gone or cannot acknowledge. Each counts as a failed delivery."""
         if self.deliveries is not None and member_id in self.deliveries.locked.by_member:
             self.deliveries.release_all(member_id, self._around.clock.now())
             self.on_changed()
 
     def stored(self) -> Stored:
-        """Its result is None when the present state is stored, or the error with which the state was dropped."""
+        """Return a future that completes when the coordinator has stored the current state.
+
+        Its result is None, or the error with which the state was dropped.
+        """
         version = 0 if self.deliveries is None else self.deliveries.version
         if self._waits and self._waits[-1][0] == version:
             return self._waits[-1][1]
@@ -142,11 +172,12 @@ class SharePartition:
     # --- changes
 
     def on_changed(self) -> None:
-        """Members may get records that they could not get before."""
+        """React to a change of the deliveries: schedule the follow-up work, and wake the fetches that wait for records."""
         self._settle()
         self._around.wake(self)
 
     def _settle(self) -> None:
+        """Schedule what the current state needs: storing it, writing dead-letter records, the timer, and summoning members."""
         if (deliveries := self.deliveries) is None:
             return
         if deliveries.version > self._storing.sent_version:
@@ -166,20 +197,22 @@ class SharePartition:
         self._timer = asyncio.get_running_loop().call_later(max(TICK_MIN_S, at - self._around.clock.now()), self._on_timer)
 
     def _on_timer(self) -> None:
+        """End the locks and backoffs that have expired."""
         assert self.deliveries is not None, "dropping cancels the timer"
         self._timer, self._timer_at = None, NEVER
         self.deliveries.tick(self._around.clock.now())
         self.on_changed()
 
     def skip_gaps(self) -> None:
-        """Pass the markers and deleted offsets before the next record, also without a member."""
+        """Advance past the markers and deleted offsets before the next record, even if no member fetches."""
         if self.deliveries is not None and self.bytes_ready:
-            clock, nothing = self._around.clock, Demand("", 1, is_exact=True, has_records=True)  # no batch fits beside them
+            clock, nothing = self._around.clock, Demand("", 1, is_exact=True, has_records=True)  # so that no batch fits
             with suppress(ClusterError):  # the next member gets the error
                 self.reader.take(self.deliveries, nothing, 0, Prefetched(), now=clock.now(), wall_ms=clock.wall_ms())
             self._settle()
 
     def on_level_raised(self) -> None:
+        """Start to store changes, locks and backlogs, after the cluster has reached the level that supports them."""
         self._storing.has_level = True
         if self.deliveries is not None:
             self.deliveries.backlogs.room = BACKLOGS_MAX
@@ -187,6 +220,7 @@ class SharePartition:
             self.on_changed()
 
     def apply_config(self, config: ShareConfig) -> None:
+        """Switch to the group's new settings. Drop the state instead if it is still loading, or if the ordering has changed."""
         old, self.config = self.config, config
         if self.deliveries is None or old.share_ordering != config.share_ordering:
             self.drop(moved("the settings of the group have changed"))
@@ -197,6 +231,7 @@ class SharePartition:
             self.on_changed()
 
     def drop(self, error: ClusterError) -> None:
+        """Discard the in-memory state for good, and fail the responses that wait for it with `error`."""
         if self.dropped is not None:
             return
         self.dropped, self.deliveries = error, None
@@ -210,7 +245,7 @@ class SharePartition:
 
     @property
     def is_idle(self) -> bool:
-        """Whether nothing would be lost if it were dropped."""
+        """Whether the state could be dropped without loss: it is stored, and no record is locked or archiving."""
         deliveries = self.deliveries
         if deliveries is None or deliveries.locked.size or deliveries.archiving.size:
             return False
@@ -219,7 +254,10 @@ class SharePartition:
     # --- the coordinator
 
     def request(self) -> pb.PositionRequests.Request | None:
-        """What the coordinator needs now: a load, a newer state, or only a check of the lease."""
+        """Build the next request to the coordinator: a load, a newer state to store, or only a check of the lease.
+
+        Return None if the state is dropped, or is being built from the coordinator's response.
+        """
         if self.dropped is not None or (self._lease and self.deliveries is None):
             return None
         clock, epoch = self._around.clock, self.partition.leader_epoch
@@ -235,6 +273,10 @@ class SharePartition:
         return request
 
     def on_answer(self, request: pb.PositionRequests.Request, answer: pb.PositionAnswers.Answer) -> None:
+        """Handle the coordinator's response: load the deliveries, or complete the waits for the state that is now stored.
+
+        An error drops the state. The locks of members that the coordinator has expelled are released.
+        """
         if self.dropped is not None:
             return
         if answer.error_code:
@@ -251,6 +293,7 @@ class SharePartition:
                 self.release(member_id)
 
     def on_no_answer(self) -> None:
+        """Resend a pending request that the coordinator did not respond to, or drop the state after `STORE_TIMEOUT_S`."""
         if self._unanswered_since is None or self.dropped is not None:
             return
         if self._around.clock.now() - self._unanswered_since < STORE_TIMEOUT_S:
@@ -260,13 +303,15 @@ class SharePartition:
             self.drop(ClusterError(ErrorCode.request_timed_out, f"the coordinator has not answered for {STORE_TIMEOUT_S:.0f} s"))
 
     def _on_refusal(self, error: ClusterError) -> None:
+        """Drop the state after an error from the coordinator, with an error code that clients can recover from."""
         if error.code is ErrorCode.message_too_large:
             logger.error("%s: share group %r cannot continue: %s", self.partition.tp, self.group_id, error)
-        # Members know few codes for a partition, and end at the others.
+        # Clients expect only a few error codes for a partition, and treat the others as fatal.
         is_unknown = error.code in (ErrorCode.group_id_not_found, ErrorCode.unknown_topic_or_partition)
         self.drop(ClusterError(ErrorCode.unknown_topic_or_partition, error.message) if is_unknown else moved(error.message))
 
     async def _load(self, answer: pb.PositionAnswers.Answer) -> None:
+        """Build the deliveries from the coordinator's stored position, or new ones if it has none, and begin to serve."""
         try:
             deliveries = await (self._continued(answer.progress) if answer.HasField("progress") else self._begun(answer.is_added))
         except ClusterError as error:
@@ -283,12 +328,17 @@ class SharePartition:
             self.on_changed()
 
     async def _begun(self, is_added: bool) -> Deliveries:
-        """With `latest`, the records that a new partition got before its first reader would be lost."""
+        """Create the deliveries of a group without a stored position, starting where `share.auto.offset.reset` says.
+
+        A partition that was added after the group began (`is_added`) starts at its beginning. With `latest`, the records that it
+        got before its first reader would be lost.
+        """
         if is_added:  # what retention has deleted since then is counted
             return Deliveries(self.config, 0 if self.partition.mirror is None else self.partition.log_start_offset)
         return Deliveries(self.config, await self.reader.first_offset(self._latest, self._around.clock.wall_ms()))
 
     async def _continued(self, progress: pb.Progress) -> Deliveries:
+        """Rebuild the deliveries from stored progress, truncated to this leader's log. With order by key, reread the keys."""
         clock, partition = self._around.clock, self.partition
         # After an unclean election or a restore, offsets that were delivered may belong to other records.
         end_offset = partition.reader.offset_for_leader_epoch(progress.leader_epoch).end_offset
@@ -304,8 +354,10 @@ class SharePartition:
 
 
 def not_loaded(partition: Partition) -> ClusterError:
+    """Return the error for an acknowledgment in a partition whose deliveries are not loaded on this node."""
     return ClusterError(ErrorCode.unknown_topic_or_partition, f"this node has delivered nothing of {partition.tp} to the group")
 
 
 def moved(reason: str) -> ClusterError:
+    """Return a NOT_LEADER_OR_FOLLOWER error, which makes a client refresh its metadata and retry."""
     return ClusterError(ErrorCode.not_leader_or_follower, reason)

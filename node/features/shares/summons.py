@@ -1,4 +1,4 @@
-"""Leads members that request from one node at a time, as librdkafka does, to the node that has records for them.
+"""Directs members that fetch from one node at a time, as librdkafka does, to the node that has records for them.
 
 Such a member would wait `fetch.wait.max.ms` at each node without records. So a leader whose records find no waiting member
 summons the members that read them. The other nodes then respond to those members at once, until the summons is withdrawn. A lost
@@ -30,7 +30,10 @@ PASSES_MAX = 500  # of a member that does not arrive at the sender, for example 
 
 
 class Summons:
-    """Owned by `Shares`."""
+    """The notifications between nodes that direct librdkafka members to the node that has records for them.
+
+    `Shares` owns it.
+    """
 
     def __init__(self, parts: Parts, sessions: ShareSessions) -> None:
         self._node_id, self._peers, self._sessions = parts.config.node_id, parts.peers, sessions
@@ -42,6 +45,7 @@ class Summons:
     # --- on the node with records
 
     def note(self, group_id: str, place: TopicIdPartition, *, is_ready: bool) -> None:
+        """Record whether a partition has records to deliver to the group, and update the summons if that has changed."""
         if is_ready != (place in self._ready.get(group_id, ())):
             self._ready.setdefault(group_id, set()).symmetric_difference_update([place])
             if not self._ready[group_id]:
@@ -49,6 +53,7 @@ class Summons:
             self.review(group_id)
 
     def review(self, group_id: str) -> None:
+        """Start or wake the tasks that notify the other nodes of the group's members for which this node has records."""
         image = self._cluster.image
         if image.level < QUEUES or not any(one.asks_in_turn for one in self._sessions.in_group(group_id)):
             return
@@ -60,9 +65,11 @@ class Summons:
                 self._tasks.spawn(self._send_all(group_id, node_id, wakeup), "summons of a share group")
 
     def _has_records(self, session: ShareSession) -> bool:
+        """Return whether a partition that the session reads has records to deliver on this node."""
         return not session.wanted.keys().isdisjoint(self._ready.get(session.group_id, ()))
 
     async def _send_all(self, group_id: str, node_id: NodeId, wakeup: Wakeup) -> None:
+        """Keep one node informed of the group's members that this node summons, until there are none and it was notified."""
         sent, sent_at = dict[str, int](), 0.0
         with closing(wakeup):
             while self._cluster.image.level >= QUEUES and node_id in self._cluster.image.brokers:
@@ -80,7 +87,7 @@ class Summons:
         del self._senders[group_id, node_id]
 
     async def _send(self, group_id: str, node_id: NodeId, epochs: Mapping[str, int]) -> bool:
-        """False if the node has no use for it."""
+        """Send a node the summoned members. Return False if it is unreachable, or has no session of the group."""
         request = pb.Summons(group_id=group_id, member_ids=epochs.keys(), session_epochs=epochs.values()).SerializeToString()
         try:
             return not parsed(pb.Outcome, await self._peers.call(node_id, METHOD, request, CALL_TIMEOUT_S)).error_code
@@ -90,6 +97,7 @@ class Summons:
     # --- on the other nodes
 
     async def _on_call(self, source: NodeId, request: bytes) -> bytes:
+        """Record another node's summons in place of its previous one, and wake the summoned members' waiting fetches."""
         summons = parsed(pb.Summons, request)
         epochs, waiting = dict(zip(summons.member_ids, summons.session_epochs, strict=False)), []
         for session in (sessions := self._sessions.in_group(summons.group_id)):
@@ -104,7 +112,7 @@ class Summons:
         return pb.Outcome(error_code=0 if sessions else ErrorCode.share_session_not_found).SerializeToString()
 
     def lets_pass(self, session: ShareSession) -> bool:
-        """Whether a member that has got nothing here should go on to the next node now."""
+        """Return whether a member's empty fetch should end now, because another node has records for it. Uses up one pass."""
         for passes in session.passes.values():
             if passes.left and self._clock.now() < passes.until and not self._has_records(session):
                 passes.left -= 1
