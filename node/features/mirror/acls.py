@@ -41,8 +41,9 @@ class AclCopier:
         response = await now.source.ask(Request(ApiKey.DESCRIBE_ACLS, EVERY_ACL, range(1, 4)))
         check(response.error_code, "its ACLs")
         at_source = set(_acls_in(response))
-        at_source -= await _opening_tenants(now, at_source)
-        theirs, ours = _selected(now, at_source), _selected(now, now.image.access.acls)
+        at_source -= await _acls_exposing_tenants(now, at_source)
+        theirs = _selected(now, at_source)
+        ours = _selected(now, now.image.access.acls)
         write = partial(_write, now, theirs, ours)
         if now.has_level:
             await claim(now, sorted(self._seen))
@@ -50,10 +51,13 @@ class AclCopier:
             await follow(now, theirs, ours, write)
             return
         # A permission for a mirrored topic may be a copy that the source revoked before this copier began.
-        topics, extra = now.topics(), [key for key in ours if key not in theirs]
-        copies = self._seen | {key for key in extra if ours[key].permission is Permission.ALLOW and _names_one(ours[key], topics)}
-        for some in portions([key for key in theirs if key not in ours] + [key for key in extra if key in copies]):
-            await write(some)
+        topics = now.topics()
+        extra = [key for key in ours if key not in theirs]
+        copies = self._seen | {
+            key for key in extra if ours[key].permission is Permission.ALLOW and _names_any_topic(ours[key], topics)
+        }
+        for portion in portions([key for key in theirs if key not in ours] + [key for key in extra if key in copies]):
+            await write(portion)
         now.differences += (f"{key}: only in this cluster" for key in extra if key not in copies)
         self._seen = set(theirs)
 
@@ -62,7 +66,7 @@ def _selected(now: Round, acls: Iterable[Acl]) -> dict[str, Acl]:
     """Return those of the ACLs that the mirror copies, by key. Denials come first, so that they are created first."""
     if now.config.rules:
         promoted = set(split_list(now.config.topics_ended))
-        chosen = {acl for acl in acls if acl.resource_type in RULES_TYPES and not _names_one(acl, promoted)}
+        chosen = {acl for acl in acls if acl.resource_type in RULES_TYPES and not _names_any_topic(acl, promoted)}
     else:
         chosen = copied_acls(acls, now.topics(), now.config.groups_pattern)
     return {_key(acl): acl for acl in sorted(chosen, key=lambda acl: (acl.permission is Permission.ALLOW, ACL_ORDER(acl)))}
@@ -70,26 +74,29 @@ def _selected(now: Round, acls: Iterable[Acl]) -> dict[str, Acl]:
 
 def _key(acl: Acl) -> str:
     """Return the readable description under which a mirror records an ACL."""
-    verb, kind = "allows" if acl.permission is Permission.ALLOW else "denies", acl.resource_type.name.lower().replace("_", " ")
+    verb = "allows" if acl.permission is Permission.ALLOW else "denies"
+    kind = acl.resource_type.name.lower().replace("_", " ")
     resource = f"{kind}{' prefix' if acl.pattern_type is PatternType.PREFIXED else ''} {acl.resource_name!a}"
     return f"ACL that {verb} {acl.operation.name} on {resource} to {acl.principal!a} from host {acl.host}"
 
 
-async def _opening_tenants(now: Round, acls: set[Acl]) -> set[Acl]:
+async def _acls_exposing_tenants(now: Round, acls: set[Acl]) -> set[Acl]:
     """Return the source's ACLs for all users whose copies would expose a tenant's topics, and report them as differences.
 
     An ACL for all users does not apply inside a tenant, but its copy would apply here as long as this cluster lacks the tenant.
     """
     for_all = [acl for acl in acls if acl.principal == EVERYBODY and acl.permission is Permission.ALLOW]
     tenants = await tenants_at_source(now) if for_all else None
-    prefixes, opening = {one.prefix for one in tenants_of(now.image).by_name.values()}, set[Acl]()
+    prefixes = {tenant.prefix for tenant in tenants_of(now.image).by_name.values()}
+    exposing = set[Acl]()
     for name, settings in (tenants or {}).items():
-        if (prefix := settings.get(PREFIX)) and prefix not in prefixes:
+        prefix = settings.get(PREFIX)
+        if prefix and prefix not in prefixes:
             topics = [topic for topic in now.topics() if topic.startswith(prefix)]
             for acl in sorted(copied_acls(for_all, topics, None) if topics else ()):
                 now.differences.append(f"{_key(acl)}: not copied, because this cluster lacks the tenant {name} that limits it")
-                opening.add(acl)
-    return opening
+                exposing.add(acl)
+    return exposing
 
 
 async def _write(now: Round, theirs: Mapping[str, Acl], ours: Mapping[str, Acl], keys: list[str]) -> None:
@@ -100,7 +107,7 @@ async def _write(now: Round, theirs: Mapping[str, Acl], ours: Mapping[str, Acl],
         check_items(await now.decide(DeleteAcls(revoked)))
 
 
-def _names_one(acl: Acl, topics: set[str]) -> bool:
+def _names_any_topic(acl: Acl, topics: set[str]) -> bool:
     """Return whether the ACL names one of these topics literally."""
     return (acl.resource_type, acl.pattern_type) == (ResourceType.TOPIC, PatternType.LITERAL) and acl.resource_name in topics
 
@@ -111,9 +118,9 @@ def _acls_in(response: Struct) -> Iterator[Acl]:
     Raises SourceError if an ACL has a value that is unknown here.
     """
     for resource in response.resources:
-        for one in resource.acls if resource.resource_type in RULES_TYPES else ():
+        for entry in resource.acls if resource.resource_type in RULES_TYPES else ():
             try:
                 pattern = ResourceType(resource.resource_type), PatternType(resource.pattern_type), resource.resource_name
-                yield Acl(*pattern, one.principal, one.host, Operation(one.operation), Permission(one.permission_type))
+                yield Acl(*pattern, entry.principal, entry.host, Operation(entry.operation), Permission(entry.permission_type))
             except ValueError as error:
                 raise SourceError(f"an ACL of {resource.resource_name} has no meaning here: {error}") from error

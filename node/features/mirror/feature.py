@@ -32,7 +32,8 @@ from .source import CONTROLLER_TIMEOUT_S, Dialer
 from .sync import Sync
 from .verifier import Verifier
 
-METHOD, CALL_TIMEOUT_S = "ReadMirroredEnds", 3.0
+METHOD = "ReadMirroredEnds"
+CALL_TIMEOUT_S = 3.0
 REPORT_PAUSE_S = 0.1
 
 
@@ -74,8 +75,12 @@ class Mirrors(Feature):
     )
 
     def __init__(self, parts: Parts) -> None:
-        self._parts, host, leading = parts, parts.host, parts.leading
-        self._cluster, self._clock, self._tasks = leading.cluster, leading.clock, Tasks(leading.tasks.on_fatal)
+        self._parts = parts
+        host = parts.host
+        leading = parts.leading
+        self._cluster = leading.cluster
+        self._clock = leading.clock
+        self._tasks = Tasks(leading.tasks.on_fatal)
         self._worker = host.make_worker("passwords of mirrors")
         self._dialer = Dialer(host.dial, f"{MIRROR_CLIENT_ID_PREFIX}{parts.config.node_id}", self._worker, host.new_uuid)
         self._led = leading.partition_tasks.register(self._begin, self._mirror_of)
@@ -110,14 +115,15 @@ class Mirrors(Feature):
     def _transactions(self, question: Question) -> list[TransactionPart]:
         """Report a mirror's open transactions, and those whose commits were copied within the requested milliseconds."""
         since = self._clock.now() - int(question.argument) / 1000
-        return [part for one in self.led_of(question.resource) for part in one.transactions(since)]
+        return [part for led_copy in self.led_of(question.resource) for part in led_copy.transactions(since)]
 
     def _ms_since(self, time: float | None) -> int | None:
         return None if time is None else round(1000 * (self._clock.now() - time))
 
     def described(self, mirror: str) -> MirrorState | None:
         """Return a mirror's state on this node for operators, or None if there is no such mirror."""
-        image, running = self._cluster.image, self._running.get(mirror)
+        image = self._cluster.image
+        running = self._running.get(mirror)
         if (state := state_of(image, mirror)) is None:
             return None
         return MirrorState(
@@ -126,7 +132,7 @@ class Mirrors(Feature):
             },
             synced_ms_ago=None if running is None else self._ms_since(running.sync.synced_at),
             problems=self._problems_of(mirror),
-            partitions=[one.described(is_paused=state == PAUSED) for one in self.led_of(mirror)],
+            partitions=[led_copy.described(is_paused=state == PAUSED) for led_copy in self.led_of(mirror)],
             differences=[] if running is None else running.sync.differences,
             positions_ms_ago=None if running is None else self._ms_since(running.sync.positions_at),
         )
@@ -136,15 +142,15 @@ class Mirrors(Feature):
             return by_label("mirror", lambda: {name: value(name) for name in sorted(self._cluster.image.mirror_configs)})
 
         return {
-            "mirror.lag.records": of(lambda name: sum(max(0, one.lag_records) for one in self.led_of(name))),
-            "mirror.lag": of(lambda name: max((one.lag_ms for one in self.led_of(name)), default=0) / 1000),
-            "mirror.stopped.partitions": of(lambda name: sum(one.is_stopped for one in self.led_of(name))),
+            "mirror.lag.records": of(lambda name: sum(max(0, led_copy.lag_records) for led_copy in self.led_of(name))),
+            "mirror.lag": of(lambda name: max((led_copy.lag_ms for led_copy in self.led_of(name)), default=0) / 1000),
+            "mirror.stopped.partitions": of(lambda name: sum(led_copy.is_stopped for led_copy in self.led_of(name))),
             "mirror.problems": of(lambda name: len(self._problems_of(name))),
         }
 
     def led_of(self, mirror: str) -> list[LedCopy]:
         """Return the copies of those partitions of a mirror that this node leads."""
-        return [one for one in self._led if one.mirror == mirror]
+        return [led_copy for led_copy in self._led if led_copy.mirror == mirror]
 
     def _problems_of(self, mirror: str) -> list[str]:
         running = self._running.get(mirror)
@@ -167,15 +173,15 @@ class Mirrors(Feature):
         if self._is_closed:
             return
         if image.mirrored is not old.mirrored or image.mirror_configs is not old.mirror_configs or image.level != old.level:
-            for one in self._led:
-                if one.partition.tp.topic in image.mirrored:
-                    one.on_recorded(image)
+            for led_copy in self._led:
+                if led_copy.partition.tp.topic in image.mirrored:
+                    led_copy.on_recorded(image)
         if image.mirror_configs is not old.mirror_configs:
             self._run_as_configured(image)
 
     def _run_as_configured(self, image: Image) -> None:
         """Stop the mirrors whose settings have changed or are gone, and start those that should run."""
-        configs = {name: mirror_config(given) for name, given in sorted(image.mirror_configs.items())}
+        configs = {name: mirror_config(settings) for name, settings in sorted(image.mirror_configs.items())}
         for name in [name for name, running in self._running.items() if running.config != configs.get(name)]:
             self._running.pop(name).tasks.cancel()  # at once: no record of the source may follow the end of a mirror
         for name, config in configs.items():
@@ -186,7 +192,8 @@ class Mirrors(Feature):
 
     def _run(self, name: str, config: MirrorConfig) -> Running:
         """Start the sync, the copier and the verifier of one mirror."""
-        tasks, sync = Tasks(self._tasks.on_fatal), Sync(name, config, self._parts, self._dialer, self._ends)
+        tasks = Tasks(self._tasks.on_fatal)
+        sync = Sync(name, config, self._parts, self._dialer, self._ends)
         tasks.spawn(sync.run(), f"sync of mirror {name}")
         copier = Copier(name, config, self._parts.leading, self._dialer, lambda: self.led_of(name), tasks)
         verifier = Verifier(config, self._parts, self._dialer, lambda: self.led_of(name))
@@ -199,10 +206,10 @@ class Mirrors(Feature):
         """Report changes of the copies to the controller, and end the copies of ended mirrors, as long as a mirror exists."""
         while self._cluster.image.mirror_configs:
             reports: defaultdict[UUID, list[MirrorReport]] = defaultdict(list)
-            for one in self._led:
-                has_ended = one.is_ending and one.end(self._parts.leading.writes)
-                if (report := one.report(has_ended=has_ended)) is not None:
-                    reports[one.partition.topic_id].append(report)
+            for led_copy in self._led:
+                has_ended = led_copy.is_ending and led_copy.end(self._parts.leading.writes)
+                if (report := led_copy.report(has_ended=has_ended)) is not None:
+                    reports[led_copy.partition.topic_id].append(report)
             for topic_id, partitions in reports.items():
                 with suppress(ClusterError):  # the next round reports them again
                     await self._parts.controller.request(
@@ -214,10 +221,13 @@ class Mirrors(Feature):
 
     async def _ends(self, mirror: str) -> Ends:
         """Request from all leaders in this cluster how far a mirror's partitions are copied. Raises PeerGone."""
-        image, request, requested_at = self._cluster.image, mirror.encode(), self._clock.now()
-        places = [(topic, index) for topic in topics_of(image, mirror) for index in image.topics[topic].partitions]
-        leaders = Counter(image.leader_of(*place) for place in places if image.mirror_of(*place))
-        offsets, stopped = dict[TopicPartition, Offset](), set[TopicPartition]()
+        image = self._cluster.image
+        request = mirror.encode()
+        requested_at = self._clock.now()
+        partitions = [(topic, index) for topic in topics_of(image, mirror) for index in image.topics[topic].partitions]
+        leaders = Counter(image.leader_of(*tp) for tp in partitions if image.mirror_of(*tp))
+        offsets = dict[TopicPartition, Offset]()
+        stopped = set[TopicPartition]()
         lag_s = math.inf if leaders.pop(NO_LEADER, 0) else 0.0
         for leader, count in sorted(leaders.items()):
             is_own = leader == self._parts.config.node_id
@@ -235,20 +245,26 @@ class Mirrors(Feature):
         offsets of all groups for days.
         """
         led = self.led_of(request.decode(errors="replace"))
-        times = [one.complete_at for one in led if not (one.is_stopped or one.is_ending or one.copy.is_beginning)]
+        times = [
+            led_copy.complete_at
+            for led_copy in led
+            if not (led_copy.is_stopped or led_copy.is_ending or led_copy.copy.is_beginning)
+        ]
         return pb.MirroredEnds(
-            ends=[_end_of(one.partition) for one in self._led if one.is_copying],
-            stopped=[_end_of(one.partition) for one in led if one.is_stopped],
+            ends=[_end_of(led_copy.partition) for led_copy in self._led if led_copy.is_copying],
+            stopped=[_end_of(led_copy.partition) for led_copy in led if led_copy.is_stopped],
             lag_s=self._clock.now() - min(times) if times else 0.0,
             led_count=len(led),
         ).SerializeToString()
 
 
-def _end_of(one: Partition) -> pb.MirroredEnds.End:
-    return pb.MirroredEnds.End(topic_id=one.topic_id.bytes, partition=one.tp.partition, high_watermark=one.high_watermark)
+def _end_of(replica: Partition) -> pb.MirroredEnds.End:
+    return pb.MirroredEnds.End(
+        topic_id=replica.topic_id.bytes, partition=replica.tp.partition, high_watermark=replica.high_watermark
+    )
 
 
 def _by_partition(image: Image, ends: Iterable[pb.MirroredEnds.End]) -> dict[TopicPartition, Offset]:
     """Convert the ends in a leader's response to high watermarks by partition, without topics that no longer exist."""
-    named = ((image.topic_names.get(UUID(bytes=one.topic_id)), one) for one in ends)
-    return {TopicPartition(topic, one.partition): one.high_watermark for topic, one in named if topic is not None}
+    named = ((image.topic_names.get(UUID(bytes=end.topic_id)), end) for end in ends)
+    return {TopicPartition(topic, end.partition): end.high_watermark for topic, end in named if topic is not None}

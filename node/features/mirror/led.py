@@ -47,7 +47,8 @@ from .source import SourceError
 logger = logging.getLogger(__name__)
 
 FAILURES = (SourceError, Stopped, ClusterError, BatchError, DamagedBatch)
-RETRY_S, STOPPED_RETRY_S = 0.25, 2.0
+RETRY_S = 0.25
+STOPPED_RETRY_S = 2.0
 LACKING_S = 10.0  # for so long a source that lacks what was copied counts as failing
 FRESH_S = 3.0  # a copy that had everything so recently has no lag
 COMMITS_MAX = 1_000  # that are remembered for the report of a failover
@@ -77,8 +78,11 @@ class LedCopy(PartitionTask):
     def __init__(self, partition: Partition, image: Image, clock: Clock, on_committed: Callable[[str], None]) -> None:
         """Create the state from the partition and the metadata. `on_committed` gets the mirror's name at each commit."""
         mirrored = image.mirrored[partition.tp.topic]
-        self.partition, self.leader_epoch, self._clock = partition, partition.leader_epoch, clock
-        self.mirror, self.source_id = mirrored.mirror, mirrored.source_id
+        self.partition = partition
+        self.leader_epoch = partition.leader_epoch
+        self._clock = clock
+        self.mirror = mirrored.mirror
+        self.source_id = mirrored.source_id
         self._recorded_ms = mirrored.caught_up_at(partition.tp.partition)
         self.copy = Copy(partition, self._recorded_ms if self._recorded_ms and partition.log_end_offset else clock.wall_ms())
         self.route: Route | None = None
@@ -94,16 +98,17 @@ class LedCopy(PartitionTask):
         self._lacking_since: float | None = None
         self._checked_at: float | None = None
         self._led_since_ms = clock.wall_ms()
-        self._on_committed, self._is_led = on_committed, True
+        self._on_committed = on_committed
+        self._is_led = True
         self._copied_end: Offset = 0
         self._checked_epoch = -1  # the source's log in this leader epoch continues the copy
         self.complete_at = -math.inf  # all that the source had at this time is committed here
         self._goal: tuple[Offset, float] | None = None  # a later end of the source, with its time
         may_have_deletions = partition.is_compacted and partition.log_end_offset > 0
         may_have_commits = partition.known_producers() or partition.has_delayed_records or may_have_deletions
-        unknown = [Commit(clock.now(), -1, partition.log_end_offset)] if may_have_commits else []
+        unknown_commits = [Commit(clock.now(), -1, partition.log_end_offset)] if may_have_commits else []
         self._unseen: list[Commit] = []  # stands for markers that the source had removed before they could be copied
-        self._commits = deque(unknown, COMMITS_MAX)
+        self._commits = deque(unknown_commits, COMMITS_MAX)
         self.on_recorded(image)
 
     def wake(self) -> None:
@@ -171,10 +176,11 @@ class LedCopy(PartitionTask):
         topic, index = self.partition.tp
         mirrored = image.mirrored[topic]
         self.is_ending = state_of(image, self.mirror, topic) == ENDED
-        self.source_epoch, self._is_recorded_as_beginning = mirrored.source_epoch(index), index in mirrored.beginning
+        self.source_epoch = mirrored.source_epoch(index)
+        self._is_recorded_as_beginning = index in mirrored.beginning
         self.copy.takes_entries = self._has_level = image.level >= DISASTER_RECOVERY
         self.copy.is_beginning = self._is_recorded_as_beginning and self.complete_at == -math.inf
-        stop = next((one.reason for one in mirrored.stops if one.partition == index), None)
+        stop = next((entry.reason for entry in mirrored.stops if entry.partition == index), None)
         self._recorded_ms = mirrored.caught_up_at(index)
         if self.stop is not None and stop is None:  # an operator has resumed the mirror, and accepts what may be missing
             self._failure = None
@@ -205,7 +211,8 @@ class LedCopy(PartitionTask):
         A compacted copy also reports now and then when it last had all records, because its next leader must know how long it has
         lagged.
         """
-        partition, caught_up_ms = self.partition, self.copy.caught_up_ms
+        partition = self.partition
+        caught_up_ms = self.copy.caught_up_ms
         interval_ms = max(partition.config.delete_retention_ms, ABSENCE_MS_MIN) // 4
         is_newer = partition.is_compacted and self.is_copying and caught_up_ms - self._recorded_ms > interval_ms
         epoch = self._checked_epoch if self._has_level and self._checked_epoch > self.source_epoch else None
@@ -232,11 +239,14 @@ class LedCopy(PartitionTask):
             return
         if self._failure is not None:
             logger.info("mirror %s: %s is copied again", self.mirror, self.partition.tp)
-        self._failure, self._lacking_since, self._checked_at = None, None, requested_at
-        self._commits += (Commit(self._clock.now(), one.producer_id, one.base_offset) for one in self.copy.commits)
+        self._failure = None
+        self._lacking_since = None
+        self._checked_at = requested_at
+        self._commits += (Commit(self._clock.now(), marker.producer_id, marker.base_offset) for marker in self.copy.commits)
         self._note_unseen()
         if self.copy.is_suspect:
-            self.suspect_below, self.copy.is_suspect = self.partition.log_end_offset, False
+            self.suspect_below = self.partition.log_end_offset
+            self.copy.is_suspect = False
         if self._goal is None or self._goal[0] == self.copy.source_end:
             self._goal = self.copy.source_end, requested_at
         self._note_commit()
@@ -246,7 +256,9 @@ class LedCopy(PartitionTask):
 
         A delayed record or a tombstone outlasts its marker, and nothing shows what a removed offset contained.
         """
-        partition, copy, now = self.partition, self.copy, self._clock.now()
+        partition = self.partition
+        copy = self.copy
+        now = self._clock.now()
         may_skip = self.complete_at == -math.inf or copy.is_suspect
         may_have_expired = may_skip or 1000 * (now - self.complete_at) > partition.config.delete_retention_ms
         if may_skip and partition.has_delayed_records and (copy.source_start or partition.is_compacted):
@@ -257,7 +269,9 @@ class LedCopy(PartitionTask):
     def _note_commit(self) -> None:
         """Advance `complete_at` if the high watermark has reached the source's end offset of an earlier fetch."""
         if self._goal is not None and self.partition.high_watermark >= self._goal[0]:
-            self.complete_at, self._goal, self.copy.is_beginning = self._goal[1], None, False
+            self.complete_at = self._goal[1]
+            self._goal = None
+            self.copy.is_beginning = False
 
     def fail(self, error: Exception) -> None:
         """Record an error from FAILURES, and mark the partition as failing or stopped.
@@ -316,11 +330,12 @@ class LedCopy(PartitionTask):
 
         An item with the producer id -1 means that the transactions before its offset are not known.
         """
-        partition, commits = self.partition, [one for one in self._commits if one.copied_at >= since]
+        partition = self.partition
+        commits = [commit for commit in self._commits if commit.copied_at >= since]
         if len(commits) == COMMITS_MAX and commits[0].producer_id >= 0:
             commits.insert(0, commits[0]._replace(producer_id=-1))
-        commits += (one for one in self._unseen if one.copied_at >= since)
-        yield from (reports.TransactionPart(one.producer_id, *partition.tp, one.offset, False) for one in commits)
+        commits += (commit for commit in self._unseen if commit.copied_at >= since)
+        yield from (reports.TransactionPart(commit.producer_id, *partition.tp, commit.offset, False) for commit in commits)
         for producer_id, _ in partition.known_producers():
             if (start := partition.transaction_start(producer_id)) is not None:
                 yield reports.TransactionPart(producer_id, *partition.tp, start, True)

@@ -25,7 +25,8 @@ from quorumlog.wire.ids import Offset, TopicPartition
 from .round import Ends, Round
 from .source import SourceError, check
 
-WAIT_S, PAUSE_S = 2.0, 0.25  # for the records, in one round. An idle partition is fetched twice a second
+WAIT_S = 2.0  # for the records, in one round. An idle partition is fetched twice a second
+PAUSE_S = 0.25
 Positions = dict[str, list[CopiedOffset]]  # by group
 
 
@@ -56,25 +57,35 @@ class PositionCopier(ABC):
         """
         reading = self._waiting = self._waiting or await self._read(now)
         if (ends := await self._ends_after(now, reading)) is not None:
-            self._waiting, self._released, self._wanted = None, reading.positions, {}
+            self._waiting = None
+            self._released = reading.positions
+            self._wanted = {}
             topics = now.topics()
             for group_id, offsets in reading.positions.items():
                 with now.attempt(f"{self.TITLE} {group_id}"):
-                    copied = await self._write(now, group_id, [one for one in offsets if one.topic in topics], ends)
-                    self._wanted |= {GroupPartition(group_id, one.topic, one.partition): one.offset for one in copied}
+                    copied = await self._write(
+                        now, group_id, [position for position in offsets if position.topic in topics], ends
+                    )
+                    self._wanted |= {
+                        GroupPartition(group_id, position.topic, position.partition): position.offset for position in copied
+                    }
             self.read_at = None if now.problems else reading.began_at
         if self._wanted is not None:
             now.differences += self._differences(self._wanted, await self._held(now))
 
     async def _read(self, now: Round) -> Reading:
         """Read from the source the positions of the selected groups of this type that this node coordinates here."""
-        positions, groups, topics = Positions(), await now.groups(), now.topics()
+        positions = Positions()
+        groups = await now.groups()
+        topics = now.topics()
         for group_id, group in groups.items():
             if (group.protocol_type == SHARE) == self.IS_SHARE:
                 with now.attempt(f"{self.TITLE} {group_id}"):
                     if (await now.parts.groups.find(group_id)).node_id == now.parts.config.node_id:
                         response = await now.source.send(group.coordinator, self._request(group_id))
-                        positions[group_id] = [one for one in self._offsets_in(response, topics) if one.offset >= 0]
+                        positions[group_id] = [
+                            position for position in self._offsets_in(response, topics) if position.offset >= 0
+                        ]
         return Reading(positions, None if now.problems else now.began_at, now.parts.host.clock.now())
 
     async def _ends_after(self, now: Round, reading: Reading) -> Ends | None:
@@ -98,38 +109,43 @@ class PositionCopier(ABC):
         The result includes the offsets of stopped partitions, which are not stored. Raises SourceError, after storing the others,
         if a partition is not being copied yet.
         """
-        wanted = {TopicPartition(one.topic, one.partition): one for one in offsets}
-        copied = [one._replace(offset=min(one.offset, ends.offsets[tp])) for tp, one in wanted.items() if tp in ends.offsets]
+        by_partition = {TopicPartition(position.topic, position.partition): position for position in offsets}
+        copied = [
+            position._replace(offset=min(position.offset, ends.offsets[tp]))
+            for tp, position in by_partition.items()
+            if tp in ends.offsets
+        ]
         if copied:
             outcome = await now.parts.groups.submit(
                 group_id, partial(self._store, group_id, copied, now.parts.host.clock.wall_ms())
             )
             if isinstance(outcome, ClusterError):
                 raise outcome
-        if skipped := wanted.keys() - ends.offsets.keys() - ends.stopped:
+        if skipped := by_partition.keys() - ends.offsets.keys() - ends.stopped:
             raise SourceError(f"its offset of {min(skipped)} waits until that partition is being copied")
-        return copied + [one for tp, one in wanted.items() if tp in ends.stopped]  # those show as differences
+        return copied + [position for tp, position in by_partition.items() if tp in ends.stopped]  # those show as differences
 
     async def _held(self, now: Round) -> dict[GroupPartition, Offset]:
         """Return the positions that the selected groups have on this coordinator, in the mirrored topics."""
-        topics, held = now.topics(), dict[GroupPartition, Offset]()
-        for led in now.parts.groups.served():
-            if offsets := self._stored(led.loaded(), topics):
-                selected = set(filter(now.selects, {place.group_id for place in offsets}))
-                held |= {place: offset for place, offset in offsets.items() if place.group_id in selected}
+        topics = now.topics()
+        positions = dict[GroupPartition, Offset]()
+        for led_shard in now.parts.groups.served():
+            if offsets := self._stored(led_shard.loaded(), topics):
+                selected = set(filter(now.selects, {key.group_id for key in offsets}))
+                positions |= {key: offset for key, offset in offsets.items() if key.group_id in selected}
                 await sleep(0)
-        return held
+        return positions
 
-    def _differences(self, wanted: Mapping[GroupPartition, Offset], held: Mapping[GroupPartition, Offset]) -> Iterator[str]:
+    def _differences(self, wanted: Mapping[GroupPartition, Offset], stored: Mapping[GroupPartition, Offset]) -> Iterator[str]:
         """Yield a message for each group whose offsets here differ from those that the mirror has tried to copy.
 
         A group keeps its own offsets if it reads the topic here, has read further here, or was deleted at the source. After a
         growth in order, a coordinator gives its groups the offset 0 in the new partitions. That skips nothing, and is no
         difference.
         """
-        places = sorted(place for place in wanted.keys() | held.keys() if wanted.get(place, 0) != held.get(place))
-        for group_id, (first, *others) in groupby(places, lambda place: place.group_id):
-            values = f"{held.get(first, 'none')} here, and {wanted.get(first, 'none')} at the source"
+        differing = sorted(key for key in wanted.keys() | stored.keys() if wanted.get(key, 0) != stored.get(key))
+        for group_id, (first, *others) in groupby(differing, lambda key: key.group_id):
+            values = f"{stored.get(first, 'none')} here, and {wanted.get(first, 'none')} at the source"
             more = f"; {1 + len(others)} partitions differ" if others else ""
             yield f"{self.TITLE} {group_id}: its offset of {first.topic}-{first.partition} is {values}{more}"
 
@@ -149,7 +165,8 @@ class PositionCopier(ABC):
 class ConsumerOffsets(PositionCopier):
     """The sync step that copies the committed offsets of consumer groups."""
 
-    TITLE, IS_SHARE = "group", False
+    TITLE = "group"
+    IS_SHARE = False
 
     def _request(self, group_id: str) -> Request:
         return Request(ApiKey.OFFSET_FETCH, {"group_id": group_id, "topics": None}, range(2, 8))
@@ -157,9 +174,9 @@ class ConsumerOffsets(PositionCopier):
     def _offsets_in(self, response: Struct, topics: Collection[str]) -> Iterator[CopiedOffset]:
         check(response.error_code, "its offsets")
         for topic in response.topics:
-            for one in topic.partitions if topic.name in topics else ():
-                check(one.error_code, f"its offset of {topic.name}-{one.partition_index}")
-                yield CopiedOffset(topic.name, one.partition_index, one.committed_offset, one.metadata or "")
+            for partition in topic.partitions if topic.name in topics else ():
+                check(partition.error_code, f"its offset of {topic.name}-{partition.partition_index}")
+                yield CopiedOffset(topic.name, partition.partition_index, partition.committed_offset, partition.metadata or "")
 
     def _store(self, group_id: str, offsets: list[CopiedOffset], wall_ms: int, shard: GroupShard, waiter: Waiter) -> Result:
         return shard.copy_offsets(group_id, offsets, waiter, wall_ms)
@@ -174,7 +191,8 @@ class SharePositions(PositionCopier):
     Kafka's protocol offers only the start offset of each partition, so finished records after it are delivered again.
     """
 
-    TITLE, IS_SHARE = "share group", True
+    TITLE = "share group"
+    IS_SHARE = True
 
     def _request(self, group_id: str) -> Request:
         return Request(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, {"groups": [{"group_id": group_id, "topics": None}]})
@@ -183,9 +201,9 @@ class SharePositions(PositionCopier):
         for group in response.groups:
             check(group.error_code, "its positions")
             for topic in group.topics:
-                for one in topic.partitions if topic.topic_name in topics else ():
-                    check(one.error_code, f"its position in {topic.topic_name}-{one.partition_index}")
-                    yield CopiedOffset(topic.topic_name, one.partition_index, one.start_offset, "")
+                for partition in topic.partitions if topic.topic_name in topics else ():
+                    check(partition.error_code, f"its position in {topic.topic_name}-{partition.partition_index}")
+                    yield CopiedOffset(topic.topic_name, partition.partition_index, partition.start_offset, "")
 
     def _store(self, group_id: str, offsets: list[CopiedOffset], wall_ms: int, shard: GroupShard, waiter: Waiter) -> Result:
         return shard.copy_positions(group_id, offsets, waiter)

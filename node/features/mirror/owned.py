@@ -38,21 +38,21 @@ async def follow(
             state = "other values than at the source" if key in theirs else "only in this cluster"
             now.differences.append(f"{key}: {state}, and not created by the mirror")
     await claim(now, changed)
-    for some in portions(changed):
-        await write(some)
-        if removed := tuple(key for key in some if key not in theirs):
+    for portion in portions(changed):
+        await write(portion)
+        if removed := tuple(key for key in portion if key not in theirs):
             await now.decide(NoteCopied(now.mirror, removed=removed))
 
 
 async def claim(now: Round, keys: Iterable[str]) -> None:
     """Have the controller record the resources with these keys as created by this mirror, unless they are recorded already."""
-    for some in portions([key for key in keys if key not in now.image.copied]):
-        await now.decide(NoteCopied(now.mirror, added=tuple(some)))
+    for portion in portions([key for key in keys if key not in now.image.copied]):
+        await now.decide(NoteCopied(now.mirror, added=tuple(portion)))
 
 
 def portions(keys: list[str]) -> list[list[str]]:
     """Split the keys into lists of at most `AT_ONCE`, one for each request to the controller."""
-    return [keys[at : at + AT_ONCE] for at in range(0, len(keys), AT_ONCE)]
+    return [keys[start : start + AT_ONCE] for start in range(0, len(keys), AT_ONCE)]
 
 
 def check_items(reply: Reply) -> None:

@@ -22,11 +22,11 @@ async def copy_quotas(now: Round) -> None:
     for entry in response.entries or ():
         names = {part.entity_type: part.entity_name or DEFAULT_ENTITY for part in entry.entity}
         entity = QuotaEntity(*map(names.get, TYPES))
-        for one in entry.values:
-            if names.keys() <= set(TYPES) and one.key in (*OF_CLIENTS, *OF_ADDRESSES):
-                theirs[_key(entity, one.key)] = entity, one.key, one.value
+        for quota in entry.values:
+            if names.keys() <= set(TYPES) and quota.key in (*OF_CLIENTS, *OF_ADDRESSES):
+                theirs[_key(entity, quota.key)] = entity, quota.key, quota.value
             else:
-                now.differences.append(f"quota {one.key} of {names}: not copied, because this cluster has no such quota")
+                now.differences.append(f"quota {quota.key} of {names}: not copied, because this cluster has no such quota")
     quotas = now.image.access.quotas
     ours = {_key(entity, key): (entity, key, value) for entity in quotas for key, value in quotas[entity].items()}
 

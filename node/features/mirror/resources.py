@@ -26,7 +26,9 @@ from .owned import follow, portions
 from .round import Round
 from .source import SourceError, check
 
-GROUP, TENANT, SUBSCRIPTION = 32, 101, 102  # as resources with settings
+GROUP = 32  # as resources with settings
+TENANT = 101
+SUBSCRIPTION = 102
 TITLES = {ResourceKind.GROUP: "settings of group", ResourceKind.TENANT: "tenant", ResourceKind.SUBSCRIPTION: "subscription"}
 REFUSALS = (ErrorCode.invalid_config, ErrorCode.policy_violation)
 Settings = dict[str, dict[str, str]]  # by the name of the resource
@@ -71,18 +73,21 @@ async def copy_subscriptions(now: Round) -> None:
     visible = await _own_settings(now, SUBSCRIPTION, await _selected(now, SUBSCRIPTION, now.image.subscription_configs))
     keys = (*subscription.HIDDEN, subscription.URL)  # the Authorization header must belong to the URL
     secrets = await _own_settings(now, SUBSCRIPTION, [name for name in visible if visible[name]], keys)
-    image, topics, theirs, ours = now.image, now.topics(), Settings(), Settings()
+    image = now.image
+    topics = now.topics()
+    theirs = Settings()
+    ours = Settings()
     for name, settings in visible.items():
-        held = _without_reports(image.subscription_configs.get(name, {}))
-        if held and held[subscription.TOPIC] not in topics:
+        existing = _without_reports(image.subscription_configs.get(name, {}))
+        if existing and existing[subscription.TOPIC] not in topics:
             continue
-        ours[name], topic = held, settings.get(subscription.TOPIC, "")
+        ours[name], topic = existing, settings.get(subscription.TOPIC, "")
         if topic in topics and settings.get(subscription.TOPIC_ID) == str(image.mirrored[topic].source_id):
             if name not in secrets:
                 now.differences.append(f"subscription {name}: its secret needs READ and ALTER_CONFIGS on its group at the source")
-            here = {subscription.TOPIC_ID: str(image.topics[topic].topic_id), subscription.STATE: subscription.PAUSED}
-            theirs[name] = _without_reports(settings) | here | secrets.get(name, {})
-            if held.get(subscription.ID) not in (None, settings.get(subscription.ID)):
+            overrides = {subscription.TOPIC_ID: str(image.topics[topic].topic_id), subscription.STATE: subscription.PAUSED}
+            theirs[name] = _without_reports(settings) | overrides | secrets.get(name, {})
+            if existing.get(subscription.ID) not in (None, settings.get(subscription.ID)):
                 del theirs[name]  # the source has created it again, so it is deleted first
     await _follow(now, ResourceKind.SUBSCRIPTION, theirs, ours)
 
@@ -92,13 +97,13 @@ def _without_reports(settings: Mapping[str, str]) -> dict[str, str]:
     return {key: value for key, value in settings.items() if key not in subscription.REPORTED}
 
 
-async def _selected(now: Round, resource_type: int, held: Mapping[str, object]) -> list[str]:
+async def _selected(now: Round, resource_type: int, local: Mapping[str, object]) -> list[str]:
     """Return the sorted ids of the selected groups that may have settings of this resource type in either cluster.
 
     A group can have settings before it exists. `local` has the resources of this cluster.
     """
     listed = await _listed(now, resource_type)
-    return sorted(filter(now.selects, {*held, *(await now.groups() if listed is None else listed)} - {""}))  # "" has no settings
+    return sorted(filter(now.selects, {*local, *(await now.groups() if listed is None else listed)} - {""}))  # "" has no settings
 
 
 async def _listed(now: Round, resource_type: int) -> list[str] | None:
@@ -109,7 +114,7 @@ async def _listed(now: Round, resource_type: int) -> list[str] | None:
     if response.error_code == ErrorCode.cluster_authorization_failed:
         return None
     check(response.error_code, "their list")
-    return [one.resource_name for one in response.config_resources]
+    return [resource.resource_name for resource in response.config_resources]
 
 
 async def _own_settings(now: Round, resource_type: int, names: Sequence[str], keys: Sequence[str] | None = None) -> Settings:
@@ -117,13 +122,15 @@ async def _own_settings(now: Round, resource_type: int, names: Sequence[str], ke
 
     Defaults are left out, and so are the resources of groups that the mirror's user may not describe.
     """
-    found: Settings = {}
+    settings: Settings = {}
     for name, result in (await now.settings(resource_type, names, keys)).items():
         if result.error_code != ErrorCode.group_authorization_failed:
             check(result.error_code, name)
-            own = (one for one in result.configs if resource_type == TENANT or one.config_source == SettingSource.GROUP)
-            found[name] = {one.name: one.value for one in own if one.value is not None}
-    return found
+            explicit = (
+                config for config in result.configs if resource_type == TENANT or config.config_source == SettingSource.GROUP
+            )
+            settings[name] = {config.name: config.value for config in explicit if config.value is not None}
+    return settings
 
 
 async def _follow(now: Round, kind: ResourceKind, theirs: Settings, ours: Mapping[str, Mapping[str, str]]) -> None:
@@ -154,11 +161,12 @@ async def _follow(now: Round, kind: ResourceKind, theirs: Settings, ours: Mappin
         return refused
 
     async def write(keys: list[str]) -> None:
-        if missing := tuple(key for key in await alter(keys) if key not in held):  # an operator may create them instead
+        if missing := tuple(key for key in await alter(keys) if key not in existing):  # an operator may create them instead
             await now.decide(NoteCopied(now.mirror, removed=missing))
 
-    wanted, held = by_key(theirs), by_key(ours)
-    for some in portions([key for key in wanted if now.has_level and key not in held and key not in now.image.copied]):
-        for key in await alter(some, validate_only=True):  # each round would claim and release it
+    wanted = by_key(theirs)
+    existing = by_key(ours)
+    for portion in portions([key for key in wanted if now.has_level and key not in existing and key not in now.image.copied]):
+        for key in await alter(portion, validate_only=True):  # each round would claim and release it
             del wanted[key]
-    await follow(now, wanted, held, write)
+    await follow(now, wanted, existing, write)

@@ -50,7 +50,11 @@ class Round:
     def __init__(
         self, name: str, config: MirrorConfig, parts: Parts, source: Source, ends: Callable[[], Awaitable[Ends]]
     ) -> None:
-        self.mirror, self.config, self.parts, self.source, self.ends = name, config, parts, source, ends
+        self.mirror = name
+        self.config = config
+        self.parts = parts
+        self.source = source
+        self.ends = ends
         self.began_at = parts.host.clock.now()
         self.problems: list[str] = []  # they may pass, and a promotion waits for that
         self.differences: list[str] = []  # the mirror does not remove them
@@ -80,7 +84,7 @@ class Round:
 
     def topics(self) -> set[str]:
         """Return the names of the topics that the mirror is still copying. Consumers may already read the others here."""
-        return {one for one in topics_of(self.image, self.mirror) if state_of(self.image, self.mirror, one) == RUNNING}
+        return {topic for topic in topics_of(self.image, self.mirror) if state_of(self.image, self.mirror, topic) == RUNNING}
 
     def selects(self, group_id: str) -> bool:
         """Return whether the group matches the mirror's `groups.pattern`."""
@@ -96,7 +100,7 @@ class Round:
         """Return the source's quorumlog level, or 0 if the source is not quorumlog. It is requested once per round."""
         if self._source_level is None:
             features = (await self.source.ask(Request(ApiKey.API_VERSIONS, SOFTWARE))).finalized_features
-            self._source_level = next((one.max_version_level for one in features or () if one.name == FEATURE), 0)
+            self._source_level = next((feature.max_version_level for feature in features or () if feature.name == FEATURE), 0)
         return self._source_level
 
     async def groups(self) -> dict[str, Group]:
@@ -108,8 +112,8 @@ class Round:
                 with self.attempt(f"the groups of the source's broker {broker_id}"):
                     listed = await self.source.send(endpoint, Request(ApiKey.LIST_GROUPS, {}))
                     check(listed.error_code, "the list of groups")
-                    selected = (one for one in listed.groups if self.selects(one.group_id))
-                    self._groups |= {one.group_id: Group(endpoint, one.protocol_type) for one in selected}
+                    selected = (group for group in listed.groups if self.selects(group.group_id))
+                    self._groups |= {group.group_id: Group(endpoint, group.protocol_type) for group in selected}
             if self.parts.is_controller() and await self._may_hide_groups():
                 self.differences.append(HIDDEN_GROUPS)
         return self._groups
@@ -125,7 +129,7 @@ class Round:
         """Describe the settings of these resources at the source, and return the results by name, with unchecked error codes."""
         resources = [{"resource_type": resource_type, "resource_name": name, "configuration_keys": keys} for name in names]
         results: dict[str, Struct] = {}
-        for at in range(0, len(names), RESOURCES_AT_ONCE):
-            request = Request(ApiKey.DESCRIBE_CONFIGS, {"resources": resources[at : at + RESOURCES_AT_ONCE]})
-            results |= {one.resource_name: one for one in (await self.source.ask(request)).results}
+        for start in range(0, len(names), RESOURCES_AT_ONCE):
+            request = Request(ApiKey.DESCRIBE_CONFIGS, {"resources": resources[start : start + RESOURCES_AT_ONCE]})
+            results |= {result.resource_name: result for result in (await self.source.ask(request)).results}
         return results

@@ -18,7 +18,8 @@ from quorumlog.wire.ids import NO_TOPIC_ID
 from quorumlog.wire.values import Value
 
 CONTROLLER_TIMEOUT_S = 5.0
-CONNECT_TIMEOUT_S, REQUEST_TIMEOUT_S = 5.0, 30.0
+CONNECT_TIMEOUT_S = 5.0
+REQUEST_TIMEOUT_S = 30.0
 OPENING_BYTES_MAX = 1 << 20  # of a response, until the server is known to speak Kafka's protocol
 RESPONSE_BYTES_MAX = 128 << 20
 CODES = {int(code): code for code in ErrorCode}
@@ -50,7 +51,9 @@ class Connection:
     """
 
     def __init__(self, config: SourceConfig, dialer: Dialer, endpoint: Endpoint) -> None:
-        self._config, self._dialer, self._endpoint = config, dialer, endpoint
+        self._config = config
+        self._dialer = dialer
+        self._endpoint = endpoint
         self._conversation = Conversation(dialer.client_id)
         self._line: Line | None = None
 
@@ -116,7 +119,8 @@ class Source:
     """
 
     def __init__(self, config: SourceConfig, dialer: Dialer) -> None:
-        self._config, self._dialer = config, dialer
+        self._config = config
+        self._dialer = dialer
         self._bootstrap = [_endpoint(address) for address in split_list(config.bootstrap_servers)]
         self._connections: dict[Endpoint, Connection] = {}
         self.contact = self._bootstrap[0]  # the broker that has last responded with metadata
@@ -124,15 +128,15 @@ class Source:
 
     @property
     def is_connected(self) -> bool:
-        return any(one.is_open for one in self._connections.values())
+        return any(connection.is_open for connection in self._connections.values())
 
     async def topics(self, names: Sequence[str] | None) -> dict[str, Struct]:
         """Return the metadata of the named topics, or of all if `names` is None, and refresh `brokers`.
 
         Tries each known broker until one responds. Raises SourceError.
         """
-        wanted = None if names is None else [{"name": name, "topic_id": NO_TOPIC_ID} for name in names]
-        request = Request(ApiKey.METADATA, {"topics": wanted, "allow_auto_topic_creation": False}, range(4, 1 << 15))
+        requested = None if names is None else [{"name": name, "topic_id": NO_TOPIC_ID} for name in names]
+        request = Request(ApiKey.METADATA, {"topics": requested, "allow_auto_topic_creation": False}, range(4, 1 << 15))
         errors = []
         for endpoint in dict.fromkeys([self.contact, *self.brokers.values(), *self._bootstrap]):
             try:
@@ -140,7 +144,8 @@ class Source:
             except SourceError as error:
                 errors.append(error)
                 continue
-            self.contact, self.brokers = endpoint, {one.node_id: Endpoint(one.host, one.port) for one in response.brokers}
+            self.contact = endpoint
+            self.brokers = {broker.node_id: Endpoint(broker.host, broker.port) for broker in response.brokers}
             for unknown in self._connections.keys() - {endpoint, *self.brokers.values()}:
                 self._connections.pop(unknown).close()
             return {topic.name: topic for topic in response.topics}
@@ -159,9 +164,9 @@ class Source:
 
     def distrust_contact(self) -> None:
         """Switch to the next broker for metadata requests, because the current one may be isolated from its cluster."""
-        others = [*self.brokers.values()]
-        if others:
-            self.contact = others[(others.index(self.contact) + 1) % len(others) if self.contact in others else 0]
+        endpoints = [*self.brokers.values()]
+        if endpoints:
+            self.contact = endpoints[(endpoints.index(self.contact) + 1) % len(endpoints) if self.contact in endpoints else 0]
 
     async def send(self, endpoint: Endpoint, request: Request) -> Struct:
         """Send a read-only request to one broker, and return the response. Raises SourceError.

@@ -47,7 +47,10 @@ class Sync:
     def __init__(
         self, name: str, config: MirrorConfig, parts: Parts, dialer: Dialer, ends: Callable[[str], Awaitable[Ends]]
     ) -> None:
-        self._name, self._config, self._parts, self._ends = name, config, parts, partial(ends, name)
+        self._name = name
+        self._config = config
+        self._parts = parts
+        self._ends = partial(ends, name)
         self._source = Source(config, dialer)
         self._positions = offsets, positions = ConsumerOffsets(), SharePositions()
         has_groups = bool(config.groups_pattern)
@@ -75,26 +78,27 @@ class Sync:
 
     async def _round(self) -> Round:
         """Run each selected step that is this node's job once, and return the round with its problems and differences."""
-        now = Round(self._name, self._config, self._parts, self._source, self._ends)
+        sync_round = Round(self._name, self._config, self._parts, self._source, self._ends)
         is_controller = self._parts.is_controller()
         steps = (self.steps[state_kind] for state_kind in state_kinds(CopyMethod.MIRROR, Outcome.CARRIED))
-        for step in (one for one in steps if one.is_selected and (one.is_on_each_node or is_controller)):
-            with now.attempt(step.subject):
-                await step.copy(now)
-            if now.problems and not self._source.is_connected:  # each further step would wait for its timeout
+        for step in (step for step in steps if step.is_selected and (step.is_on_each_node or is_controller)):
+            with sync_round.attempt(step.subject):
+                await step.copy(sync_round)
+            if sync_round.problems and not self._source.is_connected:  # each further step would wait for its timeout
                 break
-        return now
+        return sync_round
 
-    def _conclude(self, last: Round) -> None:
+    def _conclude(self, last_round: Round) -> None:
         """Publish a finished round's results, and log its new problems. After a problem, switch to another source broker."""
-        for problem in sorted(set(last.problems) - set(self.problems)):
+        for problem in sorted(set(last_round.problems) - set(self.problems)):
             logger.warning("mirror %s: %s", self._name, problem)
-        self.problems = last.problems
+        self.problems = last_round.problems
         if self.problems:
             self._source.distrust_contact()
             return
-        self.synced_at, self.differences = last.began_at, last.differences
-        if (more := len(self.differences) - DIFFERENCES_MAX) > 0:
-            self.differences[DIFFERENCES_MAX:] = [f"node {self._parts.config.node_id} has found {more} more"]
-        times = [one.read_at for one in self._positions] if self._config.groups_pattern else [last.began_at]
-        self.positions_at = None if None in times else min(one for one in times if one is not None)
+        self.synced_at = last_round.began_at
+        self.differences = last_round.differences
+        if (excess := len(self.differences) - DIFFERENCES_MAX) > 0:
+            self.differences[DIFFERENCES_MAX:] = [f"node {self._parts.config.node_id} has found {excess} more"]
+        times = [copier.read_at for copier in self._positions] if self._config.groups_pattern else [last_round.began_at]
+        self.positions_at = None if None in times else min(read_at for read_at in times if read_at is not None)

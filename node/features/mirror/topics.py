@@ -27,11 +27,11 @@ TOPIC = 2  # as a resource with settings
 
 async def copy_topics(now: Round) -> None:
     """Create or update each mirrored topic here with the source's partition count, settings and lineage."""
-    known = sorted({*now.config.named_topics, *now.topics()})
-    topics = await now.source.topics(None if now.config.topics_pattern else known)
-    names = sorted(one for one in {*known, *now.config.chosen(topics)} if state_of(now.image, now.mirror, one) == RUNNING)
-    for at in range(0, len(names), RESOURCES_AT_ONCE):
-        part = names[at : at + RESOURCES_AT_ONCE]
+    named = sorted({*now.config.named_topics, *now.topics()})
+    topics = await now.source.topics(None if now.config.topics_pattern else named)
+    names = sorted(topic for topic in {*named, *now.config.chosen(topics)} if state_of(now.image, now.mirror, topic) == RUNNING)
+    for start in range(0, len(names), RESOURCES_AT_ONCE):
+        part = names[start : start + RESOURCES_AT_ONCE]
         settings = await now.settings(TOPIC, [name for name in part if name in topics], [*FOLLOWED, LINEAGE.name])
         for name in part:
             with now.attempt(f"topic {name}"):
@@ -75,7 +75,8 @@ async def _followed(now: Round, topic: str, values: Mapping[str, str]) -> dict[s
     configs = {}
     for key in filter(values.__contains__, FOLLOWED):
         with now.attempt(f"a setting of topic {topic}"):
-            if (setting := TOPIC_SETTINGS[key]) in STRATEGY_SETTINGS and values[key] not in setting.choices:
+            setting = TOPIC_SETTINGS[key]
+            if setting in STRATEGY_SETTINGS and values[key] not in setting.choices:
                 now.differences.append(f"topic {topic}: {key} is not copied, because its class runs only at the source")
             elif (value := followed_value(key, values[key])) is not None:
                 configs[key] = value

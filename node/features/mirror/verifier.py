@@ -30,7 +30,8 @@ from .source import Dialer, Source, SourceError, check
 
 ABANDONED_S = 30.0  # a verification ends if its progress has not been requested for so long
 VERIFICATIONS_MAX = 8
-PAUSE_S, STALLED_S = 0.5, 30.0
+PAUSE_S = 0.5
+STALLED_S = 30.0
 
 
 @dataclass(slots=True)
@@ -61,8 +62,12 @@ class Verifier:
     """
 
     def __init__(self, config: MirrorConfig, parts: Parts, dialer: Dialer, led: Callable[[], list[LedCopy]]) -> None:
-        self._config, self._parts, self._led, self._clock = config, parts, led, parts.leading.clock
-        self._source, self._scans = Source(config, dialer), parts.leading.scans.on(parts.cold_reads)
+        self._config = config
+        self._parts = parts
+        self._led = led
+        self._clock = parts.leading.clock
+        self._source = Source(config, dialer)
+        self._scans = parts.leading.scans.on(parts.cold_reads)
         self._requested: dict[str, Verification] = {}
         self._has_work = asyncio.Event()
 
@@ -70,70 +75,88 @@ class Verifier:
         """Begin or continue the verification that the argument of the report describes, and return its progress."""
         if argument not in self._requested:
             if len(self._requested) == VERIFICATIONS_MAX:
-                del self._requested[min(self._requested, key=lambda one: self._requested[one].ends_at)]
+                del self._requested[min(self._requested, key=lambda name: self._requested[name].ends_at)]
             scope, _, topics = argument.split(":")
             self._requested[argument] = Verification(scope == "all", frozenset(split_list(topics)))
             self._has_work.set()
-        wanted = self._requested[argument]
-        wanted.ends_at = self._clock.now() + ABANDONED_S
-        return [wanted.state_of(one) for one in self._led() if not wanted.topics or one.partition.tp.topic in wanted.topics]
+        verification = self._requested[argument]
+        verification.ends_at = self._clock.now() + ABANDONED_S
+        return [
+            verification.state_of(led_copy)
+            for led_copy in self._led()
+            if not verification.topics or led_copy.partition.tp.topic in verification.topics
+        ]
 
     async def run(self) -> None:
         """Work on the requested verifications, and verify the copies that may have missed a tombstone, until cancelled."""
         with closing(self._source):
             while True:
                 self._has_work.clear()
-                self._requested = {key: one for key, one in self._requested.items() if one.ends_at > self._clock.now()}
-                for wanted in list(self._requested.values()):
-                    for one in [one for one, state in wanted.states.items() if not state.is_finished]:
-                        await self._verify(one, wanted)
-                for one in self._led():
-                    if one.is_copying and 0 < one.suspect_below <= one.partition.last_stable_offset and not one.copy.is_beginning:
-                        await self._examine_suspect(one)
+                self._requested = {
+                    key: verification for key, verification in self._requested.items() if verification.ends_at > self._clock.now()
+                }
+                for verification in list(self._requested.values()):
+                    for led_copy in [led_copy for led_copy, state in verification.states.items() if not state.is_finished]:
+                        await self._verify(led_copy, verification)
+                for led_copy in self._led():
+                    if (
+                        led_copy.is_copying
+                        and 0 < led_copy.suspect_below <= led_copy.partition.last_stable_offset
+                        and not led_copy.copy.is_beginning
+                    ):
+                        await self._examine_suspect(led_copy)
                 await wait_at_most(self._has_work, PAUSE_S)
 
-    async def _examine_suspect(self, one: LedCopy) -> None:
+    async def _examine_suspect(self, led_copy: LedCopy) -> None:
         """Compare a copy that may have missed a tombstone or a marker with the source, and stop it if they differ."""
-        suspect_below, wanted = one.suspect_below, Verification(True, frozenset())
-        await self._verify(one, wanted)
-        state = wanted.state_of(one)
-        if state.is_finished and one.suspect_below == suspect_below:
-            one.suspect_below = 0
+        suspect_below = led_copy.suspect_below
+        verification = Verification(True, frozenset())
+        await self._verify(led_copy, verification)
+        state = verification.state_of(led_copy)
+        if state.is_finished and led_copy.suspect_below == suspect_below:
+            led_copy.suspect_below = 0
         if state.difference is not None:
-            one.fail(Diverged(f"the copy has lagged for longer than delete.retention.ms, and {state.difference}"))
+            led_copy.fail(Diverged(f"the copy has lagged for longer than delete.retention.ms, and {state.difference}"))
 
-    async def _verify(self, one: LedCopy, wanted: Verification) -> None:
+    async def _verify(self, led_copy: LedCopy, verification: Verification) -> None:
         """Compare one partition with the source, and store the first difference or the problem in the verification.
 
         In a compacted log, a compaction or a new record during the comparison can look like a difference. So a difference counts
         there only if a second comparison finds it again.
         """
         try:
-            found = await self._compare(one, wanted)
-            if found and one.partition.is_compacted:
-                await self._catch_up(one, wanted)
-                found = {offset: text for offset, text in (await self._compare(one, wanted)).items() if offset in found}
+            differences = await self._compare(led_copy, verification)
+            if differences and led_copy.partition.is_compacted:
+                await self._catch_up(led_copy, verification)
+                differences = {
+                    offset: text
+                    for offset, text in (await self._compare(led_copy, verification)).items()
+                    if offset in differences
+                }
         except FAILURES as error:
-            wanted.states[one] = replace(wanted.state_of(one), problem=str(error))
+            verification.states[led_copy] = replace(verification.state_of(led_copy), problem=str(error))
             return
-        state = wanted.states[one] = replace(
-            wanted.states[one], is_finished=True, difference=found[min(found)] if found else None
+        state = verification.states[led_copy] = replace(
+            verification.states[led_copy], is_finished=True, difference=differences[min(differences)] if differences else None
         )
-        one.verified_offset = min(found, default=state.offset)
+        led_copy.verified_offset = min(differences, default=state.offset)
 
-    async def _catch_up(self, one: LedCopy, wanted: Verification) -> None:
+    async def _catch_up(self, led_copy: LedCopy, verification: Verification) -> None:
         """Wait until the copy has all records that the source has now. Raises SourceError if it stalls."""
         began_at = self._clock.now()
-        while one.complete_at < began_at:
-            self._check_goes_on(one, wanted, began_at)
+        while led_copy.complete_at < began_at:
+            self._check_progress(led_copy, verification, began_at)
             await sleep(PAUSE_S / 5)
 
-    async def _compare(self, one: LedCopy, wanted: Verification) -> dict[Offset, str]:
+    async def _compare(self, led_copy: LedCopy, verification: Verification) -> dict[Offset, str]:
         """Read a partition's log in both clusters, and return a description of each difference by offset.
 
         A log with very many keys is read several times, each time for some of the keys.
         """
-        partition, state, first_key, found = one.partition, wanted.state_of(one), 0, dict[Offset, str]()
+        partition = led_copy.partition
+        state = verification.state_of(led_copy)
+        first_key = 0
+        differences = dict[Offset, str]()
         start = state.start_offset if partition.is_compacted else state.offset
         has_entries = partition.config.quorumlog_delay_enable or partition.has_delayed_records
         while first_key < KEYS:
@@ -141,43 +164,50 @@ class Verifier:
             comparison = Comparison(start, end, is_compacted=partition.is_compacted, has_entries=has_entries, first_key=first_key)
             advanced_at = self._clock.now()
             while not comparison.is_finished:
-                self._check_goes_on(one, wanted, advanced_at)
+                self._check_progress(led_copy, verification, advanced_at)
                 before = comparison.offset
-                comparison.skip_to(max(partition.log_start_offset, one.copy.source_start))
+                comparison.skip_to(max(partition.log_start_offset, led_copy.copy.source_start))
                 if not comparison.is_finished:
-                    await (self._read_theirs if comparison.needs_theirs else self._read_ours)(one, comparison)
+                    await (self._read_theirs if comparison.needs_theirs else self._read_ours)(led_copy, comparison)
                 advanced_at = self._clock.now() if comparison.offset > before else advanced_at
-                wanted.states[one] = replace(state, offset=comparison.offset, end_offset=comparison.end, problem=None)
-            found, first_key = found | comparison.differences(), comparison.keys.stop
-        return found
+                verification.states[led_copy] = replace(state, offset=comparison.offset, end_offset=comparison.end, problem=None)
+            differences = differences | comparison.differences()
+            first_key = comparison.keys.stop
+        return differences
 
-    def _check_goes_on(self, one: LedCopy, wanted: Verification, advanced_at: float) -> None:
+    def _check_progress(self, led_copy: LedCopy, verification: Verification, advanced_at: float) -> None:
         """Raise SourceError if the partition is not being copied, or if the verification has stalled or was abandoned."""
-        if not one.is_copying or one.route is None:
+        if not led_copy.is_copying or led_copy.route is None:
             raise SourceError("it is not being copied")
-        if self._clock.now() > min(wanted.ends_at, advanced_at + STALLED_S):
+        if self._clock.now() > min(verification.ends_at, advanced_at + STALLED_S):
             raise SourceError("the comparison does not advance")
 
-    async def _read_theirs(self, one: LedCopy, comparison: Comparison) -> None:
+    async def _read_theirs(self, led_copy: LedCopy, comparison: Comparison) -> None:
         """Fetch the next committed batches from the source into the comparison, and pause as the throttles require."""
-        assert one.route is not None
-        request = fetch_request(self._config, {one: comparison.offset}, IDLE_WAIT_MS, is_committed=True)
-        response = await self._source.send(one.route.endpoint, request)
+        assert led_copy.route is not None
+        request = fetch_request(self._config, {led_copy: comparison.offset}, IDLE_WAIT_MS, is_committed=True)
+        response = await self._source.send(led_copy.route.endpoint, request)
         check(response.error_code, "a fetch")
         for fetched in (partition for topic in response.responses for partition in topic.partitions):
             if fetched.error_code == ErrorCode.offset_out_of_range:  # the copier learns the new start
                 return await sleep(PAUSE_S)
-            check(fetched.error_code, str(one.partition.tp))
-            records, rate = fetched.records or b"", self._config.throttle_bytes_per_second
-            aborted = [(each.producer_id, each.first_offset) for each in fetched.aborted_transactions or ()]
+            check(fetched.error_code, str(led_copy.partition.tp))
+            records = fetched.records or b""
+            rate = self._config.throttle_bytes_per_second
+            aborted = [(transaction.producer_id, transaction.first_offset) for transaction in fetched.aborted_transactions or ()]
             await self._parts.run_in_thread(partial(comparison.take_theirs, records, aborted, fetched.last_stable_offset))
             await sleep(len(records) / rate if rate else 0)
         return await sleep(min(THROTTLE_S_MAX, response.throttle_time_ms / 1000))
 
-    async def _read_ours(self, one: LedCopy, comparison: Comparison) -> None:
+    async def _read_ours(self, led_copy: LedCopy, comparison: Comparison) -> None:
         """Read the next batches of the local log into the comparison."""
-        partition, start = one.partition, comparison.offset
-        read = await anext(self._scans.scan(partition, start, comparison.end, View.STORED, leader_epoch=one.leader_epoch), None)
+        partition = led_copy.partition
+        start = comparison.offset
+        read = await anext(
+            self._scans.scan(partition, start, comparison.end, View.STORED, leader_epoch=led_copy.leader_epoch), None
+        )
         records, end = (b"", comparison.end) if read is None else (b"".join(read.buffers), read.next_offset)
-        aborted = [(each.producer_id, each.first_offset) for each in partition.reader.aborted_between(start, end)]
+        aborted = [
+            (transaction.producer_id, transaction.first_offset) for transaction in partition.reader.aborted_between(start, end)
+        ]
         await self._parts.run_in_thread(partial(comparison.take_ours, records, aborted, end))
