@@ -34,7 +34,7 @@ class AclCopier:
     """The sync step that copies ACLs from the source. `Sync` owns it."""
 
     def __init__(self) -> None:
-        self._seen: set[str] = set()  # at the source, while the cluster cannot record what the mirror has created
+        self._seen: set[str] = set()  # below level 4, where the mirror's ACLs cannot be recorded: the keys seen at the source
 
     async def copy(self, now: Round) -> None:
         """Create the source's selected ACLs here, delete the copies that it has revoked, and report other ACLs as differences."""

@@ -35,14 +35,14 @@ logger = logging.getLogger(__name__)
 
 FETCH_BYTES = 4 << 20
 PARTITION_BYTES = 2 << 20
-IDLE_WAIT_MS = 500  # of a fetch; the second while other partitions wait for their turn
-BUSY_WAIT_MS = 20
+IDLE_WAIT_MS = 500  # the `max_wait_ms` of a fetch
+BUSY_WAIT_MS = 20  # the same, while other partitions wait to be included in the next fetch
 ROUTE_PAUSE_S = 0.1
 FAILED_ROUTE_PAUSE_S = 0.5
-THROTTLE_S_MAX = 30.0  # that the source can request
+THROTTLE_S_MAX = 30.0  # the longest pause that the source can request
 EARLIEST = -2
-BY_NAME = range(5, 13)  # versions of Fetch; 5 has the log start, and 13 needs topic ids
-BY_ANY = range(5, 1 << 15)
+BY_NAME = range(5, 13)  # versions of Fetch with topic names; 5 is the first with the log start offset
+BY_ANY = range(5, 1 << 15)  # also the versions from 13 on, which need topic ids
 WITH_CURRENT_EPOCH = range(2, 1 << 15)  # versions of OffsetForLeaderEpoch
 
 
@@ -63,7 +63,7 @@ class Copier:
         self._clock = leading.clock
         self._writes = leading.writes
         self._effects = leading.replicas.effects
-        self._fetching: dict[Endpoint, None] = {}
+        self._fetching: dict[Endpoint, None] = {}  # the source's brokers that have a fetch loop
         self._committed = asyncio.Event()
         self._throttled_until = 0.0
         self._error: str | None = None  # the last one that was logged

@@ -47,11 +47,11 @@ from .source import SourceError
 logger = logging.getLogger(__name__)
 
 FAILURES = (SourceError, Stopped, ClusterError, BatchError, DamagedBatch)
-RETRY_S = 0.25
-STOPPED_RETRY_S = 2.0
-LACKING_S = 10.0  # for so long a source that lacks what was copied counts as failing
-FRESH_S = 3.0  # a copy that had everything so recently has no lag
-COMMITS_MAX = 1_000  # that are remembered for the report of a failover
+RETRY_S = 0.25  # the pause after a failure
+STOPPED_RETRY_S = 2.0  # the pause until a stopped partition is compared again
+LACKING_S = 10.0  # a source that lacks copied records counts as failing for this long; then the partition stops
+FRESH_S = 3.0  # a copy that had all records this recently has no lag
+COMMITS_MAX = 1_000  # commit markers that are remembered for the report of a failover
 
 
 class Route(NamedTuple):
@@ -65,7 +65,7 @@ class Commit(NamedTuple):
     """A transaction's commit marker that was copied from the source, remembered for the report of a failover."""
 
     copied_at: float
-    producer_id: int
+    producer_id: int  # -1: stands for unknown transactions before `offset`
     offset: Offset
 
 
@@ -83,27 +83,32 @@ class LedCopy(PartitionTask):
         self._clock = clock
         self.mirror = mirrored.mirror
         self.source_id = mirrored.source_id
+        # When the copy last had all records, as the controller has recorded it.
         self._recorded_ms = mirrored.caught_up_at(partition.tp.partition)
         self.copy = Copy(partition, self._recorded_ms if self._recorded_ms and partition.log_end_offset else clock.wall_ms())
-        self.route: Route | None = None
-        self.stop: str | None = None  # as the controller has recorded it
-        self.divergence: str | None = None  # found here, and not recorded yet
-        self.awaited_offset: Offset = 0  # the next fetch waits for its commit
+        self.route: Route | None = None  # None until the source's leader is known, and after each failure
+        self.stop: str | None = None  # why the partition has stopped, as the controller has recorded it
+        self.divergence: str | None = None  # the reason for a stop that was found here, and is not recorded yet
+        # The first offset of the last append. The next fetch waits until the high watermark has reached it.
+        self.awaited_offset: Offset = 0
         forgets_quickly = partition.is_compacted and partition.config.delete_retention_ms < ABSENCE_MS_MIN
-        self.suspect_below: Offset = partition.log_end_offset if forgets_quickly else 0  # it may lack a tombstone or a marker
+        # Below this offset the copy may lack a tombstone or a marker, so the verifier must compare it. 0: not suspect.
+        self.suspect_below: Offset = partition.log_end_offset if forgets_quickly else 0
         self.verified_offset: Offset = 0  # the records below have been compared with the source's
-        self._ended_at: Offset | None = None  # the offset behind the batches that end the mirror
+        self._ended_at: Offset | None = None  # the offset after the batches that end the mirror, once they are appended
         self._failure: tuple[str, str] | None = None  # a state and its reason
         self._retry_at = 0.0
-        self._lacking_since: float | None = None
-        self._checked_at: float | None = None
+        self._lacking_since: float | None = None  # since when the source has lacked copied records
+        self._checked_at: float | None = None  # when the last fetch was sent that agreed with the source
         self._led_since_ms = clock.wall_ms()
         self._on_committed = on_committed
         self._is_led = True
-        self._copied_end: Offset = 0
-        self._checked_epoch = -1  # the source's log in this leader epoch continues the copy
+        self._copied_end: Offset = 0  # at the mirror's end: the records below are the source's; 0 if that is not known
+        self._checked_epoch = -1  # the source's last leader epoch whose log was found to continue the copy
         self.complete_at = -math.inf  # all that the source had at this time is committed here
-        self._goal: tuple[Offset, float] | None = None  # a later end of the source, with its time
+        # An end offset of the source, and the time of its fetch. That time becomes `complete_at` when the offset is committed
+        # here.
+        self._goal: tuple[Offset, float] | None = None
         may_have_deletions = partition.is_compacted and partition.log_end_offset > 0
         may_have_commits = partition.known_producers() or partition.has_delayed_records or may_have_deletions
         unknown_commits = [Commit(clock.now(), -1, partition.log_end_offset)] if may_have_commits else []

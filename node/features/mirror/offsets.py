@@ -25,7 +25,7 @@ from quorumlog.wire.ids import Offset, TopicPartition
 from .round import Ends, Round
 from .source import SourceError, check
 
-WAIT_S = 2.0  # for the records, in one round. An idle partition is fetched twice a second
+WAIT_S = 2.0  # how long a round waits for the records; an idle partition is fetched twice a second
 PAUSE_S = 0.25
 Positions = dict[str, list[CopiedOffset]]  # by group
 
@@ -46,9 +46,9 @@ class PositionCopier(ABC):
 
     def __init__(self) -> None:
         self.read_at: float | None = None  # when the positions were read that were last copied
-        self._waiting: Reading | None = None  # for its records
-        self._released: Positions = {}  # the last ones whose records have arrived
-        self._wanted: dict[GroupPartition, Offset] | None = None  # what was last written
+        self._waiting: Reading | None = None  # a reading that waits until its records are copied
+        self._released: Positions = {}  # the positions of the last reading whose records have arrived
+        self._wanted: dict[GroupPartition, Offset] | None = None  # the offsets that the groups should have after the last write
 
     async def copy(self, now: Round) -> None:
         """Read the groups' positions at the source, and write them here once the records from before the reading are copied.

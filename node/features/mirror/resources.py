@@ -26,7 +26,7 @@ from .owned import follow, portions
 from .round import Round
 from .source import SourceError, check
 
-GROUP = 32  # as resources with settings
+GROUP = 32  # the resource types in DescribeConfigs
 TENANT = 101
 SUBSCRIPTION = 102
 TITLES = {ResourceKind.GROUP: "settings of group", ResourceKind.TENANT: "tenant", ResourceKind.SUBSCRIPTION: "subscription"}

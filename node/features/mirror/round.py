@@ -29,7 +29,8 @@ SOFTWARE = {"client_software_name": "quorumlog-mirror", "client_software_version
 class Ends(NamedTuple):
     """How far a mirror's partitions are copied: their high watermarks here, and the time up to which they are complete."""
 
-    offsets: Mapping[TopicPartition, Offset]  # only where the copy agrees: elsewhere the source's offsets may mean other records
+    # Only for copies that agree with the source. Elsewhere, the source's offsets may refer to other records.
+    offsets: Mapping[TopicPartition, Offset]
     complete_at: float  # all that the source had at this time is here
     stopped: Set[TopicPartition] = frozenset()
 
@@ -56,8 +57,8 @@ class Round:
         self.source = source
         self.ends = ends
         self.began_at = parts.host.clock.now()
-        self.problems: list[str] = []  # they may pass, and a promotion waits for that
-        self.differences: list[str] = []  # the mirror does not remove them
+        self.problems: list[str] = []  # failures that may be temporary; a promotion waits until there are none
+        self.differences: list[str] = []  # differences from the source that the mirror does not remove
         self._pattern = compiled(config.groups_pattern, "groups.pattern")
         self._groups: dict[str, Group] | None = None
         self._source_level: int | None = None

@@ -40,7 +40,7 @@ class Dialer(Value, frozen=True):
 
     dial: Dial
     client_id: str
-    hasher: Worker  # SCRAM's iterations are as many as the source wants
+    hasher: Worker  # runs SCRAM off the event loop, because the source chooses the number of iterations
     new_uuid: Callable[[], UUID]
 
 

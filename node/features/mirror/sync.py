@@ -32,10 +32,10 @@ DIFFERENCES_MAX = 1_000
 class Step(NamedTuple):
     """One step of a mirror's sync, which copies one kind of state, such as topics or ACLs."""
 
-    subject: str
-    is_selected: bool
+    subject: str  # names the state in messages about problems
+    is_selected: bool  # the mirror's settings include this state
     copy: Callable[[Round], Awaitable[None]]
-    is_on_each_node: bool = False
+    is_on_each_node: bool = False  # otherwise it runs only on the controller's node
 
 
 class Sync:
@@ -65,9 +65,10 @@ class Sync:
             tenants.TENANT_STATE: Step("the tenants", config.rules, copy_tenants),
         }
         self.problems: list[str] = []  # of the last round
-        self.differences: list[str] = []  # of the last round without a problem: another may have missed parts of the source
+        # From the last round without a problem; other rounds may have missed parts of the source.
+        self.differences: list[str] = []
         self.synced_at: float | None = None  # when that round began
-        self.positions_at: float | None = None  # when the positions of groups were read that were copied by its end
+        self.positions_at: float | None = None  # when the group positions were read that were copied by the end of that round
 
     async def run(self) -> None:
         """Run rounds of the sync, with a pause of the configured interval between them, until cancelled."""

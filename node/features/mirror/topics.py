@@ -22,7 +22,7 @@ from quorumlog.wire.reports import LINEAGE, forks_in, text_in
 from .round import RESOURCES_AT_ONCE, Round
 from .source import SourceError, check
 
-TOPIC = 2  # as a resource with settings
+TOPIC = 2  # the resource type in DescribeConfigs
 
 
 async def copy_topics(now: Round) -> None:

@@ -38,9 +38,9 @@ STALLED_S = 30.0
 class Verification:
     """One requested comparison of mirrored partitions with the source: its scope, and each partition's progress."""
 
-    is_whole: bool  # otherwise it skips what an earlier one has compared
-    topics: frozenset[str]  # none: all
-    ends_at: float = math.inf
+    is_whole: bool  # otherwise it skips what an earlier verification has compared
+    topics: frozenset[str]  # empty for all topics
+    ends_at: float = math.inf  # when it is abandoned, unless its progress is requested again
     states: dict[LedCopy, Verified] = field(default_factory=dict)
 
     def state_of(self, one: LedCopy) -> Verified:
