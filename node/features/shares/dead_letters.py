@@ -32,8 +32,10 @@ from .share_partition import SharePartition
 
 logger = logging.getLogger(__name__)
 
-BATCH_LETTERS_MAX, BATCH_BYTES = 500, 256 << 10  # the letter that exceeds the bytes is the last
-PAUSE_MIN_S, PAUSE_MAX_S = 0.05, 2.0
+BATCH_LETTERS_MAX = 500
+BATCH_BYTES = 256 << 10
+PAUSE_MIN_S = 0.05
+PAUSE_MAX_S = 2.0
 FAILURES_UNTIL_LOGGED = 5  # a failover of the topic's leader is not worth an error
 
 
@@ -44,8 +46,12 @@ class DeadLetters:
     """
 
     def __init__(self, parts: Parts) -> None:
-        self._forwarder, self._first_uses, self._broker_defaults = parts.forwarder, parts.first_uses, parts.config.broker_defaults
-        self._cluster, self._clock, self._tasks = parts.leading.cluster, parts.leading.clock, parts.leading.tasks
+        self._forwarder = parts.forwarder
+        self._first_uses = parts.first_uses
+        self._broker_defaults = parts.config.broker_defaults
+        self._cluster = parts.leading.cluster
+        self._clock = parts.leading.clock
+        self._tasks = parts.leading.tasks
         self._writing: set[SharePartition] = set()
 
     def write(self, share: SharePartition) -> None:
@@ -64,12 +70,14 @@ class DeadLetters:
             try:
                 written = await self._write_some(share, chosen, deliveries)
             except (ClusterError, PeerGone) as error:
-                failures, share.letters_problem = failures + 1, str(error)
+                failures = failures + 1
+                share.letters_problem = str(error)
                 if failures == FAILURES_UNTIL_LOGGED:
                     logger.error("%s: dead-letter records of group %r wait: %s", share.partition.tp, share.group_id, error)
                 await sleep(pause_after(failures, first_pause_s=PAUSE_MIN_S, longest_pause_s=PAUSE_MAX_S))
                 continue
-            failures, share.letters_problem = 0, ""
+            failures = 0
+            share.letters_problem = ""
             for first, end in spans_of(written):
                 deliveries.on_archived(first, end)
             share.on_changed()
@@ -80,7 +88,8 @@ class DeadLetters:
 
         Raises ClusterError and PeerGone.
         """
-        config, partition = share.config, share.partition
+        config = share.config
+        partition = share.partition
         if not config.errors_deadletterqueue_topic_name:  # the operator has removed the setting
             return list(chosen)
         if config.errors_deadletterqueue_topic_name == partition.tp.topic:  # each dead-letter record would cause another
@@ -94,14 +103,16 @@ class DeadLetters:
             deliveries.position_id,
         )
         records = await _records(share, list(chosen)) if origin.copies_records else dict.fromkeys(chosen)
-        wall_ms, epoch_at, replays_of = self._clock.wall_ms(), partition.reader.epoch_at, deliveries.replays_of
+        wall_ms = self._clock.wall_ms()
+        epoch_at = partition.reader.epoch_at
+        replays_of = deliveries.replays_of
         letters = [
             letter(
                 origin, offset, chosen[offset], record, leader_epoch=epoch_at(offset), replays=replays_of(offset), wall_ms=wall_ms
             )
             for offset, record in records.items()
         ]
-        await self._forwarder.append(target, build_batch([replace(one, offset=index) for index, one in enumerate(letters)]))
+        await self._forwarder.append(target, build_batch([replace(record, offset=index) for index, record in enumerate(letters)]))
         return list(records)
 
     def _target(self, topic: str, source_partition: int) -> TopicPartition:
@@ -134,13 +145,15 @@ async def _records(share: SharePartition, offsets: list[Offset]) -> dict[Offset,
 
     An offset maps to None if retention or compaction has removed its record, or if the record is invalid.
     """
-    found: dict[Offset, Record] = {}
-    wanted, size, bytes_max = set(offsets), 0, share.partition.settings.decompressed_bytes_max
+    records: dict[Offset, Record] = {}
+    wanted = set(offsets)
+    size = 0
+    bytes_max = share.partition.settings.decompressed_bytes_max
     async for batch, header in share.reader.batches_with(spans_of(offsets)):
         with suppress(BatchError):
             for record in records_at(batch, header, wanted, decompressed_bytes_max=bytes_max):
-                found[record.offset] = record
+                records[record.offset] = record
                 size += sum(len(part or b"") for pair in ((record.key, record.value), *record.headers) for part in pair)
                 if size >= BATCH_BYTES:
-                    return {offset: found.get(offset) for offset in offsets if offset <= record.offset}
-    return {offset: found.get(offset) for offset in offsets}
+                    return {offset: records.get(offset) for offset in offsets if offset <= record.offset}
+    return {offset: records.get(offset) for offset in offsets}

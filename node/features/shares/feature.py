@@ -38,7 +38,8 @@ from .summons import Summons
 
 CHECK_S = 5.0  # between two checks of the leases: a leader learns of a reset in no other way
 IDLE_S = 60.0
-DRAIN_MAX_S, DRAIN_CHECK_S = 4.0, 0.02  # Docker kills a container 10 s after its SIGTERM
+DRAIN_MAX_S = 4.0  # Docker kills a container 10 s after its SIGTERM
+DRAIN_CHECK_S = 0.02
 UNLOADED = ClusterError(ErrorCode.not_leader_or_follower, "the deliveries of this partition were unloaded")
 
 
@@ -46,7 +47,8 @@ class LedShares(PartitionTask):
     """The partition task that holds the share partitions of all groups for one led partition, and drops them at its end."""
 
     def __init__(self, note_readiness: Callable[[SharePartition], None], partition: Partition) -> None:
-        self.partition, self.by_group = partition, dict[str, SharePartition]()
+        self.partition = partition
+        self.by_group = dict[str, SharePartition]()
         self._note_readiness = note_readiness
 
     def wake(self) -> None:
@@ -57,7 +59,8 @@ class LedShares(PartitionTask):
         return True
 
     def close(self) -> None:
-        tp, leader_id = self.partition.tp, self.partition.leader_id
+        tp = self.partition.tp
+        leader_id = self.partition.leader_id
         for share in list(self.by_group.values()):
             share.drop(ClusterError(ErrorCode.not_leader_or_follower, f"{tp} is now led by node {leader_id}"))
 
@@ -86,9 +89,13 @@ class Shares(Feature):
     )
 
     def __init__(self, parts: Parts) -> None:
-        config, leading = parts.config, parts.leading
+        config = parts.config
+        leading = parts.leading
         self._config = config
-        self._cluster, self._replicas, self._clock, self._tasks = leading.cluster, leading.replicas, leading.clock, leading.tasks
+        self._cluster = leading.cluster
+        self._replicas = leading.replicas
+        self._clock = leading.clock
+        self._tasks = leading.tasks
         self.sessions = ShareSessions(config.group_share_max_share_sessions, self._on_closed)
         self.outcomes: dict[str, Counter[str]] = {}  # by group, while it has a share partition here
         self._keeper = PositionKeeper(parts)
@@ -127,10 +134,10 @@ class Shares(Feature):
 
     def load(self, group_id: str, partition: Partition) -> SharePartition:
         """Return the group's share partition, and start to load it if it is new. This node must lead the partition."""
-        of_groups = self._led.take(partition).by_group
-        if (share := of_groups.get(group_id)) is None:
+        by_group = self._led.take(partition).by_group
+        if (share := by_group.get(group_id)) is None:
             outcomes = self.outcomes.setdefault(group_id, Counter())
-            share = of_groups[group_id] = SharePartition(group_id, partition, self.config_of(group_id), outcomes, self._around)
+            share = by_group[group_id] = SharePartition(group_id, partition, self.config_of(group_id), outcomes, self._around)
             self._keeper.send(share)
             if self._checking is None:
                 self._checking = self._tasks.spawn(self._check(), "leases of share groups")
@@ -141,8 +148,8 @@ class Shares(Feature):
 
         If their positions were reset, the member then need not wait for the periodic check.
         """
-        for place in places:
-            if (share := self.find(group_id, place)) is not None:
+        for partition_id in places:
+            if (share := self.find(group_id, partition_id)) is not None:
                 self._keeper.send(share)
 
     def holds_locks(self, client: Client) -> bool:
@@ -155,7 +162,8 @@ class Shares(Feature):
 
     def on_acknowledged(self, session: ShareSession, place: TopicIdPartition) -> None:
         """Note that the member owes no more acknowledgments for a partition, unless it still has locks there."""
-        if (share := self.find(session.group_id, place)) is None or not share.held_by(session.member_id):
+        share = self.find(session.group_id, place)
+        if share is None or not share.held_by(session.member_id):
             session.owed.discard(place)
 
     def release(self, session: ShareSession) -> None:
@@ -166,7 +174,7 @@ class Shares(Feature):
 
     def _used_by(self, session: ShareSession) -> list[SharePartition]:
         """Return the share partitions in memory from which the session has received records."""
-        return [share for place in session.used if (share := self.find(session.group_id, place)) is not None]
+        return [share for partition_id in session.used if (share := self.find(session.group_id, partition_id)) is not None]
 
     def is_paused(self, config: ShareConfig) -> bool:
         """Return whether a group with these settings gets no records now, because it is a queue and the node is stopping."""
@@ -224,28 +232,35 @@ class Shares(Feature):
 
     async def _report_workers(self, question: Question) -> BusyWorkers:
         """Report how many queue workers have a job from this node, and how many of them in a partition that has moved."""
-        await asyncio.gather(*map(self._forget_ended, dict.fromkeys(one.group_id for one in self._busy())))
-        busy, tenants = self._busy(), tenants_of(question.authorizer.image())
-        report: BusyWorkers = {"total": len(busy), "moved": sum(bool(self._moved(one)) for one in busy)}
-        if owned := [one for one in busy if tenants.owner(one.group_id)]:
-            report["of_tenants"] = {"total": len(owned), "moved": sum(bool(self._moved(one)) for one in owned)}
+        await asyncio.gather(*map(self._forget_ended, dict.fromkeys(session.group_id for session in self._busy())))
+        busy = self._busy()
+        tenants = tenants_of(question.authorizer.image())
+        report: BusyWorkers = {"total": len(busy), "moved": sum(bool(self._moved(session)) for session in busy)}
+        if owned := [session for session in busy if tenants.owner(session.group_id)]:
+            report["of_tenants"] = {"total": len(owned), "moved": sum(bool(self._moved(session)) for session in owned)}
         return report
 
     def _moved(self, session: ShareSession) -> list[TopicIdPartition]:
         """Return the partitions for which the session owes an acknowledgment, but whose deliveries this node no longer has."""
-        return [place for place in sorted(session.owed) if self.find(session.group_id, place) is None]
+        return [partition_id for partition_id in sorted(session.owed) if self.find(session.group_id, partition_id) is None]
 
     async def _forget_ended(self, group_id: str) -> None:
         """Check with the new leaders of moved partitions which jobs of the group have ended, and stop waiting for those.
 
         If a client drops an acknowledgment, only the new leader notices the end of the job.
         """
-        places = dict.fromkeys(place for one in self.sessions.in_group(group_id) for place in self._moved(one))
-        found = await self.inspections.findings(group_id, places, loads=True)
+        moved = dict.fromkeys(
+            partition_id for session in self.sessions.in_group(group_id) for partition_id in self._moved(session)
+        )
+        findings = await self.inspections.findings(group_id, moved, loads=True)
         for session in self.sessions.in_group(group_id):
-            for place in self._moved(session):
-                if place in found and found[place].is_loaded and session.member_id not in found[place].inherited_holders:
-                    session.owed.discard(place)
+            for partition_id in self._moved(session):
+                if (
+                    partition_id in findings
+                    and findings[partition_id].is_loaded
+                    and session.member_id not in findings[partition_id].inherited_holders
+                ):
+                    session.owed.discard(partition_id)
 
     def observers(self) -> dict[str, Observe]:
         def served() -> Iterator[tuple[dict[str, str | int], Deliveries]]:
@@ -254,8 +269,8 @@ class Shares(Feature):
                     yield {"group": share.group_id, **labels_of(share.partition.tp)}, deliveries
 
         def records() -> Iterator[Observation]:
-            for labels, one in served():
-                sizes = one.locked.size, one.backing_off.size, one.waiting_for_key, one.archiving.size
+            for labels, deliveries in served():
+                sizes = deliveries.locked.size, deliveries.backing_off.size, deliveries.waiting_for_key, deliveries.archiving.size
                 for state, size in zip(("acquired", "backing_off", "waiting_for_key", "archiving"), sizes, strict=True):
                     yield Observation(size, labels | {"state": state})
 
@@ -297,9 +312,9 @@ class Shares(Feature):
 
     def _on_closed(self, session: ShareSession) -> None:
         """Release the locks of a closed session, here and at the new leaders of partitions that have moved."""
-        for place in session.used:
-            if place in session.owed and self.find(session.group_id, place) is None:  # its lock has moved
-                self.indirect.acknowledge(session.group_id, session.member_id, place, ())
+        for partition_id in session.used:
+            if partition_id in session.owed and self.find(session.group_id, partition_id) is None:  # its lock has moved
+                self.indirect.acknowledge(session.group_id, session.member_id, partition_id, ())
         self.release(session)
 
     def _on_dropped(self, share: SharePartition) -> None:
@@ -316,7 +331,7 @@ class Shares(Feature):
 
         Such members may all be busy, and they are summoned only while it is loaded.
         """
-        return any(one.asks_in_turn and share.place in one.wanted for one in self.sessions.in_group(share.group_id))
+        return any(session.asks_in_turn and share.place in session.wanted for session in self.sessions.in_group(share.group_id))
 
     async def _check(self) -> None:
         """Unload idle share partitions and check the leases of the others, every `CHECK_S`, as long as there are any."""

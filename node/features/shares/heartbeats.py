@@ -41,8 +41,11 @@ class Heartbeats:
     """
 
     def __init__(self, parts: Parts) -> None:
-        self._node_id, self._groups, self._peers = parts.config.node_id, parts.groups, parts.peers
-        self._clock, self._tasks = parts.leading.clock, parts.leading.tasks
+        self._node_id = parts.config.node_id
+        self._groups = parts.groups
+        self._peers = parts.peers
+        self._clock = parts.leading.clock
+        self._tasks = parts.leading.tasks
         parts.peers.serve_call(METHOD, self._on_call)
 
     def other_coordinator(self, group_id: str) -> NodeId | None:
@@ -57,7 +60,7 @@ class Heartbeats:
 
         The caller has checked the permissions.
         """
-        sent = pb.Heartbeat(
+        forwarded = pb.Heartbeat(
             group_id=message.group_id,
             member_id=message.member_id,
             epoch=message.member_epoch,
@@ -68,7 +71,9 @@ class Heartbeats:
             host=host,
         )
         try:
-            answer = parsed(pb.HeartbeatAnswer, await self._peers.call(node, METHOD, sent.SerializeToString(), CALL_TIMEOUT_S))
+            answer = parsed(
+                pb.HeartbeatAnswer, await self._peers.call(node, METHOD, forwarded.SerializeToString(), CALL_TIMEOUT_S)
+            )
         except PeerGone:
             return {"error_code": ErrorCode.not_coordinator, "error_message": f"node {node} is now the coordinator"}
         if answer.error_code:
@@ -82,8 +87,8 @@ class Heartbeats:
         if answer.HasField("assigned"):
             body["assignment"] = {
                 "topic_partitions": [
-                    {"topic_id": UUID(bytes=one.topic_id), "partitions": list(one.partitions)}
-                    for one in answer.assigned.assignment
+                    {"topic_id": UUID(bytes=topic.topic_id), "partitions": list(topic.partitions)}
+                    for topic in answer.assigned.assignment
                 ]
             }
         return body
@@ -97,20 +102,25 @@ class Heartbeats:
             self._tasks.on_fatal(error)
             raise
 
-    async def _answer(self, sent: pb.Heartbeat) -> pb.HeartbeatAnswer:
+    async def _answer(self, forwarded: pb.Heartbeat) -> pb.HeartbeatAnswer:
         """Apply a forwarded heartbeat to the group on this coordinator, and return the member's epoch and assignment."""
 
         def heartbeat(shard: GroupShard, waiter: Waiter) -> Result:
-            rack_id, topics = sent.rack_id if sent.HasField("rack_id") else None, list(sent.topics) if sent.has_topics else None
-            message = cast(requests.ShareGroupHeartbeat, Fields(sent.group_id, sent.member_id, sent.epoch, rack_id, topics))
-            return shard.share_heartbeat(Request(waiter, VERSION, message, sent.client_id, sent.host), self._clock.now())
+            rack_id = forwarded.rack_id if forwarded.HasField("rack_id") else None
+            topics = list(forwarded.topics) if forwarded.has_topics else None
+            message = cast(
+                requests.ShareGroupHeartbeat, Fields(forwarded.group_id, forwarded.member_id, forwarded.epoch, rack_id, topics)
+            )
+            return shard.share_heartbeat(
+                Request(waiter, VERSION, message, forwarded.client_id, forwarded.host), self._clock.now()
+            )
 
-        outcome = await self._groups.submit_creating(sent.group_id, heartbeat)
+        outcome = await self._groups.submit_creating(forwarded.group_id, heartbeat)
         if isinstance(outcome, ClusterError):
             return pb.HeartbeatAnswer(error_code=outcome.code, error_message=outcome.message)
         answer = pb.HeartbeatAnswer(epoch=outcome["member_epoch"], interval_ms=outcome["heartbeat_interval_ms"])
         if outcome["assignment"] is not None:
             answer.assigned.SetInParent()
-            for one in outcome["assignment"]["topic_partitions"]:
-                answer.assigned.assignment.add(topic_id=one["topic_id"].bytes, partitions=one["partitions"])
+            for topic in outcome["assignment"]["topic_partitions"]:
+                answer.assigned.assignment.add(topic_id=topic["topic_id"].bytes, partitions=topic["partitions"])
         return answer

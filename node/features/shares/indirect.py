@@ -22,7 +22,8 @@ from ..feature import Parts
 from .share_partition import SharePartition, Stored, moved
 
 METHOD = "ForwardAcknowledgments"
-LEADER_TIMEOUT_S, CALL_TIMEOUT_S = 2.0, 10.0
+LEADER_TIMEOUT_S = 2.0
+CALL_TIMEOUT_S = 10.0
 
 
 class Indirect:
@@ -32,11 +33,15 @@ class Indirect:
     """
 
     def __init__(self, parts: Parts, load: Callable[[str, Partition], SharePartition]) -> None:
-        self._node_id, self._peers, self._load = parts.config.node_id, parts.peers, load
-        self._cluster, self._replicas, self._tasks = parts.leading.cluster, parts.leading.replicas, parts.leading.tasks
+        self._node_id = parts.config.node_id
+        self._peers = parts.peers
+        self._load = load
+        self._cluster = parts.leading.cluster
+        self._replicas = parts.leading.replicas
+        self._tasks = parts.leading.tasks
         parts.peers.serve_call(METHOD, self._on_call)
 
-    def _begun(self, work: Callable[[], Awaitable[None]]) -> Stored:
+    def _in_background(self, work: Callable[[], Awaitable[None]]) -> Stored:
         """Run `work` in a task that outlives the client's connection, and return a future for its ClusterError or None."""
 
         async def run() -> None:
@@ -59,7 +64,7 @@ class Indirect:
         message = pb.Acknowledgments(group_id=group_id, member_id=member_id, topic_id=place[0].bytes, partition=place[1])
         for first, end, kind in acknowledgments:
             message.ranges.add(first=first, end=end, kind=kind)
-        return self._begun(partial(self._forward, message))
+        return self._in_background(partial(self._forward, message))
 
     async def _forward(self, message: pb.Acknowledgments) -> None:
         """Apply acknowledgments at the partition's leader, which may be this node. Raises ClusterError."""
@@ -78,7 +83,9 @@ class Indirect:
     async def _on_call(self, _source: NodeId, request: bytes) -> bytes:
         """Apply the acknowledgments that a former leader has forwarded, after a short wait for this node to become the leader."""
         message = parsed(pb.Acknowledgments, request)
-        await self._cluster.wait_until(lambda one: one.leader_of(*_partition_of(message, one)) == self._node_id, LEADER_TIMEOUT_S)
+        await self._cluster.wait_until(
+            lambda image: image.leader_of(*_partition_of(message, image)) == self._node_id, LEADER_TIMEOUT_S
+        )
         error = await _error_of(self._apply(message))
         return b"" if error is None else pb.Outcome(error_code=error.code, error_message=error.message).SerializeToString()
 
@@ -89,7 +96,7 @@ class Indirect:
         share = self._load(message.group_id, partition)
         await share.loaded()
         if message.ranges:
-            share.acknowledge(message.member_id, [(one.first, one.end, Kind(one.kind)) for one in message.ranges])
+            share.acknowledge(message.member_id, [(span.first, span.end, Kind(span.kind)) for span in message.ranges])
         else:
             share.take_back(message.member_id)
         await _stored(share)
@@ -107,7 +114,7 @@ class Indirect:
             )
         if number and sum(end - first for first, end, _ in ranges) > REPLAYED_RECORDS_MAX:
             raise ClusterError(ErrorCode.invalid_request, f"a request can replay {REPLAYED_RECORDS_MAX} records of a partition")
-        return self._begun(partial(_intervene, self._load(group_id, partition), ranges, number))
+        return self._in_background(partial(_intervene, self._load(group_id, partition), ranges, number))
 
 
 async def _intervene(share: SharePartition, ranges: Sequence[Acknowledgment], number: int | None) -> None:
@@ -115,7 +122,7 @@ async def _intervene(share: SharePartition, ranges: Sequence[Acknowledgment], nu
     if number is None:
         end_locks(await share.loaded(), ranges)
     else:
-        keys = await share.reader.keys_at([one[:2] for one in ranges])
+        keys = await share.reader.keys_at([span[:2] for span in ranges])
         replay(await share.loaded(), keys, number)
     share.on_changed()
     await _stored(share)

@@ -58,9 +58,17 @@ class Inspections:
         find: Callable[[str, TopicIdPartition], SharePartition | None],
         load: Callable[[str, Partition], SharePartition],
     ) -> None:
-        leading, groups, peers = parts.leading, parts.groups, parts.peers
-        self._replicas, self._cluster, self._clock, self._tasks = leading.replicas, leading.cluster, leading.clock, leading.tasks
-        self._groups, self._peers, self._find, self._load = groups, peers, find, load
+        leading = parts.leading
+        groups = parts.groups
+        peers = parts.peers
+        self._replicas = leading.replicas
+        self._cluster = leading.cluster
+        self._clock = leading.clock
+        self._tasks = leading.tasks
+        self._groups = groups
+        self._peers = peers
+        self._find = find
+        self._load = load
         peers.serve_call(METHOD, self._on_call)
         groups.load_positions = self._load_positions
 
@@ -73,13 +81,14 @@ class Inspections:
         if isinstance(outcome, ClusterError):
             raise outcome
         positions: dict[TopicIdPartition, pb.Progress | None] = outcome["positions"]
-        findings, names = await self.findings(group_id, positions, loads=False), self._cluster.image.topic_names
-        found = {
-            TopicPartition(names[place[0]], place[1]): self._inspected(progress, findings.get(place))
-            for place, progress in positions.items()
-            if place[0] in names
+        findings = await self.findings(group_id, positions, loads=False)
+        names = self._cluster.image.topic_names
+        inspected = {
+            TopicPartition(names[partition_id[0]], partition_id[1]): self._inspected(progress, findings.get(partition_id))
+            for partition_id, progress in positions.items()
+            if partition_id[0] in names
         }
-        return dict(sorted(found.items()))
+        return dict(sorted(inspected.items()))
 
     def _inspected(self, progress: pb.Progress | None, finding: pb.Findings.Finding | None) -> Inspected:
         """Combine a partition's stored progress with its leader's state, and count the unfinished offsets that were deleted."""
@@ -103,19 +112,20 @@ class Inspections:
 
         With `loads`, each leader also starts to load the share partitions that it does not have in memory.
         """
-        image, by_leader = self._cluster.image, defaultdict[NodeId, list[TopicIdPartition]](list)
-        for place in places:
-            leader = image.leader_of(image.topic_names.get(place[0], ""), place[1])
+        image = self._cluster.image
+        by_leader = defaultdict[NodeId, list[TopicIdPartition]](list)
+        for partition_id in places:
+            leader = image.leader_of(image.topic_names.get(partition_id[0], ""), partition_id[1])
             if leader != NO_LEADER:
-                by_leader[leader].append(place)
+                by_leader[leader].append(partition_id)
         calls = []
-        for leader, led in by_leader.items():
-            partitions = [pb.Inspection.Partition(topic_id=topic_id.bytes, partition=index) for topic_id, index in led]
+        for leader, partition_ids in by_leader.items():
+            partitions = [pb.Inspection.Partition(topic_id=topic_id.bytes, partition=index) for topic_id, index in partition_ids]
             calls.append(self._call(leader, pb.Inspection(group_id=group_id, partitions=partitions, loads=loads)))
         return {
-            place: finding
-            for led, answer in zip(by_leader.values(), await asyncio.gather(*calls), strict=True)
-            for place, finding in zip(led, answer.findings, strict=False)
+            partition_id: finding
+            for partition_ids, answer in zip(by_leader.values(), await asyncio.gather(*calls), strict=True)
+            for partition_id, finding in zip(partition_ids, answer.findings, strict=False)
             if finding.is_leader
         }
 
@@ -137,14 +147,18 @@ class Inspections:
         """Describe the log offsets and the group's deliveries in each requested partition that this node leads."""
         findings = pb.Findings()
         for item in inspection.partitions:
-            finding, place = findings.findings.add(), (UUID(bytes=item.topic_id), item.partition)
-            if (partition := self._replicas.find(place)) is None or partition.role is not Role.LEADER:
+            finding = findings.findings.add()
+            partition_id = (UUID(bytes=item.topic_id), item.partition)
+            partition = self._replicas.find(partition_id)
+            if partition is None or partition.role is not Role.LEADER:
                 continue
             finding.is_leader = True
-            finding.log_start_offset, finding.high_watermark = partition.log_start_offset, partition.high_watermark
+            finding.log_start_offset = partition.log_start_offset
+            finding.high_watermark = partition.high_watermark
             if inspection.loads:
                 self._load(inspection.group_id, partition)
-            if (share := self._find(inspection.group_id, place)) is not None and share.deliveries is not None:
+            share = self._find(inspection.group_id, partition_id)
+            if share is not None and share.deliveries is not None:
                 describe(share.deliveries, finding, self._clock.now())
                 finding.letters_problem = share.letters_problem
         return findings

@@ -19,8 +19,10 @@ from .share_partition import SharePartition
 
 METHOD = "KeepPositions"
 CALL_TIMEOUT_S = 6.0
-CALL_PARTITIONS_MAX, CALL_BYTES_MAX = 500, 1 << 20
-PAUSE_MIN_S, PAUSE_MAX_S = 0.02, 0.5
+CALL_PARTITIONS_MAX = 500
+CALL_BYTES_MAX = 1 << 20
+PAUSE_MIN_S = 0.02
+PAUSE_MAX_S = 0.5
 
 
 class PositionKeeper:
@@ -30,8 +32,11 @@ class PositionKeeper:
     """
 
     def __init__(self, parts: Parts) -> None:
-        self._node_id, self._groups, self._peers = parts.config.node_id, parts.groups, parts.peers
-        self._clock, self._tasks = parts.leading.clock, parts.leading.tasks
+        self._node_id = parts.config.node_id
+        self._groups = parts.groups
+        self._peers = parts.peers
+        self._clock = parts.leading.clock
+        self._tasks = parts.leading.tasks
         self._waiting: dict[str, dict[SharePartition, None]] = {}  # by group; each has a task that sends
         parts.peers.serve_call(METHOD, self._on_call)
 
@@ -90,7 +95,9 @@ class PositionKeeper:
 
 def _next_call(group_id: str, waiting: dict[SharePartition, None]) -> tuple[list[SharePartition], pb.PositionRequests]:
     """Remove as many share partitions from `waiting` as fit into one call, and return them with the call's message."""
-    shares, message, size = list[SharePartition](), pb.PositionRequests(group_id=group_id), 0
+    shares = list[SharePartition]()
+    message = pb.PositionRequests(group_id=group_id)
+    size = 0
     while waiting and len(shares) < CALL_PARTITIONS_MAX and size < CALL_BYTES_MAX:
         del waiting[share := next(iter(waiting))]
         if (request := share.request()) is not None:

@@ -22,9 +22,13 @@ from quorumlog.wire.ids import Offset
 from ...leading.scan import View
 from ..feature import Parts
 
-READ_BYTES_MIN, READ_BYTES_MAX = 4 << 10, 1 << 20
+READ_BYTES_MIN = 4 << 10
+READ_BYTES_MAX = 1 << 20
 # Work is counted in records that are parsed, about a microsecond each. Other requests run after `WORK_MAX`.
-WORK_MAX, WORK_OF_READ, WORK_OF_BATCH, BYTES_OF_WORK = 20_000, 100, 8, 1_000
+WORK_MAX = 20_000
+WORK_OF_READ = 100
+WORK_OF_BATCH = 8
+BYTES_OF_WORK = 1_000
 KEYS_OF_WORK = 50  # that the search for a backlog compares
 SEARCH_TIMEOUT_S = 30.0
 UNITS_S = (86_400, 3_600, 60, 1)
@@ -56,7 +60,8 @@ class ShareReader:
         self._cache = ContentsCache(config, room, partition.settings.decompressed_bytes_max)
         self._partition = partition
         self._config = config
-        self._cold_reads, self._scans = parts.cold_reads, parts.leading.scans.on(parts.cold_reads)
+        self._cold_reads = parts.cold_reads
+        self._scans = parts.leading.scans.on(parts.cold_reads)
         self._is_committed = config.share_isolation_level == "read_committed"
         self._record_bytes = 256  # of the last batch, to read about as much as a member takes
 
@@ -77,7 +82,8 @@ class ShareReader:
 
         The first batch of a response always fits. Raises ClusterError.
         """
-        walk, partition = Walk(deliveries, demand, now=now, wall_ms=wall_ms), self._partition
+        walk = Walk(deliveries, demand, now=now, wall_ms=wall_ms)
+        partition = self._partition
         taken = Taken(walk.acquired)
         parses = deliveries.order is not None or self._config.has_expiry or bool(deliveries.backlogs.by_key)
         while (offset := walk.offset) is not None and offset < self.end_offset and not taken.is_interrupted:
@@ -112,7 +118,8 @@ class ShareReader:
         """
         covered = walk.offset or 0  # the read covers all offsets from here on
         for batch, header in _batches(read):
-            first, end = header.base_offset, header.next_offset
+            first = header.base_offset
+            end = header.next_offset
             if walk.offset is not None and covered <= walk.offset < first:
                 walk.skip(first)
             if walk.offset is None or walk.offset < max(covered, first) or taken.is_interrupted:
@@ -159,7 +166,8 @@ class ShareReader:
 
     async def batches_with(self, spans: Iterable[Span]) -> AsyncIterator[tuple[memoryview, BatchHeader]]:
         """Yield, once each, the batches that contain offsets of these ascending ranges. Raises ClusterError."""
-        partition, offset = self._partition, 0
+        partition = self._partition
+        offset = 0
         for first, end in spans:
             start = max(offset, first, partition.log_start_offset)
             size = min((end - start) * self._record_bytes, READ_BYTES_MAX)
@@ -183,9 +191,13 @@ class ShareReader:
 
         Raises INVALID_RECORD_STATE if an offset has no record, and another ClusterError if it cannot be read.
         """
-        wanted, keys = {offset for span in spans for offset in range(*span)}, dict[Offset, bytes | None]()
-        async for one in self.contents_with([span for span in spans if span[1] <= self._partition.log_end_offset]):
-            keys |= {offset: one.keys[offset - one.base] for offset in wanted.intersection(range(one.base, one.end)) - one.holes}
+        wanted = {offset for span in spans for offset in range(*span)}
+        keys = dict[Offset, bytes | None]()
+        async for contents in self.contents_with([span for span in spans if span[1] <= self._partition.log_end_offset]):
+            keys |= {
+                offset: contents.keys[offset - contents.base]
+                for offset in wanted.intersection(range(contents.base, contents.end)) - contents.holes
+            }
         if missing := [offset for offset in wanted if offset not in keys or offset < self._partition.log_start_offset]:
             raise ClusterError(ErrorCode.invalid_record_state, f"{self._partition.tp} has no record at offset {min(missing)}")
         return keys
@@ -204,8 +216,8 @@ class ShareReader:
                 step = next(steps)
                 while True:
                     step = steps.send(await self._cold_reads.run(step))
-        except StopIteration as found:
-            return latest if found.value is None else int(found.value.offset)
+        except StopIteration as stop:
+            return latest if stop.value is None else int(stop.value.offset)
         except TimeoutError:
             raise ClusterError(ErrorCode.request_timed_out, f"{self._partition.tp}: the search by time takes too long") from None
 
@@ -219,6 +231,6 @@ def _batches(read: ReadResult) -> Iterator[tuple[memoryview, BatchHeader]]:
 
 def _duration_ms(policy: str) -> int:
     """Convert the ISO 8601 duration of a `by_duration:` reset policy to milliseconds."""
-    found = re.fullmatch(DURATION, policy.removeprefix(BY_DURATION))
-    assert found is not None, "the setting was checked"
-    return round(1000 * sum(float(number or 0) * unit for number, unit in zip(found.groups(), UNITS_S, strict=True)))
+    match = re.fullmatch(DURATION, policy.removeprefix(BY_DURATION))
+    assert match is not None, "the setting was checked"
+    return round(1000 * sum(float(number or 0) * unit for number, unit in zip(match.groups(), UNITS_S, strict=True)))

@@ -22,8 +22,12 @@ async def deliveries_of(inspections: Inspections, question: Question) -> list[De
     def may(operation: Operation, tp: TopicPartition) -> bool:
         return not authorizer.is_enforced or authorizer.allows(question.client, operation, ResourceType.TOPIC, tp.topic)
 
-    found = await inspections.inspect(question.resource)
-    return [_fields(tp, one, shows_keys=may(Operation.READ, tp)) for tp, one in found.items() if may(Operation.DESCRIBE, tp)]
+    by_partition = await inspections.inspect(question.resource)
+    return [
+        _fields(tp, inspected, shows_keys=may(Operation.READ, tp))
+        for tp, inspected in by_partition.items()
+        if may(Operation.DESCRIBE, tp)
+    ]
 
 
 def _fields(tp: TopicPartition, inspected: Inspected, *, shows_keys: bool) -> Deliveries:
@@ -42,17 +46,17 @@ def _fields(tp: TopicPartition, inspected: Inspected, *, shows_keys: bool) -> De
         "backing_off": finding.backing_off,
         "waiting_for_key": finding.waiting_for_key,
         "oldest_lock": oldest if finding.acquired else None,
-        "locks": [Lock(age_ms=one.age_ms, offset=one.offset, member_id=one.member_id) for one in finding.locks],
+        "locks": [Lock(age_ms=lock.age_ms, offset=lock.offset, member_id=lock.member_id) for lock in finding.locks],
         "limit_reached": finding.limit_reached or None,
         "dead_letters_problem": finding.letters_problem[:PROBLEM_CHARACTERS_MAX] or None,
         "blocking_keys": [
             {
-                "key_base64": b64encode(one.key).decode() if shows_keys else None,
-                "offset": one.offset,
-                "waiting": one.waiting,
-                "state": one.state,
-                "member_id": one.member_id or None,
+                "key_base64": b64encode(blocking.key).decode() if shows_keys else None,
+                "offset": blocking.offset,
+                "waiting": blocking.waiting,
+                "state": blocking.state,
+                "member_id": blocking.member_id or None,
             }
-            for one in finding.blocking_keys
+            for blocking in finding.blocking_keys
         ],
     }

@@ -9,7 +9,8 @@ from quorumlog.security.client import Client
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId
 
-INITIAL_EPOCH, FINAL_EPOCH = 0, -1
+INITIAL_EPOCH = 0
+FINAL_EPOCH = -1
 EPOCH_MAX = 2**31 - 1
 PARTITIONS_MAX = 20_000  # of one session
 
@@ -55,12 +56,12 @@ class ShareSession:
 
         Raises INVALID_REQUEST if there would be too many.
         """
-        new = dict.fromkeys([place for place in added if place not in self.wanted])
+        new = dict.fromkeys([partition_id for partition_id in added if partition_id not in self.wanted])
         if len(self.wanted) + len(new) > PARTITIONS_MAX:
             raise ClusterError(ErrorCode.invalid_request, f"a share session can have {PARTITIONS_MAX} partitions")
         self.wanted |= new
-        for place in forgotten:
-            self.wanted.pop(place, None)
+        for partition_id in forgotten:
+            self.wanted.pop(partition_id, None)
         return list(new)
 
     def on_served(self, place: TopicIdPartition) -> None:
@@ -111,7 +112,8 @@ class ShareSessions:
         """Register a new session in place of the member's previous one, if any. Raises ClusterError at the limit of sessions."""
         if replaced is not None:  # the member keeps its locks
             self._remove(replaced)
-            replaced.is_open, session.used = False, replaced.used
+            replaced.is_open = False
+            session.used = replaced.used
         elif len(self._sessions) >= self._sessions_max:
             reason = f"this node has {self._sessions_max} share sessions (group.share.max.share.sessions)"
             raise ClusterError(ErrorCode.share_session_limit_reached, reason)

@@ -78,7 +78,9 @@ class SharePartition:
     def __init__(
         self, group_id: str, partition: Partition, config: ShareConfig, outcomes: Counter[str], around: Surroundings
     ) -> None:
-        self.group_id, self.partition, self.config = group_id, partition, config
+        self.group_id = group_id
+        self.partition = partition
+        self.config = config
         self.place = partition.topic_id, partition.tp.partition
         self.reader = around.new_reader(partition, config)
         self.deliveries: Deliveries | None = None  # while it serves
@@ -86,7 +88,8 @@ class SharePartition:
         self.dropped: ClusterError | None = None
         self.letters_problem = ""
         self.used_at = around.clock.now()
-        self._around, self._outcomes = around, outcomes
+        self._around = around
+        self._outcomes = outcomes
         self._latest = self.reader.end_offset  # at the first request, not when the coordinator has answered
         self._lease = 0
         self._storing = Storing(has_level=around.has_level())
@@ -140,8 +143,8 @@ class SharePartition:
 
         Locks inherited from an earlier leader do not count, because the client may never acknowledge them.
         """
-        held = () if self.deliveries is None else self.deliveries.locked.of(member_id)
-        return sum([end - first for first, end, lock in held if not lock.is_inherited])
+        locks = () if self.deliveries is None else self.deliveries.locked.of(member_id)
+        return sum([end - first for first, end, lock in locks if not lock.is_inherited])
 
     def take_back(self, member_id: str) -> None:
         """End the locks that a member has from an earlier leader, and make their records available without a backoff."""
@@ -190,25 +193,27 @@ class SharePartition:
             self._set_timer(deliveries.next_deadline)
         self._around.note_readiness(self)
 
-    def _set_timer(self, at: float) -> None:
+    def _set_timer(self, deadline: float) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._timer_at = at
-        self._timer = asyncio.get_running_loop().call_later(max(TICK_MIN_S, at - self._around.clock.now()), self._on_timer)
+        self._timer_at = deadline
+        self._timer = asyncio.get_running_loop().call_later(max(TICK_MIN_S, deadline - self._around.clock.now()), self._on_timer)
 
     def _on_timer(self) -> None:
         """End the locks and backoffs that have expired."""
         assert self.deliveries is not None, "dropping cancels the timer"
-        self._timer, self._timer_at = None, NEVER
+        self._timer = None
+        self._timer_at = NEVER
         self.deliveries.tick(self._around.clock.now())
         self.on_changed()
 
     def skip_gaps(self) -> None:
         """Advance past the markers and deleted offsets before the next record, even if no member fetches."""
         if self.deliveries is not None and self.bytes_ready:
-            clock, nothing = self._around.clock, Demand("", 1, is_exact=True, has_records=True)  # so that no batch fits
+            clock = self._around.clock
+            no_demand = Demand("", 1, is_exact=True, has_records=True)  # with no room, no batch fits
             with suppress(ClusterError):  # the next member gets the error
-                self.reader.take(self.deliveries, nothing, 0, Prefetched(), now=clock.now(), wall_ms=clock.wall_ms())
+                self.reader.take(self.deliveries, no_demand, 0, Prefetched(), now=clock.now(), wall_ms=clock.wall_ms())
             self._settle()
 
     def on_level_raised(self) -> None:
@@ -234,7 +239,8 @@ class SharePartition:
         """Discard the in-memory state for good, and fail the responses that wait for it with `error`."""
         if self.dropped is not None:
             return
-        self.dropped, self.deliveries = error, None
+        self.dropped = error
+        self.deliveries = None
         self.reader.close()
         self._load_ended.set()
         if self._timer is not None:
@@ -260,7 +266,8 @@ class SharePartition:
         """
         if self.dropped is not None or (self._lease and self.deliveries is None):
             return None
-        clock, epoch = self._around.clock, self.partition.leader_epoch
+        clock = self._around.clock
+        epoch = self.partition.leader_epoch
         request = pb.PositionRequests.Request(topic_id=self.place[0].bytes, partition=self.place[1], leader_epoch=epoch)
         if self.deliveries is None:
             request.lease = self._around.new_lease()  # a new one each time: a late request must not restore a used lease
@@ -282,7 +289,8 @@ class SharePartition:
         if answer.error_code:
             self._on_refusal(ClusterError(ErrorCode(answer.error_code), answer.error_message))
         elif self.deliveries is None:
-            self._lease, self._unanswered_since = request.lease, None
+            self._lease = request.lease
+            self._unanswered_since = None
             self._around.tasks.spawn(self._load(answer), f"load {self.partition.tp} for {self.group_id}")
         else:
             self._storing.stored_version = request.version
@@ -323,7 +331,8 @@ class SharePartition:
                 deliveries.backlogs.room = 0
             elif not answer.HasField("progress") or answer.progress.leader_epoch < 0:  # it begins, or was reset
                 deliveries.position_id = self._lease
-            self.deliveries, self.has_served = deliveries, True
+            self.deliveries = deliveries
+            self.has_served = True
             self._load_ended.set()
             self.on_changed()
 
@@ -339,7 +348,8 @@ class SharePartition:
 
     async def _continued(self, progress: pb.Progress) -> Deliveries:
         """Rebuild the deliveries from stored progress, truncated to this leader's log. With order by key, reread the keys."""
-        clock, partition = self._around.clock, self.partition
+        clock = self._around.clock
+        partition = self.partition
         # After an unclean election or a restore, offsets that were delivered may belong to other records.
         end_offset = partition.reader.offset_for_leader_epoch(progress.leader_epoch).end_offset
         progress = truncated(progress, partition.log_end_offset if end_offset < 0 else end_offset)
@@ -348,7 +358,7 @@ class SharePartition:
         if deliveries.order is not None:
             async for contents in self.reader.contents_with(held_spans(deliveries)):
                 hold_keys(deliveries, contents)
-            async for contents in self.reader.contents_with([one[:2] for one in deliveries.available]):
+            async for contents in self.reader.contents_with([entry[:2] for entry in deliveries.available]):
                 queue_by_keys(deliveries, contents)
         return deliveries
 

@@ -24,7 +24,9 @@ from .sessions import Passes, ShareSession, ShareSessions
 
 METHOD = "SummonMembers"
 LOCAL_FIRST_S = 0.002  # in which a member that waits here takes the records
-REPEATED_S, VALID_S, CALL_TIMEOUT_S = 0.5, 1.5, 1.0
+REPEATED_S = 0.5
+VALID_S = 1.5
+CALL_TIMEOUT_S = 1.0
 STAGGER_S = 0.003  # between two waiting members, because the first may be enough
 PASSES_MAX = 500  # of a member that does not arrive at the sender, for example because it has lost its partition there
 
@@ -36,8 +38,12 @@ class Summons:
     """
 
     def __init__(self, parts: Parts, sessions: ShareSessions) -> None:
-        self._node_id, self._peers, self._sessions = parts.config.node_id, parts.peers, sessions
-        self._cluster, self._clock, self._tasks = parts.leading.cluster, parts.leading.clock, parts.leading.tasks
+        self._node_id = parts.config.node_id
+        self._peers = parts.peers
+        self._sessions = sessions
+        self._cluster = parts.leading.cluster
+        self._clock = parts.leading.clock
+        self._tasks = parts.leading.tasks
         self._ready: dict[str, set[TopicIdPartition]] = {}  # by group: the partitions that have records to deliver
         self._senders: dict[tuple[str, NodeId], Wakeup] = {}
         parts.peers.serve_call(METHOD, self._on_call)
@@ -55,7 +61,7 @@ class Summons:
     def review(self, group_id: str) -> None:
         """Start or wake the tasks that notify the other nodes of the group's members for which this node has records."""
         image = self._cluster.image
-        if image.level < QUEUES or not any(one.asks_in_turn for one in self._sessions.in_group(group_id)):
+        if image.level < QUEUES or not any(session.asks_in_turn for session in self._sessions.in_group(group_id)):
             return
         for node_id, broker in sorted(image.brokers.items()):
             if (wakeup := self._senders.get((group_id, node_id))) is not None:
@@ -70,16 +76,22 @@ class Summons:
 
     async def _send_all(self, group_id: str, node_id: NodeId, wakeup: Wakeup) -> None:
         """Keep one node informed of the group's members that this node summons, until there are none and it was notified."""
-        sent, sent_at = dict[str, int](), 0.0
+        sent = dict[str, int]()
+        sent_at = 0.0
         with closing(wakeup):
             while self._cluster.image.level >= QUEUES and node_id in self._cluster.image.brokers:
                 await sleep(LOCAL_FIRST_S)
                 sessions = self._sessions.in_group(group_id)
-                epochs = {one.member_id: one.epoch for one in sessions if one.asks_in_turn and self._has_records(one)}
+                epochs = {
+                    session.member_id: session.epoch
+                    for session in sessions
+                    if session.asks_in_turn and self._has_records(session)
+                }
                 if not epochs and not sent:
                     break
                 if epochs.keys() != sent.keys() or self._clock.now() >= sent_at + REPEATED_S:
-                    sent, sent_at = epochs, self._clock.now()
+                    sent = epochs
+                    sent_at = self._clock.now()
                     if not await self._send(group_id, node_id, epochs):
                         await sleep(REPEATED_S)
                 wakeup.set_within(REPEATED_S)
@@ -99,7 +111,8 @@ class Summons:
     async def _on_call(self, source: NodeId, request: bytes) -> bytes:
         """Record another node's summons in place of its previous one, and wake the summoned members' waiting fetches."""
         summons = parsed(pb.Summons, request)
-        epochs, waiting = dict(zip(summons.member_ids, summons.session_epochs, strict=False)), []
+        epochs = dict(zip(summons.member_ids, summons.session_epochs, strict=False))
+        waiting = []
         for session in (sessions := self._sessions.in_group(summons.group_id)):
             passes = session.passes.setdefault(source, Passes())
             passes.until = 0.0
