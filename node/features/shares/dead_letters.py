@@ -33,7 +33,7 @@ from .share_partition import SharePartition
 logger = logging.getLogger(__name__)
 
 BATCH_LETTERS_MAX = 500
-BATCH_BYTES = 256 << 10
+BATCH_BYTES = 256 << 10  # the record that reaches this size is the last of its batch
 PAUSE_MIN_S = 0.05
 PAUSE_MAX_S = 2.0
 FAILURES_UNTIL_LOGGED = 5  # a failover of the topic's leader is not worth an error

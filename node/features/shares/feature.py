@@ -117,7 +117,7 @@ class Shares(Feature):
         )
         self._led = leading.partition_tasks.register(partial(LedShares, self._note_readiness))
         self._checking: asyncio.Task[None] | None = None
-        self._is_draining = self._is_stopping = False
+        self._is_draining = self._is_stopping = False  # queues get no more jobs; the node then closes the connections
         self._cluster.subscribe(self._on_image)
 
     def __iter__(self) -> Iterator[SharePartition]:

@@ -37,7 +37,7 @@ class PositionKeeper:
         self._peers = parts.peers
         self._clock = parts.leading.clock
         self._tasks = parts.leading.tasks
-        self._waiting: dict[str, dict[SharePartition, None]] = {}  # by group; each has a task that sends
+        self._waiting: dict[str, dict[SharePartition, None]] = {}  # by group; each group here has a task that sends
         parts.peers.serve_call(METHOD, self._on_call)
 
     def send(self, share: SharePartition) -> None:

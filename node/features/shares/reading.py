@@ -29,7 +29,7 @@ WORK_MAX = 20_000
 WORK_OF_READ = 100
 WORK_OF_BATCH = 8
 BYTES_OF_WORK = 1_000
-KEYS_OF_WORK = 50  # that the search for a backlog compares
+KEYS_OF_WORK = 50  # the search for a backlog compares this many keys per unit of work
 SEARCH_TIMEOUT_S = 30.0
 UNITS_S = (86_400, 3_600, 60, 1)
 
@@ -42,7 +42,7 @@ class Taken:
     batches: list[Buffer] = field(default_factory=list)
     size: int = 0
     work: int = 0
-    miss: CacheMiss | None = None
+    miss: CacheMiss | None = None  # the read stopped at data that must first come from the disk or the object store
 
     @property
     def is_interrupted(self) -> bool:
@@ -63,7 +63,7 @@ class ShareReader:
         self._cold_reads = parts.cold_reads
         self._scans = parts.leading.scans.on(parts.cold_reads)
         self._is_committed = config.share_isolation_level == "read_committed"
-        self._record_bytes = 256  # of the last batch, to read about as much as a member takes
+        self._record_bytes = 256  # the average in the last batch, to read about as much as a member takes
 
     @property
     def end_offset(self) -> Offset:

@@ -19,9 +19,9 @@ PARTITIONS_MAX = 20_000  # of one session
 class Passes:
     """A member's permission to skip the wait for records on this node, because another node has summoned it (`summons.py`)."""
 
-    epoch: int = 0  # of its session there
-    until: float = 0.0
-    left: int = 0
+    epoch: int = 0  # the member's session epoch at the summoning node
+    until: float = 0.0  # when the summons expires; 0 if it is withdrawn
+    left: int = 0  # how many more fetches may return at once; refilled when `epoch` changes
 
 
 @dataclass(slots=True, eq=False)
@@ -31,15 +31,15 @@ class ShareSession:
     group_id: str
     member_id: str
     client: Client
-    epoch: int = 1  # of the next request
+    epoch: int = 1  # the epoch that the next request must have
     is_open: bool = True
-    wanted: dict[TopicIdPartition, None] = field(default_factory=dict)  # in the order in which they are read next
+    wanted: dict[TopicIdPartition, None] = field(default_factory=dict)  # its partitions, in the order of the next read
     used: dict[TopicIdPartition, None] = field(default_factory=dict)  # where the member may hold locks
     owed: set[TopicIdPartition] = field(default_factory=set)  # in a queue: where it has not acknowledged since its last job
     owed_until: float = 0.0  # when the lock of its last job ends
     served_at: float = 0.0  # when it got its last job
-    passes: dict[NodeId, Passes] = field(default_factory=dict)
-    wakes: list[Callable[[], None]] = field(default_factory=list)  # of its requests that wait
+    passes: dict[NodeId, Passes] = field(default_factory=dict)  # by the node that has summoned the member
+    wakes: list[Callable[[], None]] = field(default_factory=list)  # callbacks that wake its waiting fetches
 
     @property
     def asks_in_turn(self) -> bool:

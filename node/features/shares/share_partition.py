@@ -48,7 +48,7 @@ from .reading import ShareReader, Taken
 logger = logging.getLogger(__name__)
 
 STORE_TIMEOUT_S = 15.0  # longer than the failover of a coordinator, and shorter than a client's request
-TICK_MIN_S = 0.01  # each tick looks at all locks
+TICK_MIN_S = 0.01  # between two timer ticks, because each looks at all locks
 HOLDERS_CHECKED_S = 1.0
 
 Stored = asyncio.Future[ClusterError | None]
@@ -61,11 +61,11 @@ class Surroundings(Value, frozen=True):
     tasks: Tasks
     new_reader: Callable[[Partition, ShareConfig], ShareReader]
     new_lease: Callable[[], int]
-    has_level: Callable[[], bool]  # for changes, stored locks and backlogs
-    send: Callable[["SharePartition"], None]  # its `request` goes to the coordinator soon
-    write_letters: Callable[["SharePartition"], None]
-    wake: Callable[["SharePartition"], None]  # the requests that wait for it
-    note_readiness: Callable[["SharePartition"], None]
+    has_level: Callable[[], bool]  # whether the cluster's level allows stored changes, locks and backlogs
+    send: Callable[["SharePartition"], None]  # queues the share partition's `request` for the coordinator
+    write_letters: Callable[["SharePartition"], None]  # starts to write its dead-letter records
+    wake: Callable[["SharePartition"], None]  # wakes the fetches that wait for it
+    note_readiness: Callable[["SharePartition"], None]  # summons members if it has records to deliver
     on_dropped: Callable[["SharePartition"], None]
 
 
@@ -81,22 +81,23 @@ class SharePartition:
         self.group_id = group_id
         self.partition = partition
         self.config = config
-        self.place = partition.topic_id, partition.tp.partition
+        self.place = partition.topic_id, partition.tp.partition  # the topic id and the partition number
         self.reader = around.new_reader(partition, config)
-        self.deliveries: Deliveries | None = None  # while it serves
-        self.has_served = False
-        self.dropped: ClusterError | None = None
-        self.letters_problem = ""
+        self.deliveries: Deliveries | None = None  # None while loading, and after a drop
+        self.has_served = False  # the load has succeeded; stays true after a drop
+        self.dropped: ClusterError | None = None  # why the state was dropped; never reset
+        self.letters_problem = ""  # why dead-letter records cannot be written; empty if they can
         self.used_at = around.clock.now()
         self._around = around
         self._outcomes = outcomes
-        self._latest = self.reader.end_offset  # at the first request, not when the coordinator has answered
-        self._lease = 0
+        # Where `latest` begins: the end of the log at the first request, not at the coordinator's response.
+        self._latest = self.reader.end_offset
+        self._lease = 0  # 0 until the coordinator grants one; it stores only for the newest lease
         self._storing = Storing(has_level=around.has_level())
         self._holders_checked_at = -NEVER
         self._load_ended = asyncio.Event()
-        self._unanswered_since: float | None = self.used_at
-        self._waits: deque[tuple[int, Stored]] = deque()
+        self._unanswered_since: float | None = self.used_at  # since when a load or a change has waited for the coordinator
+        self._waits: deque[tuple[int, Stored]] = deque()  # futures of `stored`, in rising order of the version that each awaits
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = NEVER
 

@@ -23,12 +23,12 @@ from ..feature import Parts
 from .sessions import Passes, ShareSession, ShareSessions
 
 METHOD = "SummonMembers"
-LOCAL_FIRST_S = 0.002  # in which a member that waits here takes the records
+LOCAL_FIRST_S = 0.002  # the time for a member that waits here to take the records, before others are summoned
 REPEATED_S = 0.5
 VALID_S = 1.5
 CALL_TIMEOUT_S = 1.0
 STAGGER_S = 0.003  # between two waiting members, because the first may be enough
-PASSES_MAX = 500  # of a member that does not arrive at the sender, for example because it has lost its partition there
+PASSES_MAX = 500  # for a member that never arrives at the summoning node, for example because it has lost its partition there
 
 
 class Summons:
