@@ -4,7 +4,7 @@ A copy has no stored position: it continues at the end of its log. So after each
 that the source's log still continues its own. `copier.py` sends the requests, and `partitions/mirroring.py` compares the batches.
 
 Example: the copy ends at offset 10, and its last batch is [5-9]. It was copied in the source's leader epoch 3. Then the source
-elects a leader with epoch 4, whose log is compacted:
+elects a leader with epoch 4. The topic is compacted, and the source has already removed the offsets 12-14:
 
     copy before    [0-4] [5-9]
     source         [0-4] [5-9] [10-11]                [15-19]
@@ -106,8 +106,7 @@ class LedCopy(PartitionTask):
         self._copied_end: Offset = 0  # at the mirror's end: the records below are the source's; 0 if that is not known
         self._checked_epoch = -1  # the source's last leader epoch whose log was found to continue the copy
         self.complete_at = -math.inf  # all that the source had at this time is committed here
-        # An end offset of the source, and the time of its fetch. That time becomes `complete_at` when the offset is committed
-        # here.
+        # An end offset of the source, and the time of its fetch, which becomes `complete_at` once that offset is committed.
         self._goal: tuple[Offset, float] | None = None
         may_have_deletions = partition.is_compacted and partition.log_end_offset > 0
         may_have_commits = partition.known_producers() or partition.has_delayed_records or may_have_deletions
