@@ -44,7 +44,10 @@ class Appender:
     """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings) -> None:
-        self._status, self._log, self._replica, self._settings = status, log, replica, settings
+        self._status = status
+        self._log = log
+        self._replica = replica
+        self._settings = settings
         self.verifications = Verifications()
         # The name of the mirror that copies this partition; while it is set, only the mirror may append.
         self.mirror: str | None = None
@@ -60,25 +63,32 @@ class Appender:
 
     def inspect_at_once(self, records: Buffer, *, wall_ms: int, bytes_max: int) -> Inspected | None:
         """Validate and prepare a batch as `inspect` does, but return None if more than `bytes_max` bytes need decompression."""
-        tp, config, most = self._status.tp, self._log.config, self._settings.decompressed_bytes_max
+        tp = self._status.tp
+        config = self._log.config
+        decompressed_max = self._settings.decompressed_bytes_max
         header = header_of(tp, records, config)
         try:
             admit(tp, records, header, config)
         except ClusterError as error:  # not raised yet: the sequence of a refused batch must hold back the later ones
             return Inspected(records, header, config, error.bare(), is_admitted=False)
-        return inspect(tp, records, header, config, wall_ms=wall_ms, decompressed_bytes_max=most, at_once_bytes_max=bytes_max)
+        return inspect(
+            tp, records, header, config, wall_ms=wall_ms, decompressed_bytes_max=decompressed_max, at_once_bytes_max=bytes_max
+        )
 
     def admit_own(self, records: Buffer, *, may_be_large: bool = False) -> Inspected:
         """Prepare a batch that a node has built for `append`, without checking its records. Raises ClusterError.
 
         With `may_be_large`, `max.message.bytes` does not apply.
         """
-        tp, config = self._status.tp, self._log.config
+        tp = self._status.tp
+        config = self._log.config
         header = header_of(tp, records, config)
         rules = replace(config, max_message_bytes=sys.maxsize) if may_be_large else config
         admit(tp, records, header, rules, by_coordinator=True)
-        most = self._settings.decompressed_bytes_max
-        batch = prepared(tp, Inspected(records, header, rules), decompressed_bytes_max=most, at_once_bytes_max=most)
+        decompressed_max = self._settings.decompressed_bytes_max
+        batch = prepared(
+            tp, Inspected(records, header, rules), decompressed_bytes_max=decompressed_max, at_once_bytes_max=decompressed_max
+        )
         assert batch is not None
         batch.config = config
         return batch
@@ -100,8 +110,9 @@ class Appender:
         The first batch of a transaction needs the `guard` from `transaction_to_verify`, once its coordinator has confirmed it.
         `has_room` is False if the disk is full. `ProducerStates.check` explains `is_pipelined`.
         """
-        self._check_takes(acks, leader_epoch)
-        status, log = self._status, self._log
+        self._check_accepts_writes(acks, leader_epoch)
+        status = self._status
+        log = self._log
         if batch.config is not log.config and batch.refusal is None:  # the settings have changed since the inspection
             batch = self._inspected_again(batch, wall_ms)
         if batch.refusal is not None and not batch.is_admitted:
@@ -110,9 +121,9 @@ class Appender:
         if header.producer_id >= 0:
             # On a full disk, every new batch gets that error and not a sequence error. Batches of coordinators have no sequence.
             checks_sequence = has_room and header.base_sequence != NO_SEQUENCE
-            known = log.producers.check(header, wall_ms, checks_sequence=checks_sequence, is_pipelined=is_pipelined)
-            if known is not None:
-                return self._repeated(batch, known, wall_ms)
+            original = log.producers.check(header, wall_ms, checks_sequence=checks_sequence, is_pipelined=is_pipelined)
+            if original is not None:
+                return self._duplicate_result(batch, original, wall_ms)
         if not has_room:
             raise ClusterError(ErrorCode.kafka_storage_error, f"{status.tp}: the disk of node {status.node_id} is full")
         if header.is_transactional and not self._is_in_transaction(header):
@@ -123,14 +134,20 @@ class Appender:
 
     def _write(self, batch: Inspected, now: float, wall_ms: int, *, is_paired: bool = False) -> Appended:
         """Write a checked batch to the log: remove duplicate events, and set its offset, leader epoch and append time."""
-        log, config, records, header = self._log, self._log.config, batch.records, batch.header
-        event_ids, original_offset = None, -1
+        log = self._log
+        config = self._log.config
+        records = batch.records
+        header = batch.header
+        event_ids = None
+        original_offset = -1
         if batch.events is not None and log.derived.dedup is not None:
             sifted = sift(records, header, batch.events, log.derived.dedup, config, end_offset=log.end_offset, wall_ms=wall_ms)
             if sifted.originals is not None and not header.is_idempotent and not is_paired:
                 time_ms = wall_ms if batch.events.unscoped else -1  # by this time, a gateway recognizes a duplicate
                 return Appended(sifted.originals.first, sifted.originals.last, time_ms, log.start_offset, True, [], 0)
-            records, header, event_ids = sifted.records, sifted.header, sifted.learned
+            records = sifted.records
+            header = sifted.header
+            event_ids = sifted.learned
             original_offset = -1 if sifted.originals is None else sifted.originals.first
         base_offset = log.end_offset
         header = header.placed(base_offset, self._replica.leader_epoch)
@@ -144,12 +161,14 @@ class Appender:
         if header.is_transactional:
             self.verifications.forget(header.producer_id)
         self._replica.on_appended(log.end_offset, now)
-        last_offset, size = log.end_offset - 1, header.size
+        last_offset = log.end_offset - 1
+        size = header.size
         return Appended(base_offset, last_offset, append_time_ms, log.start_offset, False, buffers, size, original_offset)
 
     def _park(self, batch: Inspected, now: float, wall_ms: int) -> Appended:
         """Append a batch's delayed records as a PARKED entry, and then its other records."""
-        header, split = batch.header, batch.split
+        header = batch.header
+        split = batch.split
         assert split is not None
         items = split.items(self._log.end_offset + 1, wall_ms + 1 if batch.accepted_ms is None else batch.accepted_ms)
         entry = Entry(Kind.PARKED, items, producer_id=header.producer_id if header.is_transactional else NO_TRANSACTION)
@@ -161,8 +180,9 @@ class Appender:
 
         The topic's rules were checked when the records were parked. They are not checked again, even if they have changed since.
         """
-        self._check_takes(-1)
-        config, batch = self._log.config, None
+        self._check_accepts_writes(-1)
+        config = self._log.config
+        batch = None
         if delivered:
             records = delivered_batch(delivered, config, wall_ms)
             batch = Inspected(records, read_header(records), config)
@@ -177,14 +197,16 @@ class Appender:
         log = self._log
         batch = build_entry(entry, wall_ms, Compression.ZSTD if is_compressed else Compression.NONE)
         header = read_header(batch).placed(log.end_offset, self._replica.leader_epoch)
-        buffers, offset = stored_buffers(batch, header), header.base_offset
+        buffers = stored_buffers(batch, header)
+        offset = header.base_offset
         log.append(buffers, header, wall_ms)
         if paired is None:
             self._replica.on_appended(log.end_offset, now)
             return Appended(offset, offset, -1, log.start_offset, False, buffers, header.size)
-        last = self._write(paired, now, wall_ms, is_paired=True)
-        both, size = buffers + last.buffers, header.size + last.size
-        return structs.replace(last, base_offset=offset, buffers=both, size=size, original_offset=last.base_offset)
+        appended = self._write(paired, now, wall_ms, is_paired=True)
+        all_buffers = buffers + appended.buffers
+        size = header.size + appended.size
+        return structs.replace(appended, base_offset=offset, buffers=all_buffers, size=size, original_offset=appended.base_offset)
 
     def append_marker(
         self,
@@ -206,7 +228,7 @@ class Appender:
         if self.mirror is not None:  # the producer's batches were refused, and its id may be one of the source's
             self._status.check_leads(leader_epoch)
             return None
-        self._check_takes(-1, leader_epoch)
+        self._check_accepts_writes(-1, leader_epoch)
         log = self._log
         if self.verifications.is_ended(producer_id, decision):
             return None
@@ -228,15 +250,21 @@ class Appender:
         """
         assert self.mirror is not None, self._status.tp
         self._check_replicates(-1)
-        log, base_offset, epoch = self._log, self._log.end_offset, self._replica.leader_epoch
-        found, pieces, position, offset = [], [], 0, base_offset
+        log = self._log
+        base_offset = self._log.end_offset
+        epoch = self._replica.leader_epoch
+        run = []
+        pieces = []
+        position = 0
+        offset = base_offset
         for header, batch in batches:
             assert header.base_offset == offset, (self._status.tp, header.base_offset, offset)
-            found.append(Found(position, header.placed(offset, epoch)))
-            pieces += stored_buffers(batch, found[-1].header)
-            position, offset = position + header.size, header.next_offset
+            run.append(Found(position, header.placed(offset, epoch)))
+            pieces += stored_buffers(batch, run[-1].header)
+            position = position + header.size
+            offset = header.next_offset
         data = b"".join(pieces)
-        log.append_run(memoryview(data), found, wall_ms, {})
+        log.append_run(memoryview(data), run, wall_ms, {})
         self._replica.on_appended(log.end_offset, now)
         return Appended(base_offset, offset - 1, -1, log.start_offset, False, [data], position)
 
@@ -274,8 +302,9 @@ class Appender:
             return None
         producers = self._log.producers
         state = producers.get(header.producer_id)
-        is_next = state is not None and header.producer_epoch > state.epoch  # the previous marker may not have arrived yet
-        if not is_next and producers.check(header, self._log.wall_ms, checks_sequence=False) is not None:
+        # A producer can begin its next transaction before the marker of the previous one has arrived.
+        has_newer_epoch = state is not None and header.producer_epoch > state.epoch
+        if not has_newer_epoch and producers.check(header, self._log.wall_ms, checks_sequence=False) is not None:
             return None
         return self.verifications.begin(header.producer_id, header.producer_epoch, header.base_sequence)
 
@@ -297,7 +326,7 @@ class Appender:
 
     # --- inside
 
-    def _check_takes(self, acks: int, leader_epoch: LeaderEpoch = -1) -> None:
+    def _check_accepts_writes(self, acks: int, leader_epoch: LeaderEpoch = -1) -> None:
         """Raise ClusterError if the partition is mirrored, or cannot accept a write with these `acks` now."""
         if self.mirror is not None:
             self._status.check_leads(leader_epoch)
@@ -323,11 +352,11 @@ class Appender:
 
     def _inspected_again(self, batch: Inspected, wall_ms: int) -> Inspected:
         """Inspect a batch again with the topic's current settings. If that would take long, raise a retriable error."""
-        again = self.inspect_at_once(batch.records, wall_ms=wall_ms, bytes_max=DECOMPRESSED_AT_ONCE_MAX)
-        if again is None:
+        inspected = self.inspect_at_once(batch.records, wall_ms=wall_ms, bytes_max=DECOMPRESSED_AT_ONCE_MAX)
+        if inspected is None:
             reason = f"{self._status.tp}: the settings of the topic have changed while the batch was inspected"
             raise ClusterError(ErrorCode.not_enough_replicas, reason)
-        return again if again.split is None else replace(again, accepted_ms=batch.accepted_ms)
+        return inspected if inspected.split is None else replace(inspected, accepted_ms=batch.accepted_ms)
 
     def has_stored(self, header: BatchHeader, wall_ms: int) -> bool:
         """Return whether the batch is a duplicate of one of its producer's last batches."""
@@ -336,11 +365,13 @@ class Appender:
     def _is_in_transaction(self, header: BatchHeader) -> bool:
         return self._log.producers.is_in_transaction(header.producer_id, header.producer_epoch)
 
-    def _repeated(self, batch: Inspected, known: ProducerBatch, wall_ms: int) -> Appended:
+    def _duplicate_result(self, batch: Inspected, original: ProducerBatch, wall_ms: int) -> Appended:
         """Return the result for a resent batch: the offsets at which its records were first stored."""
         log = self._log
-        first, last, dedup = known.first_offset, known.last_offset, log.derived.dedup
+        first = original.first_offset
+        last = original.last_offset
+        dedup = log.derived.dedup
         if dedup is not None and batch.events is not None and batch.split is None:
-            originals = originals_of_repeat(batch.events, dedup, known, wall_ms)
+            originals = originals_of_repeat(batch.events, dedup, original, wall_ms)
             first, last = originals.first, originals.last
-        return Appended(first, last, known.log_append_time_ms, log.start_offset, True, [], 0)
+        return Appended(first, last, original.log_append_time_ms, log.start_offset, True, [], 0)

@@ -27,7 +27,8 @@ class _Side:
     """The read position and the pending batches of one of the two compared logs."""
 
     def __init__(self, name: str, start: Offset) -> None:
-        self.name, self.offset = name, start  # `offset` is that of the next read
+        self.name = name
+        self.offset = start  # of the next read
         self.batches = deque[Placed]()  # read, but not compared yet
         self.unmatched: dict[int, Offset] = {}  # key hash -> offset of the key's last record so far, if the other log lacks it
         self.unmatched_entry: Offset = -1  # the last entry of delayed records that the other log lacks, and that may be needed
@@ -35,10 +36,10 @@ class _Side:
 
     def take(self, records: Buffer, aborted: Aborted) -> None:
         """Queue the committed batches of one read, and advance the read offset."""
-        read = [one for one in whole_batches(records) if one[0].next_offset > self.offset]
-        batches, self.held = with_counted_entries(self.held, read)
+        new_batches = [batch for batch in whole_batches(records) if batch[0].next_offset > self.offset]
+        batches, self.held = with_counted_entries(self.held, new_batches)
         self.batches += _committed(batches, aborted)
-        self.offset = read[-1][0].next_offset if read else self.offset
+        self.offset = new_batches[-1][0].next_offset if new_batches else self.offset
 
     def pop(self, base_offset: Offset) -> Placed | None:
         """Remove and return the next queued batch if it begins at `base_offset`."""
@@ -59,8 +60,10 @@ class Comparison:
         """
         self._has_entries = has_entries
         self._sides = self._ours, self._theirs = _Side("this cluster", start), _Side("the source", start)
-        self._start, self.end, self._is_compacted = start, end, is_compacted
-        self._found: dict[Offset, str] = {}
+        self._start = start
+        self.end = end
+        self._is_compacted = is_compacted
+        self._differences: dict[Offset, str] = {}
         # The key hashes that are compared. The range shrinks if too many keys are unmatched, and the rest then needs another
         # comparison.
         self.keys = range(first_key, KEYS)
@@ -72,7 +75,7 @@ class Comparison:
 
     @property
     def is_finished(self) -> bool:
-        return self.offset == self.end or bool(self._found)
+        return self.offset == self.end or bool(self._differences)
 
     @property
     def needs_theirs(self) -> bool:
@@ -102,13 +105,15 @@ class Comparison:
 
     def differences(self) -> dict[Offset, str]:
         """Return a description of each of the first differences, by offset. Call it when the comparison is finished."""
-        found = dict(self._found)
-        for side in () if found else self._sides:
-            lone = islice((offset for offset in side.unmatched.values() if offset >= self._start), DIFFERENCES_MAX)
-            found |= {offset: f"only {side.name} has the record at offset {offset}, the last of its key" for offset in lone}
+        differences = dict(self._differences)
+        for side in () if differences else self._sides:
+            unmatched_offsets = islice((offset for offset in side.unmatched.values() if offset >= self._start), DIFFERENCES_MAX)
+            differences |= {
+                offset: f"only {side.name} has the record at offset {offset}, the last of its key" for offset in unmatched_offsets
+            }
             if side.unmatched_entry >= self._start:
-                found[side.unmatched_entry] = f"only {side.name} has the delayed records at offset {side.unmatched_entry}"
-        return found
+                differences[side.unmatched_entry] = f"only {side.name} has the delayed records at offset {side.unmatched_entry}"
+        return differences
 
     def _advance(self) -> None:
         """Compare the batches that both logs have been read past, and narrow `keys` if too many are unmatched."""
@@ -123,17 +128,17 @@ class Comparison:
                 side.unmatched = {key: offset for key, offset in side.unmatched.items() if key in self.keys}
 
     def _compare(self, batches: list[Placed | None]) -> None:
-        is_equal = len({one and one[0].crc for one in batches}) == 1
-        for side, one in zip(self._sides, batches, strict=True):
-            if self._has_entries and one is not None and is_entry(one[0]):
-                self._note_entry(side, one, is_matched=is_equal)
+        is_equal = len({batch and batch[0].crc for batch in batches}) == 1
+        for side, batch in zip(self._sides, batches, strict=True):
+            if self._has_entries and batch is not None and is_entry(batch[0]):
+                self._note_entry(side, batch, is_matched=is_equal)
         if is_equal and not (self._ours.unmatched or self._theirs.unmatched):
             return
         ours = self._records(batches[0])
         theirs = ours if is_equal else self._records(batches[1])
-        for side, records, others in ((self._ours, ours, theirs), (self._theirs, theirs, ours)):
+        for side, records, counterparts in ((self._ours, ours, theirs), (self._theirs, theirs, ours)):
             for offset, record in records.items():
-                self._note_record(side, record, others.get(offset))
+                self._note_record(side, record, counterparts.get(offset))
 
     def _note_entry(self, side: _Side, entry: Placed, *, is_matched: bool) -> None:
         """Remember an entry of delayed records that the other log lacks, until a FLOOR entry shows that it is obsolete."""
@@ -142,30 +147,31 @@ class Comparison:
         elif not is_matched:
             side.unmatched_entry = entry[0].base_offset
 
-    def _note_record(self, side: _Side, record: Record, other: Record | None) -> None:
+    def _note_record(self, side: _Side, record: Record, counterpart: Record | None) -> None:
         """Compare a record with the other log's record at its offset, and record a difference or an unmatched key."""
-        if other is not None and other != record:
-            self._found[record.offset] = f"the source has another record at offset {record.offset}"
-        elif other is None and not self._is_compacted:
-            self._found[record.offset] = f"only {side.name} has the record at offset {record.offset}"
+        if counterpart is not None and counterpart != record:
+            self._differences[record.offset] = f"the source has another record at offset {record.offset}"
+        elif counterpart is None and not self._is_compacted:
+            self._differences[record.offset] = f"only {side.name} has the record at offset {record.offset}"
         elif record.key is not None and (key := int.from_bytes(blake2b(record.key, digest_size=12).digest())) in self.keys:
             side.unmatched.pop(key, None)
-            if other is None and record.value is not None:
+            if counterpart is None and record.value is not None:
                 side.unmatched[key] = record.offset
 
-    def _records(self, one: Placed | None) -> dict[Offset, Record]:
-        if one is None or one[0].is_control:
+    def _records(self, batch: Placed | None) -> dict[Offset, Record]:
+        if batch is None or batch[0].is_control:
             return {}
-        records = iterate_records(one[1], one[0], decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
+        records = iterate_records(batch[1], batch[0], decompressed_bytes_max=DECOMPRESSED_BYTES_MAX)
         return {record.offset: record for record in records if record.offset >= self._start}
 
 
 def _committed(batches: Iterable[Placed], aborted: Aborted) -> Iterator[Placed]:
     """Yield the batches with committed records, and the entries of delayed records."""
-    coming, aborting = deque(sorted(aborted, key=lambda one: one[1])), set[int]()
+    upcoming = deque(sorted(aborted, key=lambda transaction: transaction[1]))
+    aborting = set[int]()
     for header, batch in batches:
-        while coming and coming[0][1] <= header.last_offset:
-            aborting.add(coming.popleft()[0])
+        while upcoming and upcoming[0][1] <= header.last_offset:
+            aborting.add(upcoming.popleft()[0])
         if outcome_of(header, batch) is False:
             aborting.discard(header.producer_id)
         is_aborted = header.is_transactional and header.producer_id in aborting

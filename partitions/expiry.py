@@ -12,8 +12,10 @@ def next_expiry_ms(partition: Partition) -> float:
 
     The result may be too early, but never too late: it treats all records as committed and uploaded.
     """
-    log, config = partition.log, partition.config
-    first, active = log.segments[0], log.active
+    log = partition.log
+    config = partition.config
+    first = log.segments[0]
+    active = log.active
     is_below_start = first is not active and first.next_offset <= log.start_offset
     is_below_start |= active.size > 0 and active.base_offset < log.start_offset
     if partition.damage is not None or is_below_start:
@@ -30,5 +32,5 @@ def next_expiry_ms(partition: Partition) -> float:
     elif partition.has_retention:
         if retained_from(log.segments, config, high_watermark=log.end_offset, wall_ms=0) > first.base_offset:
             return AT_ONCE  # the log exceeds `retention.bytes`
-        times += [kept_until_ms(one, config) for one in (first, active) if one.size > 0 or one is not active]
+        times += [kept_until_ms(segment, config) for segment in (first, active) if segment.size > 0 or segment is not active]
     return min(times)

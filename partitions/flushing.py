@@ -50,13 +50,17 @@ class Flushes:
     """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings) -> None:
-        self._status, self._log, self._replica, self._settings = status, log, replica, settings
+        self._status = status
+        self._log = log
+        self._replica = replica
+        self._settings = settings
         self._page_cache = PageCache(status, log, settings)
 
     @property
     def is_due(self) -> bool:
         """Whether the partition has changes to sync, and no flush is running."""
-        log, durable = self._log, self._log.durable
+        log = self._log
+        durable = self._log.durable
         if durable.flushing_to is not None or self._status.is_retired or self._status.damage is not None:
             return False
         if durable.has_new_names or durable.is_new or log.start_offset > durable.start_offset:
@@ -67,7 +71,8 @@ class Flushes:
         """Start a flush and return what it must sync, or return None if no flush is due."""
         if not self.is_due:
             return None
-        log, replica = self._log, self._replica
+        log = self._log
+        replica = self._replica
         store = log.store if log.durable.is_new or log.start_offset > log.durable.start_offset else None
         files, directories, tail = log.begin_flush()
         return Flush(

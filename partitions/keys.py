@@ -178,7 +178,8 @@ def read_checkpoint(store: KVStore, keys: Keys) -> Checkpoint | None:
     _, recovery_point, high_watermark, truncations = CHECKPOINT.unpack(stored)
     count, offset = read_truncation(store, keys)
     if truncations < count:
-        recovery_point, high_watermark = min(recovery_point, offset), min(high_watermark, offset)
+        recovery_point = min(recovery_point, offset)
+        high_watermark = min(high_watermark, offset)
     return Checkpoint(recovery_point, high_watermark, max(truncations, count))
 
 
@@ -189,8 +190,8 @@ def put_truncation(batch: WriteBatch, store: KVStore, keys: Keys, offset: Offset
     """
     count, lowest = read_truncation(store, keys)
     stored = store.get(keys.checkpoint)
-    is_known = count == 0 or (stored is not None and CHECKPOINT.unpack(stored)[3] >= count)
-    if flush_is_running or not is_known:
+    is_checkpoint_current = count == 0 or (stored is not None and CHECKPOINT.unpack(stored)[3] >= count)
+    if flush_is_running or not is_checkpoint_current:
         offset = min(offset, lowest) if count else offset
     batch.put(keys.truncation, TRUNCATION.pack(VERSION, count + 1, offset))
     return count + 1

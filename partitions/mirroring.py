@@ -86,7 +86,8 @@ class Copy:
 
     def require_comparison(self) -> None:
         """Make the next fetch begin with the last copied batch and compare it, because the source may have truncated its log."""
-        self._is_compared, self._held = False, None
+        self._is_compared = False
+        self._held = None
 
     def check_epoch(self, epoch: LeaderEpoch, end: Offset) -> None:
         """Raise Diverged if the source's leader epoch that was copied from now ends before the copy does (KIP-320).
@@ -100,7 +101,8 @@ class Copy:
 
     def on_out_of_range(self, source_start: Offset) -> None:
         """Handle the source's OFFSET_OUT_OF_RANGE: continue at its log start offset if that is allowed, or else raise Stopped."""
-        refused, end = self.fetch_offset, self._partition.log_end_offset
+        refused = self.fetch_offset
+        end = self._partition.log_end_offset
         self.source_start = source_start
         if source_start > end and not self._may_skip:
             raise Stopped(f"the source has deleted the offsets {end} to {source_start - 1} before they were copied")
@@ -114,7 +116,8 @@ class Copy:
         then appends nothing.
         """
         try:
-            batches, partition = list(whole_batches(records)), self._partition
+            batches = list(whole_batches(records))
+            partition = self._partition
         except OldFormat as error:
             raise Stopped(f"the source has records of Kafka 0.10 or earlier: {error}") from error
         if (last := self._to_compare) is not None:
@@ -126,12 +129,13 @@ class Copy:
             self._compare(last, batches[0][0])
         self.source_start = max(start, self.source_start)
         batches, held = with_counted_entries(self._held, batches) if self.takes_entries else (_without_entries(batches), None)
-        run = list(self._continuing(batches, wall_ms))
+        run = list(self._new_batches(batches, wall_ms))
         if not run and self._may_skip and start == end > partition.log_end_offset:
             run = self._skipping(end, wall_ms)
         last = next((header for header, _ in reversed(run) if _is_comparable(header)), self._last)
         appended = partition.appender.append_copies(run, now=now, wall_ms=wall_ms) if run else None
-        self._last, self._is_compared = last, True
+        self._last = last
+        self._is_compared = True
         self._held = held if held is not None and held[0].base_offset >= partition.log_end_offset else None
         self.commits = [header for header, batch in run if outcome_of(header, batch)]
         self.removed_to = max((header.next_offset for header, _ in run if _may_replace_marker(header)), default=0)
@@ -172,14 +176,17 @@ class Copy:
 
     def _placed(self, batches: list[bytes]) -> list[Placed]:
         """Assign consecutive offsets from the end of the log to batches of one record each."""
-        return [(read_header(batch).placed(at, -1), batch) for at, batch in enumerate(batches, self._partition.log_end_offset)]
+        return [
+            (read_header(batch).placed(offset, -1), batch) for offset, batch in enumerate(batches, self._partition.log_end_offset)
+        ]
 
     def _skipping(self, end: Offset, wall_ms: int) -> list[Placed]:
         """Return the batches that replace the offsets up to `end`, which the source has deleted: abort markers, then fillers.
 
         The markers of the open transactions may have been among the deleted offsets.
         """
-        start, aborts = self._partition.log_end_offset, self._placed(self._aborts(wall_ms))
+        start = self._partition.log_end_offset
+        aborts = self._placed(self._aborts(wall_ms))
         if start + len(aborts) > end:
             raise Stopped(f"the source has deleted the offsets {start} to {end - 1} before they were copied")
         return [*aborts, *_fillers(start + len(aborts), end)]
@@ -191,7 +198,8 @@ class Copy:
     @cached_property
     def _last(self) -> BatchHeader | None:
         """The header of the last copied batch that can be compared with the source, if there is one."""
-        log, offset = self._partition.log, self._partition.log_end_offset
+        log = self._partition.log
+        offset = self._partition.log_end_offset
         while offset > log.local_start_offset:
             header = next(log.walk_from(offset - 1))[1].header
             if header.base_offset >= offset:  # compaction has removed the batch before a filler
@@ -222,7 +230,7 @@ class Copy:
                 return
         raise Diverged(f"the source has other records at offset {ours.base_offset}: it was truncated, or created again")
 
-    def _continuing(self, batches: list[Placed], wall_ms: int) -> Iterator[Placed]:
+    def _new_batches(self, batches: list[Placed], wall_ms: int) -> Iterator[Placed]:
         """Yield the fetched batches beyond the end of the log, with fillers for the offsets that the source lacks."""
         offset = self._partition.log_end_offset
         if batches and self.is_beginning and offset < min(self.source_start, first := batches[0][0].base_offset):
@@ -256,9 +264,11 @@ class Copy:
 
     def _note_end(self, end: Offset, wall_ms: int) -> None:
         """Record the source's end offset, and advance `caught_up_ms` if the copy has reached an end that was recorded before."""
-        copied_to, self.source_end = self._partition.log_end_offset, end
+        copied_to = self._partition.log_end_offset
+        self.source_end = end
         if copied_to >= self._goal[0]:
-            self.caught_up_ms, self._goal = max(self.caught_up_ms, wall_ms if copied_to >= end else self._goal[1]), (end, wall_ms)
+            self.caught_up_ms = max(self.caught_up_ms, wall_ms if copied_to >= end else self._goal[1])
+            self._goal = (end, wall_ms)
 
 
 def with_counted_entries(held: Placed | None, batches: Iterable[Placed]) -> tuple[list[Placed], Placed | None]:
@@ -267,14 +277,14 @@ def with_counted_entries(held: Placed | None, batches: Iterable[Placed]) -> tupl
     The batch after an entry decides whether it counts (`delays/entries.py`). An entry at the end is therefore returned
     separately, to be passed as `held` with the next batches. Other batches are unchanged. Raises BatchError.
     """
-    taken: list[Placed] = []
+    converted: list[Placed] = []
     for header, batch in batches:
         if held is not None:
-            taken.append(_copy_of_entry(*held, following=header))
+            converted.append(_copy_of_entry(*held, following=header))
         held = (header, bytes(batch)) if is_entry(header) and kind_of(batch, header) in PAIRED else None
         if held is None:
-            taken.append((header, batch))
-    return taken, held
+            converted.append((header, batch))
+    return converted, held
 
 
 def _copy_of_entry(header: BatchHeader, entry: Buffer, following: BatchHeader) -> Placed:
@@ -284,7 +294,7 @@ def _copy_of_entry(header: BatchHeader, entry: Buffer, following: BatchHeader) -
 
 def _without_entries(batches: list[Placed]) -> list[Placed]:
     """Replace each entry of delayed records with a filler."""
-    return [next(_fillers(one[0].base_offset, one[0].next_offset)) if is_entry(one[0]) else one for one in batches]
+    return [next(_fillers(batch[0].base_offset, batch[0].next_offset)) if is_entry(batch[0]) else batch for batch in batches]
 
 
 def outcome_of(header: BatchHeader, batch: Buffer) -> bool | None:
@@ -300,7 +310,8 @@ def whole_batches(records: Buffer) -> Iterator[Placed]:
     """
     view = memoryview(records)
     while len(view) >= HEADER_SIZE and (header := read_header(view)).size <= len(view):
-        batch, view = view[: header.size], view[header.size :]
+        batch = view[: header.size]
+        view = view[header.size :]
         check_crc(batch, header)
         yield header, batch
     if is_old_format(view):  # its messages can be shorter than the header of a batch

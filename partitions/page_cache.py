@@ -30,7 +30,9 @@ class PageCache:
     """The record of how much of a follower's active segment was released from the page cache. `Flushes` owns it."""
 
     def __init__(self, status: Status, log: Log, settings: PartitionSettings) -> None:
-        self._status, self._log, self._settings = status, log, settings
+        self._status = status
+        self._log = log
+        self._settings = settings
         self._segment: Segment | None = None
         self._released_bytes = 0  # of that segment
 
@@ -38,7 +40,8 @@ class PageCache:
         """Return the part of the active segment to release from the page cache after the flush that begins now, or None."""
         segment = self._log.active
         if segment is not self._segment:
-            self._segment, self._released_bytes = segment, 0
+            self._segment = segment
+            self._released_bytes = 0
         size = segment.size - KEPT_BYTES
         if size < self._released_bytes + RELEASED_BYTES_MIN or self._has_readers():
             return None

@@ -70,7 +70,9 @@ class Partition:
         damage: Damage | None,
         settings: PartitionSettings,
     ) -> None:
-        self.tp, self.topic_id, self.node_id = log.location.tp, topic_id, node_id
+        self.tp = log.location.tp
+        self.topic_id = topic_id
+        self.node_id = node_id
         self.settings = settings
         self.recovery = recovery
         self.log = log
@@ -117,9 +119,9 @@ class Partition:
         With `is_blank`, the caller guarantees that there are no files, and that the store has only what `put_blank` writes. If
         the caller passes `unsaved`, it must save it before it uses the partition. `journal` is that of the node.
         """
-        at = Location(tp, disk, directory_name(tp, topic_id), store, Keys(topic_id, tp.partition))
-        is_blank = is_blank or (not disk.exists(at.directory) and is_stored_as_blank(store, at.keys))
-        opened = open_log(at, config, settings, wall_ms=wall_ms, is_blank=is_blank, unsaved=unsaved, journal=journal)
+        location = Location(tp, disk, directory_name(tp, topic_id), store, Keys(topic_id, tp.partition))
+        is_blank = is_blank or (not disk.exists(location.directory) and is_stored_as_blank(store, location.keys))
+        opened = open_log(location, config, settings, wall_ms=wall_ms, is_blank=is_blank, unsaved=unsaved, journal=journal)
         return cls(topic_id, node_id, *opened, settings)
 
     # --- its state, for reading
@@ -215,7 +217,8 @@ class Partition:
     @property
     def deleted_size(self) -> int:
         """The bytes of deleted records that still occupy the first segment, rounded down to an index entry."""
-        first, start = self.log.segments[0], self.log.start_offset
+        first = self.log.segments[0]
+        start = self.log.start_offset
         if start <= first.base_offset:
             return 0
         return first.size if start >= first.next_offset else self.log.index.floor(first.base_offset, start).position
@@ -261,11 +264,12 @@ class Partition:
 
     def take_progress(self) -> Progress:
         """Return what has changed since the last call (role, metadata, watermark, log start), and whether a flush is due."""
-        status, replica = self.status, self.replica
-        now = status.role, replica.leader_epoch, status.partition_epoch, replica.high_watermark, self.log.start_offset
-        if now == self._taken:
+        status = self.status
+        replica = self.replica
+        current = status.role, replica.leader_epoch, status.partition_epoch, replica.high_watermark, self.log.start_offset
+        if current == self._taken:
             return ONLY_UNSYNCED if self.flushes.is_due else NO_PROGRESS
-        (role, leader_epoch, partition_epoch, high_watermark, start_offset), self._taken = self._taken, now
+        (role, leader_epoch, partition_epoch, high_watermark, start_offset), self._taken = self._taken, current
         return Progress(
             role_before=None if role is status.role and leader_epoch == replica.leader_epoch else role,
             has_new_state=partition_epoch != status.partition_epoch,
@@ -279,7 +283,8 @@ class Partition:
     def apply_state(self, state: PartitionState, now: float) -> None:
         """Apply the leader, replicas and ISR from the metadata, unless they are outdated. The high watermark may advance."""
         assert state.topic_id == self.topic_id, (state.topic_id, self.topic_id)
-        status, role = self.status, self.status.role_in(state)
+        status = self.status
+        role = self.status.role_in(state)
         if state.partition_epoch <= status.partition_epoch or status.is_closed:
             return
         if role is status.role and state.leader_epoch == self.replica.leader_epoch:
@@ -370,7 +375,9 @@ class Partition:
         The leader decides which uploaded segments to delete, and followers get its local start offset. The tiering feature
         applies retention to the object store.
         """
-        log, active, offset = self.log, self.log.active, self.log.start_offset
+        log = self.log
+        active = self.log.active
+        offset = self.log.start_offset
         if self.role is Role.LEADER:
             uploaded_to = min(self.tier.safe_to, self.kept_from)
             if active.size > 0 and active.next_offset <= uploaded_to and is_locally_expired(active, self.config, wall_ms):
@@ -396,7 +403,7 @@ def delete_together(partitions: Sequence[Partition], existing_topics: Container[
 
     A partition of an existing topic may be moved back to this node. Its deletion needs further syncs, to leave no part behind.
     """
-    partitions[0].log.journal.revoke(one.log.directory for one in partitions if one.topic_id in existing_topics)
+    partitions[0].log.journal.revoke(partition.log.directory for partition in partitions if partition.topic_id in existing_topics)
     batch = WriteBatch()
     for partition in partitions:
         log = partition.log

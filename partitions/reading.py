@@ -32,7 +32,11 @@ class Reader:
     """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings, tier: Tier) -> None:
-        self._status, self._log, self._replica, self._settings, self._tier = status, log, replica, settings, tier
+        self._status = status
+        self._log = log
+        self._replica = replica
+        self._settings = settings
+        self._tier = tier
 
     def read(
         self,
@@ -58,7 +62,8 @@ class Reader:
 
         A read never waits for the object store.
         """
-        status, log = self._status, self._log
+        status = self._status
+        log = self._log
         if from_follower and status.role is Role.FOLLOWER:
             self._check_serves_as_follower(offset, current_leader_epoch)
             status.on_consumed()
@@ -80,21 +85,21 @@ class Reader:
                 status.check_sound()
             return self._result([], 0, offset, None)
         if offset < log.start_offset:
-            found, aborted = read_remote(self._tier, log, offset, limit=limit, max_bytes=max_bytes, prefetched=prefetched)
-            return self._result_of(found if with_entries else _without_entries(found), aborted if isolation_committed else ())
+            batches, aborted = read_remote(self._tier, log, offset, limit=limit, max_bytes=max_bytes, prefetched=prefetched)
+            return self._result_of(batches if with_entries else _without_entries(batches), aborted if isolation_committed else ())
         try:
-            place = self._missing_aborts(offset, prefetched) if prefetched and isolation_committed else None
-            found = (
-                Batches([], 0, offset, place)
-                if place
+            miss = self._missing_aborts(offset, prefetched) if prefetched and isolation_committed else None
+            batches = (
+                Batches([], 0, offset, miss)
+                if miss
                 else log.read(offset, limit=limit, max_bytes=max_bytes, prefetched=prefetched)
             )
-        except DamagedBatch as bad:
-            raise status.note_damage(bad) from bad
+        except DamagedBatch as damaged:
+            raise status.note_damage(damaged) from damaged
         if offset <= log.derived.entries.newest and not (up_to_end or with_entries):
-            found = _without_entries(found)
-        aborted = self.aborted_between(offset, found.next_offset) if isolation_committed and found.size else ()
-        return self._result_of(found, aborted)
+            batches = _without_entries(batches)
+        aborted = self.aborted_between(offset, batches.next_offset) if isolation_committed and batches.size else ()
+        return self._result_of(batches, aborted)
 
     def read_stored(self, offset: Offset, *, end: Offset, max_bytes: int, prefetched: Prefetched) -> ReadResult:
         """Read the local batches from `offset` up to `end` exactly as they are stored, committed or not.
@@ -103,8 +108,8 @@ class Reader:
         """
         try:
             return self._result_of(self._log.read(offset, limit=end, max_bytes=max_bytes, prefetched=prefetched), ())
-        except DamagedBatch as bad:
-            raise self._status.note_damage(bad) from bad
+        except DamagedBatch as damaged:
+            raise self._status.note_damage(damaged) from damaged
 
     def watermarks(self) -> ReadResult:
         """Return a result without records that has the current high watermark, last stable offset and log start offset."""
@@ -120,7 +125,8 @@ class Reader:
 
         The epochs in the object store count, too. Followers compare only local logs (`Log.divergence`). Raises ClusterError.
         """
-        status, log = self._status, self._log
+        status = self._status
+        log = self._log
         status.check_leads(current_leader_epoch)
         status.check_sound()
         if epoch > self._replica.leader_epoch or epoch < 0:
@@ -142,7 +148,8 @@ class Reader:
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch:
         """Return the leader epoch of the record at `offset`, or the current epoch if the log has no epoch for that offset."""
-        epoch, manifest = self._log.epochs.epoch_at(offset), self._tier.manifest
+        epoch = self._log.epochs.epoch_at(offset)
+        manifest = self._tier.manifest
         if epoch < 0 and offset < self._log.start_offset:  # -1 until the manifest is loaded: clients then validate nothing
             return -1 if manifest is None else manifest.epoch_at(offset)
         return epoch if epoch >= 0 else self._replica.leader_epoch
@@ -154,14 +161,15 @@ class Reader:
         check = partial(self._status.check_leads, self._replica.leader_epoch)  # within its epoch, a leader truncates nothing
         check()
         while True:
-            limit, bytes_max = self._readable_end(isolation_committed), self._settings.decompressed_bytes_max
+            limit = self._readable_end(isolation_committed)
+            bytes_max = self._settings.decompressed_bytes_max
             search = partial(TieredTimeSearch, self._tier) if self._tier.start_offset < self._log.start_offset else TimeSearch
             try:
                 return (yield from find(search(self._log, limit=limit, decompressed_bytes_max=bytes_max, check=check)))
             except SegmentsChanged:
                 continue
-            except DamagedBatch as bad:
-                raise self._status.note_damage(bad) from bad
+            except DamagedBatch as damaged:
+                raise self._status.note_damage(damaged) from damaged
 
     def _missing_aborts(self, offset: Offset, prefetched: Prefetched) -> CacheMiss | None:
         """Return a cache miss if the aborted transactions from `offset` on must be prefetched from the store."""
@@ -197,9 +205,9 @@ class Reader:
                 ErrorCode.offset_not_available, f"{status.tp}: offset {offset}, this follower has {self._log.end_offset}"
             )
 
-    def _result_of(self, found: Batches, aborted: tuple[AbortedTransaction, ...]) -> ReadResult:
-        result = self._result(found.buffers, found.size, found.next_offset, None, aborted)
-        result.miss = found.miss
+    def _result_of(self, batches: Batches, aborted: tuple[AbortedTransaction, ...]) -> ReadResult:
+        result = self._result(batches.buffers, batches.size, batches.next_offset, None, aborted)
+        result.miss = batches.miss
         return result
 
     def _result(
@@ -216,7 +224,7 @@ class Reader:
         return ReadResult(buffers, size, next_offset, high_watermark, stable, start_offset, diverging, aborted)
 
 
-def _without_entries(found: Batches) -> Batches:
+def _without_entries(batches: Batches) -> Batches:
     """Replace the entries of delayed records with empty batches."""
-    buffers = without_entries(found.buffers)
-    return found._replace(buffers=buffers, size=sum(map(len, buffers)))
+    buffers = without_entries(batches.buffers)
+    return batches._replace(buffers=buffers, size=sum(map(len, buffers)))

@@ -49,14 +49,18 @@ class SegmentCheck:
         self._segment.close()
 
     def _read(self) -> Iterator[Read]:
-        segment, size, batches = self._segment, 0, 0
+        segment = self._segment
+        size = 0
+        batches = 0
         segment.file.forget_cached(segment.file.size())  # read from the disk, not from the page cache
         expected = segment.base_offset
-        for found in walk(segment, position=0, offset=expected):
-            header = found.header
+        for batch in walk(segment, position=0, offset=expected):
+            header = batch.header
             if reason := self._epochs.contradiction(header.base_offset, header.leader_epoch):
-                raise DamagedBatch(segment, found.position, expected, reason)
-            expected, size, batches = header.next_offset, size + header.size, batches + 1
+                raise DamagedBatch(segment, batch.position, expected, reason)
+            expected = header.next_offset
+            size = size + header.size
+            batches = batches + 1
             if batches >= STEP_BATCHES or size >= STEP_BYTES:
                 yield Read(size, batches)
                 size = batches = 0
@@ -70,7 +74,8 @@ class Scrubbing:
     """The schedule and progress of one partition's periodic check for damaged segments. The partition owns it."""
 
     def __init__(self, status: Status, log: Log) -> None:
-        self._status, self._log = status, log
+        self._status = status
+        self._log = log
         self._scrub: Scrub | None = None
         self._end = -1  # the offset at which the running pass ends; -1 if it is not determined yet
         self.damaged = 0  # the number of invalid segments found in this pass, or in the last one
@@ -88,7 +93,7 @@ class Scrubbing:
         if self._state.checked_to < 0:
             self.damaged = 0
             self._save(Scrub(self._log.start_offset, wall_ms, self._log.config.quorumlog_scrub_request))
-        segment = next(iter(self._left(self._end)), None)
+        segment = next(iter(self._unchecked_segments(self._end)), None)
         if segment is None:
             self._end = -1
             self._save(self._state._replace(checked_to=-1))
@@ -112,7 +117,7 @@ class Scrubbing:
         """
         if self._scrub is None or not self._is_due(wall_ms, interval_ms):
             return 0
-        return sum(segment.size for segment in self._left(self._end if self._end >= 0 else self._log.end_offset))
+        return sum(segment.size for segment in self._unchecked_segments(self._end if self._end >= 0 else self._log.end_offset))
 
     @property
     def is_requested(self) -> bool:
@@ -138,10 +143,10 @@ class Scrubbing:
         state = self._state
         return state.checked_to >= 0 or not 0 <= wall_ms - state.begun_ms < interval_ms  # a clock can go back
 
-    def _left(self, end: int) -> Iterator[Segment]:
+    def _unchecked_segments(self, end: int) -> Iterator[Segment]:
         """Return the segments that have unchecked records below the offset `end`."""
         checked_to = max(0, self._state.checked_to)
-        return (one for one in self._log.segments if checked_to < min(one.next_offset, end))
+        return (segment for segment in self._log.segments if checked_to < min(segment.next_offset, end))
 
     def _save(self, scrub: Scrub) -> None:
         self._scrub = scrub

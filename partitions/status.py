@@ -55,7 +55,9 @@ class Status:
 
     def begin_epoch(self, state: PartitionState, now: float) -> None:
         """Switch to the role and leader epoch in this metadata. The high watermark may advance."""
-        self.role, self.leader_id, self.partition_epoch = self.role_in(state), state.leader, state.partition_epoch
+        self.role = self.role_in(state)
+        self.leader_id = state.leader
+        self.partition_epoch = state.partition_epoch
         self.is_matched = self.has_fetched = self.has_consumers = False
         if self.role is Role.LEADER:
             self._replica.lead(
@@ -89,12 +91,15 @@ class Status:
     def take_damage(self) -> Damage:
         """Return the recorded damage, and clear it. The caller must truncate the log at its offset."""
         assert self.damage is not None
-        damage, self.damage = self.damage, None
+        damage = self.damage
+        self.damage = None
         return damage
 
     def retire(self) -> None:
         """Take the partition offline permanently, so that it refuses all further requests."""
-        self.role, self.leader_id, self.is_retired = Role.OFFLINE, NO_LEADER, True
+        self.role = Role.OFFLINE
+        self.leader_id = NO_LEADER
+        self.is_retired = True
 
     def close(self) -> None:
         self.retire()
@@ -121,10 +126,10 @@ class Status:
 
     def check_epoch(self, leader_epoch: LeaderEpoch) -> None:
         """Raise FENCED_LEADER_EPOCH if `leader_epoch` is older than the current one, or UNKNOWN_LEADER_EPOCH if it is newer."""
-        held = self._replica.leader_epoch
-        if leader_epoch != held:
-            code = ErrorCode.fenced_leader_epoch if leader_epoch < held else ErrorCode.unknown_leader_epoch
-            raise ClusterError(code, f"{self.tp}: leader epoch {leader_epoch}, it is {held} here")
+        current = self._replica.leader_epoch
+        if leader_epoch != current:
+            code = ErrorCode.fenced_leader_epoch if leader_epoch < current else ErrorCode.unknown_leader_epoch
+            raise ClusterError(code, f"{self.tp}: leader epoch {leader_epoch}, it is {current} here")
 
     def check_sound(self) -> None:
         """Raise KAFKA_STORAGE_ERROR if the log is damaged or has a torn tail."""

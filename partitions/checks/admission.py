@@ -48,14 +48,15 @@ def header_of(tp: TopicPartition, records: Buffer, config: TopicConfig) -> Batch
         return read_header(records)
     except BatchError as error:
         _check_size(tp, len(records), config)
-        is_cut = len(records) < HEADER_SIZE
-        code = ErrorCode.invalid_record if is_cut or isinstance(error, InvalidBatch) else ErrorCode.corrupt_message
+        is_short = len(records) < HEADER_SIZE
+        code = ErrorCode.invalid_record if is_short or isinstance(error, InvalidBatch) else ErrorCode.corrupt_message
         raise ClusterError(code, f"{tp}: {error}") from error
 
 
 def admit(tp: TopicPartition, records: Buffer, header: BatchHeader, config: TopicConfig, *, by_coordinator: bool = False) -> None:
     """Check that a producer or coordinator sent exactly one valid batch. Raises ClusterError."""
-    size, received = header.size, len(records)
+    size = header.size
+    received = len(records)
     _check_size(tp, received, config)
     if size > received:
         raise _invalid(tp, f"{received} bytes of records are the beginning of a batch of {size}")
@@ -94,25 +95,28 @@ def admit_fetched(
     watermark back. The first batch of an empty log may begin before the log start offset, if records were deleted inside it.
     Raises BatchError.
     """
-    expected, epoch = end_offset, last_epoch
+    expected = end_offset
+    epoch = last_epoch
     if start_offset == end_offset and (first := read_header(view)).base_offset < end_offset < first.next_offset:
         expected = first.base_offset
-    found: list[Found] = []
+    batches: list[Found] = []
     has_gaps = False
     for position, header in iterate_headers(view):
         check_crc(view[position : position + header.size], header)
         if expected < header.base_offset and (header.base_offset <= high_watermark or header.leader_epoch < leader_epoch):
-            expected, has_gaps = header.base_offset, True
+            expected = header.base_offset
+            has_gaps = True
         if header.base_offset != expected or not epoch <= header.leader_epoch <= leader_epoch:
             reason = (
                 f"a batch at offset {header.base_offset} of epoch {header.leader_epoch}, "
                 f"expected offset {expected}, epoch {epoch} to {leader_epoch}"
             )
-            is_across = not found and start_offset <= header.base_offset < end_offset < header.next_offset
-            raise Overlap(header.base_offset, reason) if is_across else BatchError(reason)
-        found.append(Found(position, header))
-        expected, epoch = header.next_offset, header.leader_epoch
-    return found, has_gaps
+            spans_log_end = not batches and start_offset <= header.base_offset < end_offset < header.next_offset
+            raise Overlap(header.base_offset, reason) if spans_log_end else BatchError(reason)
+        batches.append(Found(position, header))
+        expected = header.next_offset
+        epoch = header.leader_epoch
+    return batches, has_gaps
 
 
 def append_time_buffers(records: Buffer, header: BatchHeader, wall_ms: int) -> tuple[BatchHeader, list[Buffer]]:

@@ -37,7 +37,8 @@ from ..delays.headers import Split, may_have_requests, split
 from .admission import APPEND_TIME
 from .topic_rules import check_records, recompressed, wanted_compression
 
-UNCOMPRESSED, ALL = "uncompressed", "all"
+UNCOMPRESSED = "uncompressed"
+ALL = "all"
 DECOMPRESSED_AT_ONCE_MAX = 4 << 20  # bytes on the event loop, a few ms: a batch of 4 KB may contain 64 MiB
 GROWTH_ALLOWED = 4  # a batch may always decompress to this many times `max.message.bytes`
 SPLIT_AT_ONCE_MAX = 500  # records on the event loop, a few ms
@@ -78,12 +79,12 @@ def inspect(
     limit.
     """
     try:
-        found = _corrected(tp, batch, header, config, wall_ms, decompressed_bytes_max, at_once_bytes_max)
+        corrected = _corrected(tp, batch, header, config, wall_ms, decompressed_bytes_max, at_once_bytes_max)
     except ClusterError as error:
         return Inspected(batch, header, config, error.bare())
-    if found is None:
+    if corrected is None:
         return None
-    inspected = Inspected(*found, config)
+    inspected = Inspected(*corrected, config)
     if config.is_plain:
         return inspected
     if config.quorumlog_delay_enable:
@@ -96,26 +97,30 @@ def _with_split(tp: TopicPartition, whole: Inspected, wall_ms: int, bytes_max: i
 
     The result keeps the whole batch too, for the checks that follow.
     """
-    header, config, most = whole.header, whole.config, max(bytes_max, GROWTH_ALLOWED * whole.config.max_message_bytes)
+    header = whole.header
+    config = whole.config
+    decompressed_max = max(bytes_max, GROWTH_ALLOWED * whole.config.max_message_bytes)
     try:
         data = bytes(
-            decompress(header.compression, memoryview(whole.records)[HEADER_SIZE:], bytes_max=min(most, at_once_bytes_max))
+            decompress(
+                header.compression, memoryview(whole.records)[HEADER_SIZE:], bytes_max=min(decompressed_max, at_once_bytes_max)
+            )
         )
-        is_marked = may_have_requests(data)
-        if is_marked and header.record_count > SPLIT_AT_ONCE_MAX and at_once_bytes_max < sys.maxsize:
+        may_have_delays = may_have_requests(data)
+        if may_have_delays and header.record_count > SPLIT_AT_ONCE_MAX and at_once_bytes_max < sys.maxsize:
             return None
-        found = split(tp, data, header, config, wall_ms) if is_marked else None
+        parts = split(tp, data, header, config, wall_ms) if may_have_delays else None
     except BatchError as error:
-        if header.compression and at_once_bytes_max < most:
+        if header.compression and at_once_bytes_max < decompressed_max:
             return None
         return replace(whole, refusal=ClusterError(ErrorCode.invalid_record, f"{tp}: {error}"))
     except ClusterError as error:
         return replace(whole, refusal=error.bare())
-    stored = whole if found is None else Inspected(found.rest, read_header(found.rest), config)
+    stored = whole if parts is None else Inspected(parts.rest, read_header(parts.rest), config)
     ready = prepared(tp, stored, decompressed_bytes_max=bytes_max, at_once_bytes_max=at_once_bytes_max)
-    if found is None or ready is None:
+    if parts is None or ready is None:
         return ready
-    return replace(whole, refusal=ready.refusal, events=ready.events, split=replace(found, rest=bytes(ready.records)))
+    return replace(whole, refusal=ready.refusal, events=ready.events, split=replace(parts, rest=bytes(ready.records)))
 
 
 def prepared(tp: TopicPartition, batch: Inspected, *, decompressed_bytes_max: int, at_once_bytes_max: int) -> Inspected | None:
@@ -123,7 +128,9 @@ def prepared(tp: TopicPartition, batch: Inspected, *, decompressed_bytes_max: in
 
     Return None if more than `at_once_bytes_max` bytes seem to need decompression.
     """
-    records, header, config = batch.records, batch.header, batch.config
+    records = batch.records
+    header = batch.header
+    config = batch.config
     bytes_max = min(decompressed_bytes_max, at_once_bytes_max)
     try:
         events = _events(tp, batch, bytes_max) if config.quorumlog_dedup_window_ms > 0 and may_have_ids(header) else None
@@ -154,13 +161,19 @@ def _corrected(
 
     Return None if more than `at_once_bytes_max` bytes seem to need decompression. Raises INVALID_RECORD or INVALID_TIMESTAMP.
     """
-    compression, latest = header.attributes & COMPRESSION_MASK, wall_ms + config.message_timestamp_after_max_ms
-    has_own_times, has_keys = config.message_timestamp_type != APPEND_TIME, config.is_compacted
+    compression = header.attributes & COMPRESSION_MASK
+    latest = wall_ms + config.message_timestamp_after_max_ms
+    uses_create_time = config.message_timestamp_type != APPEND_TIME
+    needs_keys = config.is_compacted
     is_bounded = config.message_timestamp_before_max_ms < LONG_MAX
-    is_doubtful = not header.base_timestamp <= header.max_timestamp <= latest
-    read_all = has_keys or config.quorumlog_record_validation == ALL or (has_own_times and (is_bounded or is_doubtful))
+    has_suspect_timestamp = not header.base_timestamp <= header.max_timestamp <= latest
+    read_all = (
+        needs_keys or config.quorumlog_record_validation == ALL or (uses_create_time and (is_bounded or has_suspect_timestamp))
+    )
     if compression and not read_all and config.quorumlog_record_validation == UNCOMPRESSED:
-        return _put_right(batch, header, header.max_timestamp) if header.attributes & BROKERS_BITS else (batch, header)
+        return (
+            _with_corrected_header(batch, header, header.max_timestamp) if header.attributes & BROKERS_BITS else (batch, header)
+        )
     # A topic that allows larger batches also allows more decompressed bytes.
     bytes_max = max(decompressed_bytes_max, GROWTH_ALLOWED * config.max_message_bytes)
     try:
@@ -168,32 +181,32 @@ def _corrected(
         if compression:
             data = decompress(compression, data, bytes_max=min(bytes_max, at_once_bytes_max))
         contents = contents_of(data, header.record_count, read_all=read_all)
-        if contents.read_count < header.record_count and has_own_times and not _is_believable(header, contents):
+        if contents.read_count < header.record_count and uses_create_time and not _has_plausible_timestamp(header, contents):
             contents = contents_of(data, header.record_count, read_all=True)
     except BatchError as error:
         if compression and at_once_bytes_max < bytes_max:
             return None
         raise ClusterError(ErrorCode.invalid_record, f"{tp}: {error}") from error
     oldest, newest = header.base_timestamp + contents.oldest, header.base_timestamp + contents.newest
-    is_in_bounds = not has_own_times or wall_ms - config.message_timestamp_before_max_ms <= oldest <= newest <= latest
-    if not is_in_bounds or (has_keys and not contents.has_keys):
+    is_in_bounds = not uses_create_time or wall_ms - config.message_timestamp_before_max_ms <= oldest <= newest <= latest
+    if not is_in_bounds or (needs_keys and not contents.has_keys):
         check_records(tp, batch, header, config, wall_ms=wall_ms, decompressed_bytes_max=decompressed_bytes_max)
-    if contents.read_count < header.record_count or not has_own_times:
+    if contents.read_count < header.record_count or not uses_create_time:
         newest = header.max_timestamp
     newest = max(NO_TIMESTAMP, newest)
     if not contents.is_numbered:
         return _numbered(tp, header, data, config, newest_timestamp=newest)
     if newest == header.max_timestamp and not header.attributes & BROKERS_BITS:
         return batch, header
-    return _put_right(batch, header, newest)
+    return _with_corrected_header(batch, header, newest)
 
 
-def _is_believable(header: BatchHeader, contents: Contents) -> bool:
+def _has_plausible_timestamp(header: BatchHeader, contents: Contents) -> bool:
     """Return whether the header's max timestamp is plausible, given the records that were read."""
     return 0 <= header.max_timestamp - header.base_timestamp - contents.newest <= BELIEVED_MS
 
 
-def _put_right(batch: Buffer, header: BatchHeader, newest_timestamp: int) -> tuple[Buffer, BatchHeader]:
+def _with_corrected_header(batch: Buffer, header: BatchHeader, newest_timestamp: int) -> tuple[Buffer, BatchHeader]:
     """Return the batch and its header with this max timestamp, and without the attribute bits that no producer may set."""
     changed = with_header(batch, header._replace(attributes=header.attributes & ~BROKERS_BITS, max_timestamp=newest_timestamp))
     return changed, read_header(changed)

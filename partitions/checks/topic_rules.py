@@ -63,10 +63,12 @@ def check_records(
 
 
 def _out_of_bounds(records: Iterator[Record], config: TopicConfig, wall_ms: int) -> Iterator[RecordError]:
-    least, most = wall_ms - config.message_timestamp_before_max_ms, wall_ms + config.message_timestamp_after_max_ms
+    earliest, latest = wall_ms - config.message_timestamp_before_max_ms, wall_ms + config.message_timestamp_after_max_ms
     for number, record in enumerate(records):
-        if record.timestamp != NO_TIMESTAMP and not least <= record.timestamp <= most:
-            yield RecordError(number, f"Timestamp {record.timestamp} is out of range. It should be within [{least}, {most}].")
+        if record.timestamp != NO_TIMESTAMP and not earliest <= record.timestamp <= latest:
+            yield RecordError(
+                number, f"Timestamp {record.timestamp} is out of range. It should be within [{earliest}, {latest}]."
+            )
 
 
 def _keyless(tp: TopicPartition, pairs: Iterator[tuple[bytes | None, bytes | None]]) -> Iterator[RecordError]:
@@ -75,9 +77,9 @@ def _keyless(tp: TopicPartition, pairs: Iterator[tuple[bytes | None, bytes | Non
             yield RecordError(number, f"Compacted topic cannot accept message without key in topic partition {tp}.")
 
 
-def _refuse(tp: TopicPartition, code: ErrorCode, found: Iterator[RecordError]) -> None:
+def _refuse(tp: TopicPartition, code: ErrorCode, record_errors: Iterator[RecordError]) -> None:
     """Raise RecordsRefused if the iterator yields any record errors."""
-    errors = tuple(islice(found, RECORD_ERRORS_MAX))
+    errors = tuple(islice(record_errors, RECORD_ERRORS_MAX))
     if errors:
         raise RecordsRefused.of(tp, code, errors)
 

@@ -51,10 +51,10 @@ class Verifications:
 
     def begin(self, producer_id: int, epoch: int, sequence: int) -> Guard:
         """Start or join the verification of a producer's transaction, and return the guard that its batch must present."""
-        known = self._verifying.get(producer_id)
-        if known is not None and known.epoch == epoch:
-            known.lowest_sequence = min(known.lowest_sequence, sequence)
-            return known.guard
+        pending = self._verifying.get(producer_id)
+        if pending is not None and pending.epoch == epoch:
+            pending.lowest_sequence = min(pending.lowest_sequence, sequence)
+            return pending.guard
         self._verifying.pop(producer_id, None)
         verifying = self._verifying[producer_id] = Verifying(Guard(), epoch, sequence)
         if len(self._verifying) > VERIFYING_MAX:

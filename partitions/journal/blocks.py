@@ -82,7 +82,8 @@ def encode_entry(writes: Iterable[Write], *, number: int, start: int, synced: in
         parts += _WRITE.pack(len(path), write.position, len(write.data)), path, write.data
     size = sum(map(len, parts))
     count = -(-size // PAYLOAD_BYTES) or 1
-    payload, parts = memoryview(b"".join([*parts, bytes(count * PAYLOAD_BYTES - size)])), []
+    payload = memoryview(b"".join([*parts, bytes(count * PAYLOAD_BYTES - size)]))
+    parts = []
     for index in range(count):
         header = _HEADER.pack(number + index, start, synced, ring_size, index, count)
         piece = payload[index * PAYLOAD_BYTES : (index + 1) * PAYLOAD_BYTES]
@@ -100,7 +101,10 @@ def decode_ring(data: Buffer) -> Contents:
     They come from all complete entries that are still needed, including those after a damaged block. Revoked writes are left out.
     """
     view = memoryview(data)
-    slots = [_decode_block(view[at : at + BLOCK_BYTES], at // BLOCK_BYTES) for at in range(0, len(view), BLOCK_BYTES)]
+    slots = [
+        _decode_block(view[position : position + BLOCK_BYTES], position // BLOCK_BYTES)
+        for position in range(0, len(view), BLOCK_BYTES)
+    ]
     blocks = {block.number: block for block in slots if block is not None}
     if not blocks:
         return Contents(damage="it has no valid block")
@@ -137,11 +141,12 @@ def _damage(ring: memoryview, slots: Sequence[_Block | None], newest: _Block) ->
     if len(ring) != newest.ring_size * BLOCK_BYTES:
         return f"it has {len(ring)} bytes, and had {newest.ring_size * BLOCK_BYTES}"
     for number in range(newest.start, newest.number + 2):
-        block, at = slots[number % len(slots)], number % len(slots) * BLOCK_BYTES
-        if block is None and _stamps(ring[at : at + BLOCK_BYTES]) != {number - len(slots), number}:
-            return f"the block at byte {at} is not valid"
+        block = slots[number % len(slots)]
+        position = number % len(slots) * BLOCK_BYTES
+        if block is None and _stamps(ring[position : position + BLOCK_BYTES]) != {number - len(slots), number}:
+            return f"the block at byte {position} is not valid"
         if number < newest.synced and (block is None or block.number != number):
-            return f"the disk has lost a write of the block at byte {at}"
+            return f"the disk has lost a write of the block at byte {position}"
     return None
 
 
@@ -155,16 +160,16 @@ def _payload_at(number: int, blocks: dict[int, _Block]) -> bytes:
     first = blocks.get(number)
     if first is None or first.index:
         return b""
-    payloads = [blocks[one].payload for one in range(number, number + first.count) if one in blocks]
+    payloads = [blocks[block_number].payload for block_number in range(number, number + first.count) if block_number in blocks]
     return b"".join(payloads) if len(payloads) == first.count else b""
 
 
 def _decode_writes(payload: bytes) -> Iterator[Write]:
-    at = 0
-    while at + _WRITE.size <= len(payload):
-        length, position, size = _WRITE.unpack_from(payload, at)
-        if not length:
+    cursor = 0
+    while cursor + _WRITE.size <= len(payload):
+        path_length, position, size = _WRITE.unpack_from(payload, cursor)
+        if not path_length:
             return
-        data_at = at + _WRITE.size + length
-        at = data_at + size
-        yield Write(payload[data_at - length : data_at].decode(), position, payload[data_at:at])
+        data_start = cursor + _WRITE.size + path_length
+        cursor = data_start + size
+        yield Write(payload[data_start - path_length : data_start].decode(), position, payload[data_start:cursor])

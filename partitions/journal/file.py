@@ -27,12 +27,14 @@ def create_journal(disk: Disk, store: KVStore, ring_size: int) -> None:
     Every block is written, so that a later sync has no space to allocate and no size to change.
     """
     disk.delete(UNUSED)
-    with ExitStack() as opened:
+    with ExitStack() as stack:
         try:
-            file = opened.enter_context(closing(disk.open(UNUSED)))
+            file = stack.enter_context(closing(disk.open(UNUSED)))
             for first in range(0, ring_size, _BLOCKS_AT_ONCE):
                 numbers = range(first, min(ring_size, first + _BLOCKS_AT_ONCE))
-                file.append([encode_entry((), number=one, start=ring_size, synced=0, ring_size=ring_size) for one in numbers])
+                file.append(
+                    [encode_entry((), number=number, start=ring_size, synced=0, ring_size=ring_size) for number in numbers]
+                )
         except StorageError as error:
             disk.delete(UNUSED)
             raise NotCreated(str(error)) from error

@@ -67,7 +67,8 @@ class Journal:
 
     def take_file(self) -> DiskFile:
         """Stop accepting writes, and return the journal's file. The caller closes it when no round is syncing it."""
-        file, self._file = self._file, None
+        file = self._file
+        self._file = None
         assert file is not None
         return file
 
@@ -101,12 +102,12 @@ class Journal:
 
     def revoke(self, directories: Iterable[str]) -> None:
         """Sync the files of these logs, and exclude their writes from a replay; durable on return. Raises StorageError."""
-        revoked = [one for one in directories if one in self._unsynced or one in self._syncing]
+        revoked = [directory for directory in directories if directory in self._unsynced or directory in self._syncing]
         if not revoked:
             return
         self._disk.sync_all(self._files_in(revoked), [])
         with closing(self.open_for_notes()) as file:
-            if not self._note(file, [revocation(one) for one in revoked], _RESERVED):  # the ring is full: empty it
+            if not self._note(file, [revocation(directory) for directory in revoked], _RESERVED):  # the ring is full: empty it
                 revoked = [*self._unsynced, *self._syncing]
                 self._disk.sync_all(self._files_in(revoked), [])
                 self.note_start(file, self._next)
@@ -137,7 +138,9 @@ class Journal:
         """Start a write-back. Return the segment files to sync, and the block number to pass to `note_start` afterwards."""
         assert not self._held, "a write-back is running"
         files = self._files_in(self._unsynced)
-        self._syncing, self._unsynced, self._held = self._unsynced, {}, set(files)
+        self._syncing = self._unsynced
+        self._unsynced = {}
+        self._held = set(files)
         return files, self._next
 
     def open_for_notes(self) -> InPlaceFile:
@@ -156,8 +159,11 @@ class Journal:
 
     def end_write_back(self) -> None:
         """Finish a write-back whose new start is synced: free the blocks below it, and close the files that waited."""
-        self._durable_start, self._syncing, self._held = self._start, {}, set()
-        retired, self._retired = self._retired, []
+        self._durable_start = self._start
+        self._syncing = {}
+        self._held = set()
+        retired = self._retired
+        self._retired = []
         for directory, file in retired:
             self.close_file(directory, file)
 
@@ -180,7 +186,8 @@ class Journal:
         end = self._next + len(blocks) // BLOCK_BYTES
         if end + reserved > self._durable_start + self._ring_size:
             return False
-        position, self._next = self._next % self._ring_size * BLOCK_BYTES, end
+        position = self._next % self._ring_size * BLOCK_BYTES
+        self._next = end
         room = self._ring_size * BLOCK_BYTES - position
         file.write_at(position, blocks[:room])
         if len(blocks) > room:

@@ -46,11 +46,12 @@ def replay_journal(disk: Disk, store: KVStore) -> Replayed:
     Call it before anything else uses the segments. Raises StorageError, and can then be repeated.
     """
     contents = read_journal(disk, store)
-    by_path, replayed = _by_path(disk, chain.from_iterable(contents.writes.values())), Replayed(contents.damage)
+    by_path = _by_path(disk, chain.from_iterable(contents.writes.values()))
+    replayed = Replayed(contents.damage)
     paths = list(by_path)
     for first in range(0, len(paths), OPEN_AT_ONCE_MAX):
-        with ExitStack() as opened:
-            files = [opened.enter_context(closing(disk.open_in_place(path))) for path in paths[first : first + OPEN_AT_ONCE_MAX]]
+        with ExitStack() as stack:
+            files = [stack.enter_context(closing(disk.open_in_place(path))) for path in paths[first : first + OPEN_AT_ONCE_MAX]]
             for file in files:
                 _restore(file, by_path[file.path], replayed)
             disk.sync_all(files, [])  # also those that lacked nothing: their bytes may be only in the page cache
@@ -73,14 +74,14 @@ def read_journal(disk: Disk, store: KVStore) -> Contents:
     with suppress(StorageError):
         return decode_ring(disk.read_file(JOURNAL))
     with closing(disk.open(JOURNAL)) as file:
-        return decode_ring(b"".join(_readable_block(file, at) for at in range(0, file.size(), BLOCK_BYTES)))
+        return decode_ring(b"".join(_readable_block(file, position) for position in range(0, file.size(), BLOCK_BYTES)))
 
 
 def lacks_any(disk: Disk, writes: Iterable[Write]) -> bool:
     """Return whether any segment file lacks one of these journaled writes, so that a replay would change it."""
-    for path, of_file in _by_path(disk, writes).items():
+    for path, file_writes in _by_path(disk, writes).items():
         with closing(disk.open(path)) as file:
-            if any(_bytes_at(file, write) != write.data for write in of_file):
+            if any(_bytes_at(file, write) != write.data for write in file_writes):
                 return True
     return False
 
@@ -90,7 +91,7 @@ def _by_path(disk: Disk, writes: Iterable[Write]) -> dict[str, list[Write]]:
     by_path: dict[str, list[Write]] = {}
     for write in writes:
         by_path.setdefault(write.path, []).append(write)
-    return {path: of_file for path, of_file in by_path.items() if disk.exists(path)}
+    return {path: file_writes for path, file_writes in by_path.items() if disk.exists(path)}
 
 
 def _restore(file: InPlaceFile, writes: Iterable[Write], replayed: Replayed) -> None:
@@ -124,7 +125,7 @@ def _bytes_at(file: DiskFile, write: Write) -> bytes | None:
 
 def _contradicts(present: bytes, wanted: bytes) -> bool:
     """Return whether a byte in the file is neither zero, as in a hole, nor equal to the journal's byte."""
-    return any(one not in (0, other) for one, other in zip(present, wanted, strict=False))
+    return any(present_byte not in (0, wanted_byte) for present_byte, wanted_byte in zip(present, wanted, strict=False))
 
 
 def _readable_block(file: DiskFile, position: int) -> bytes:

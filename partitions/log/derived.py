@@ -54,9 +54,10 @@ class Derived:
 
     def apply_config(self, config: TopicConfig) -> None:
         """Apply the topic's index interval, and start, adjust or stop deduplication."""
-        at, bytes_max = self._location, self._settings.decompressed_bytes_max
+        location = self._location
+        bytes_max = self._settings.decompressed_bytes_max
         self.index.set_interval(config.index_interval_bytes)
-        self.dedup = adapted(self.dedup, at.tp, at.store, at.keys, config, decompressed_bytes_max=bytes_max)
+        self.dedup = adapted(self.dedup, location.tp, location.store, location.keys, config, decompressed_bytes_max=bytes_max)
         self._list_parts()
 
     def _list_parts(self) -> None:

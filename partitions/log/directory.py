@@ -65,7 +65,8 @@ class Location(Value, frozen=True):
         if file.size() > position:
             file.truncate(position)
             file.sync()
-        segment.size, segment.next_offset = position, offset
+        segment.size = position
+        segment.next_offset = offset
 
 
 def directory_name(tp: TopicPartition, topic_id: UUID) -> str:

@@ -73,23 +73,23 @@ class LeaderEpochs:
 
         If all epochs of the log are newer, return `leader_epoch` itself, with the offset at which the first one begins.
         """
-        at = bisect_right(self.epochs, leader_epoch)
-        end_offset = self.starts[at] if at < len(self.starts) else log_end_offset
-        return EpochEnd(self.epochs[at - 1] if at > 0 else leader_epoch, end_offset)
+        next_index = bisect_right(self.epochs, leader_epoch)
+        end_offset = self.starts[next_index] if next_index < len(self.starts) else log_end_offset
+        return EpochEnd(self.epochs[next_index - 1] if next_index > 0 else leader_epoch, end_offset)
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch:
         """Return the leader epoch of the record at `offset`, or -1 if the history does not reach that far back."""
-        at = bisect_right(self.starts, offset) - 1
-        return self.epochs[at] if at >= 0 else UNDEFINED_EPOCH
+        index = bisect_right(self.starts, offset) - 1
+        return self.epochs[index] if index >= 0 else UNDEFINED_EPOCH
 
     def contradiction(self, offset: Offset, leader_epoch: LeaderEpoch) -> str | None:
         """Return an error message if a batch's leader epoch differs from the one recorded for its offset, or else None.
 
         No CRC covers a batch's leader epoch, so this comparison is needed to detect damage of that field.
         """
-        known = self.epoch_at(offset)
-        if leader_epoch != known != UNDEFINED_EPOCH:
-            return f"a batch of leader epoch {leader_epoch}, where epoch {known} was written"
+        recorded = self.epoch_at(offset)
+        if leader_epoch != recorded != UNDEFINED_EPOCH:
+            return f"a batch of leader epoch {leader_epoch}, where epoch {recorded} was written"
         return None
 
     def at(self, offset: Offset) -> EpochEnd:
@@ -97,9 +97,9 @@ class LeaderEpochs:
 
         The epoch is -1 if the history does not reach that far back. The newest epoch ends at `sys.maxsize`.
         """
-        at = bisect_right(self.starts, offset)
-        end = self.starts[at] if at < len(self.starts) else sys.maxsize
-        return EpochEnd(self.epochs[at - 1] if at > 0 else UNDEFINED_EPOCH, end)
+        next_index = bisect_right(self.starts, offset)
+        end = self.starts[next_index] if next_index < len(self.starts) else sys.maxsize
+        return EpochEnd(self.epochs[next_index - 1] if next_index > 0 else UNDEFINED_EPOCH, end)
 
     def is_known_from(self, offset: Offset) -> bool:
         return bool(self.starts) and self.starts[-1] >= offset
@@ -109,8 +109,8 @@ class LeaderEpochs:
 
     def truncate(self, offset: Offset, batch: WriteBatch) -> None:
         """Forget the epochs that begin at or above `offset`."""
-        kept = bisect_left(self.starts, offset)
-        del self.epochs[kept:], self.starts[kept:]
+        kept_count = bisect_left(self.starts, offset)
+        del self.epochs[kept_count:], self.starts[kept_count:]
         self.latest = self.epochs[-1] if self.epochs else UNDEFINED_EPOCH
         batch.delete_range(self._keys.epoch(self.latest + 1), self._keys.end_of(b"e"))  # the store may have later epochs
 
@@ -119,7 +119,7 @@ class LeaderEpochs:
 
         The newest always stays, as the lower limit for the next batch.
         """
-        dropped = max(0, bisect_right(self.starts, start_offset) - 1)
-        for leader_epoch in self.epochs[:dropped]:
+        dropped_count = max(0, bisect_right(self.starts, start_offset) - 1)
+        for leader_epoch in self.epochs[:dropped_count]:
             batch.delete(self._keys.epoch(leader_epoch))
-        del self.epochs[:dropped], self.starts[:dropped]
+        del self.epochs[:dropped_count], self.starts[:dropped_count]

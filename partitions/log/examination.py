@@ -65,99 +65,109 @@ class _Examination:
         self._start_offset = read_log_start(store, keys)
         recovery_point = self._checkpoint.recovery_point if self._checkpoint else 0
         # Records below it were synced and not deleted since; -1 if there are none.
-        self._promised_end = recovery_point if recovery_point > self._start_offset else -1
+        self._synced_end = recovery_point if recovery_point > self._start_offset else -1
         self._epochs = LeaderEpochs.load(store, keys)
         has_gaps = self._checkpoint is None or read_compaction(store, keys).has_gaps
-        bases = [name for name in disk.list(directory) if base_offset_of(name) is not None]
-        self._segments = [segment_file(disk, f"{directory}/{name}", has_gaps=has_gaps) for name in bases]
-        self._found = Examined(sum(segment.size for segment in self._segments), len(self._segments))
+        names = [name for name in disk.list(directory) if base_offset_of(name) is not None]
+        self._segments = [segment_file(disk, f"{directory}/{name}", has_gaps=has_gaps) for name in names]
+        self._result = Examined(sum(segment.size for segment in self._segments), len(self._segments))
 
     def run(self, *, read_batches: bool, awaits_replay: bool) -> Examined:
-        found = self._found
+        result = self._result
         if read_swap(self._store, self._keys) is not None:
-            found.problems.append(Problem(Kind.UNFINISHED, "a compaction was interrupted"))
-            return found  # files and store differ until the swap is finished
+            result.problems.append(Problem(Kind.UNFINISHED, "a compaction was interrupted"))
+            return result  # files and store differ until the swap is finished
         if awaits_replay:
             self._note(Kind.JOURNALED, "its newest records are only in the journal, so its files were not examined")
-            return found
+            return result
         if (torn_tail := read_torn_tail(self._store, self._keys)) is not None:
             self._note(Kind.IN_DOUBT, torn_tail)
-        self._check_first()
+        self._check_log_start()
         if read_batches:
             self._check_batches()
         else:
-            found.problems += self._wrong_sizes(self._segments)
-        return found
+            result.problems += self._wrong_sizes(self._segments)
+        return result
 
     def _note(self, kind: Kind, text: str) -> None:
-        self._found.problems.append(Problem(kind, text))
+        self._result.problems.append(Problem(kind, text))
 
-    def _check_first(self) -> None:
+    def _check_log_start(self) -> None:
         """Report damage if synced records are missing at the start of the log."""
-        if self._promised_end < 0:
+        if self._synced_end < 0:
             return
         if not self._segments:
-            self._note(Kind.DAMAGED, f"there are no segment files; records were synced up to offset {self._promised_end}")
+            self._note(Kind.DAMAGED, f"there are no segment files; records were synced up to offset {self._synced_end}")
         elif (base := self._segments[0].base_offset) > self._start_offset:
             self._note(Kind.DAMAGED, f"the first segment begins at offset {base}, the log at {self._start_offset}")
 
     def _check_batches(self) -> None:
         """Read all batches, and check their CRCs, leader epochs and index entries, and the end of the log."""
-        end_offset, positions, current = -1, dict[int, int](), None
-        for segment, found in read_files(self._segments):
+        end_offset = -1
+        positions = dict[int, int]()
+        current = None
+        for segment, batch in read_files(self._segments):
             if segment is not current:
                 self._check_index(positions, current)
-                positions, current = self._positions_of(segment), segment
-            if isinstance(found, DamagedBatch):
-                self._note(self._kind_of(found), found.reason)
+                positions = self._positions_of(segment)
+                current = segment
+            if isinstance(batch, DamagedBatch):
+                self._note(self._kind_of(batch), batch.reason)
                 positions = {}  # the next entries may belong to batches that cannot be found
                 continue
-            header = found.header
-            self._found.batches += 1
+            header = batch.header
+            self._result.batches += 1
             end_offset = header.next_offset
-            if positions.get(header.base_offset) == found.position:
+            if positions.get(header.base_offset) == batch.position:
                 del positions[header.base_offset]
-            self._check_epoch(segment, found)
+            self._check_epoch(segment, batch)
         self._check_index({offset: position for offset, position in positions.items() if offset < end_offset}, current)
-        if self._segments and end_offset < self._promised_end and not self._found.problems:
-            self._note(Kind.DAMAGED, f"the log ends at offset {max(0, end_offset)}, and was synced up to {self._promised_end}")
+        if self._segments and end_offset < self._synced_end and not self._result.problems:
+            self._note(Kind.DAMAGED, f"the log ends at offset {max(0, end_offset)}, and was synced up to {self._synced_end}")
 
     def _positions_of(self, segment: Segment) -> dict[int, int]:
         """Return the segment's stored index entries below the recovery point, as offset -> position.
 
         Later entries may describe a write that was lost in a crash.
         """
-        at = self._segments.index(segment)
-        end = self._segments[at + 1].base_offset if at + 1 < len(self._segments) else max(self._promised_end, segment.base_offset)
+        index = self._segments.index(segment)
+        end = (
+            self._segments[index + 1].base_offset
+            if index + 1 < len(self._segments)
+            else max(self._synced_end, segment.base_offset)
+        )
         positions = stored_positions(self._store, self._keys, start=segment.base_offset, end=end)
-        return {offset: position for offset, position in positions.items() if offset < self._promised_end}
+        return {offset: position for offset, position in positions.items() if offset < self._synced_end}
 
-    def _check_index(self, left: dict[int, int], segment: Segment | None) -> None:
+    def _check_index(self, unmatched: dict[int, int], segment: Segment | None) -> None:
         """Report the index entries of a segment for which no batch was found."""
-        if left and segment is not None:
-            self._note(Kind.STORE, f"{segment.path}: {len(left)} index entries lead to no batch, the first to offset {min(left)}")
+        if unmatched and segment is not None:
+            self._note(
+                Kind.STORE,
+                f"{segment.path}: {len(unmatched)} index entries lead to no batch, the first to offset {min(unmatched)}",
+            )
 
-    def _check_epoch(self, segment: Segment, found: Found) -> None:
-        offset = found.header.base_offset
-        if offset < self._promised_end and (reason := self._epochs.contradiction(offset, found.header.leader_epoch)):
-            self._note(Kind.DAMAGED, f"{segment.path} at byte {found.position}, offset {offset}: {reason}")
+    def _check_epoch(self, segment: Segment, batch: Found) -> None:
+        offset = batch.header.base_offset
+        if offset < self._synced_end and (reason := self._epochs.contradiction(offset, batch.header.leader_epoch)):
+            self._note(Kind.DAMAGED, f"{segment.path} at byte {batch.position}, offset {offset}: {reason}")
 
-    def _kind_of(self, bad: DamagedBatch) -> Kind:
-        if bad.offset < self._promised_end or bad.segment is not self._segments[-1]:
+    def _kind_of(self, damaged: DamagedBatch) -> Kind:
+        if damaged.offset < self._synced_end or damaged.segment is not self._segments[-1]:
             return Kind.DAMAGED
-        return Kind.UNFINISHED if is_half_written(bad) else Kind.IN_DOUBT
+        return Kind.UNFINISHED if is_half_written(damaged) else Kind.IN_DOUBT
 
     def _wrong_sizes(self, segments: Sequence[Segment]) -> Iterator[Problem]:
         """Yield a problem for each synced segment that is missing, or whose size differs from the catalogue.
 
         The size of the last segment is not compared: it may have grown since the last write to the store.
         """
-        known = read_segments(self._store, self._keys)
+        catalogue = read_segments(self._store, self._keys)
         for segment in segments[:-1]:
-            record = known.get(segment.base_offset)
-            if record is not None and record.next_offset <= self._promised_end and record.size != segment.size:
+            record = catalogue.get(segment.base_offset)
+            if record is not None and record.next_offset <= self._synced_end and record.size != segment.size:
                 yield Problem(Kind.DAMAGED, f"{segment.path} has {segment.size} bytes, and had {record.size} when it was closed")
-        there = {segment.base_offset for segment in segments}
-        for base_offset, record in known.items():
-            if base_offset not in there and self._start_offset < record.next_offset <= self._promised_end and record.size:
+        present = {segment.base_offset for segment in segments}
+        for base_offset, record in catalogue.items():
+            if base_offset not in present and self._start_offset < record.next_offset <= self._synced_end and record.size:
                 yield Problem(Kind.DAMAGED, f"{self._directory}: the segment with offset {base_offset} is gone")

@@ -19,7 +19,7 @@ from .scan import CHUNK_BYTES, DamagedBatch, walk
 from .segment import Segment, base_offset_of
 from .swap import recover_swap
 
-_COPY = "~"  # appended to the segment's name while it is copied
+_COPY_SUFFIX = "~"  # appended to the segment's name while it is copied
 
 
 def copy_unsynced(disk: Disk, store: KVStore) -> list[str]:
@@ -46,36 +46,36 @@ def _renew_log(disk: Disk, store: KVStore, directory: str, keys: Keys) -> list[s
     checkpoint = read_checkpoint(store, keys)
     recovery_point = checkpoint.recovery_point if checkpoint else 0
     bases = [base for name in disk.list(directory) if (base := base_offset_of(name)) is not None]
-    first = max((at for at, base in enumerate(bases) if base <= recovery_point), default=0)
+    first = max((index for index, base in enumerate(bases) if base <= recovery_point), default=0)
     renewed = []
     for base in bases[first:]:
         segment = Segment(disk, directory, base, created_ms=0, has_gaps=has_gaps or checkpoint is None)
         try:
             segment.size = segment.file.size()
-            is_promised = _promised_bytes(segment, OffsetIndex(store, keys), recovery_point) == segment.size
+            is_synced = _synced_bytes(segment, OffsetIndex(store, keys), recovery_point) == segment.size
         finally:
             segment.file.close()
-        if not is_promised:
+        if not is_synced:
             renew_file(disk, segment.path)
             renewed.append(segment.path)
     return renewed
 
 
-def _promised_bytes(segment: Segment, index: OffsetIndex, recovery_point: Offset) -> int:
+def _synced_bytes(segment: Segment, index: OffsetIndex, recovery_point: Offset) -> int:
     """Return the position at which the segment's batches below the recovery point end, or that of an earlier invalid batch."""
-    entry = _entry(segment, index, recovery_point)
+    entry = _scan_start(segment, index, recovery_point)
     position = entry.position
     try:
-        for found in walk(segment, position=position, offset=entry.offset):
-            if found.header.next_offset > recovery_point:
+        for batch in walk(segment, position=position, offset=entry.offset):
+            if batch.header.next_offset > recovery_point:
                 break
-            position = found.end
+            position = batch.end
     except DamagedBatch:
         pass  # recovery reports it
     return position
 
 
-def _entry(segment: Segment, index: OffsetIndex, recovery_point: Offset) -> IndexEntry:
+def _scan_start(segment: Segment, index: OffsetIndex, recovery_point: Offset) -> IndexEntry:
     """Return the last index entry up to the recovery point if a batch really begins there, or else the segment's start."""
     entry = index.floor(segment.base_offset, max(segment.base_offset, recovery_point))
     try:
@@ -88,12 +88,12 @@ def _entry(segment: Segment, index: OffsetIndex, recovery_point: Offset) -> Inde
 
 def renew_file(disk: Disk, path: str) -> None:
     """Replace a file with a durable copy of its current contents."""
-    disk.delete(path + _COPY)
-    with closing(disk.open(path)) as file, closing(disk.open(path + _COPY)) as copy:
+    disk.delete(path + _COPY_SUFFIX)
+    with closing(disk.open(path)) as file, closing(disk.open(path + _COPY_SUFFIX)) as copy:
         while copy.size() < file.size():
             data = file.read(copy.size(), CHUNK_BYTES)
             if not data:
                 raise StorageError(f"{path} has {copy.size()} bytes and should have {file.size()}")
             copy.append([data])
         copy.sync()
-    disk.rename(path + _COPY, path)
+    disk.rename(path + _COPY_SUFFIX, path)

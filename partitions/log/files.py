@@ -35,37 +35,42 @@ def read_files(segments: Sequence[Segment]) -> Iterator[tuple[Segment, Found | D
 
     After an invalid batch, reading continues with the next batch that can be found. Each segment is closed when it has been read.
     """
-    expected, previous = UNKNOWN, None
+    expected = UNKNOWN
+    previous = None
     for segment in segments:
         if previous is not None and expected not in (UNKNOWN, segment.base_offset):
             reason = f"the next segment begins at offset {segment.base_offset}"
             yield previous, DamagedBatch(previous, previous.size, expected, reason)
         expected = segment.base_offset
-        for found in _read_file(segment):
-            yield segment, found
-            expected = found.header.next_offset if isinstance(found, Found) else UNKNOWN
+        for batch in _read_file(segment):
+            yield segment, batch
+            expected = batch.header.next_offset if isinstance(batch, Found) else UNKNOWN
         segment.close()
         previous = segment
 
 
 def _read_file(segment: Segment) -> Iterator[Found | DamagedBatch]:
-    position, offset, leader_epoch = 0, segment.base_offset, UNKNOWN
+    position = 0
+    offset = segment.base_offset
+    leader_epoch = UNKNOWN
     while position < segment.size:
         try:
-            for found in walk(segment, position=position, offset=offset, leader_epoch=leader_epoch):
-                yield found
-                position, offset, leader_epoch = found.end, found.header.next_offset, found.header.leader_epoch
-        except DamagedBatch as bad:
-            yield bad
-            position, offset = _behind(bad)
+            for batch in walk(segment, position=position, offset=offset, leader_epoch=leader_epoch):
+                yield batch
+                position = batch.end
+                offset = batch.header.next_offset
+                leader_epoch = batch.header.leader_epoch
+        except DamagedBatch as damaged:
+            yield damaged
+            position, offset = _next_after(damaged)
             leader_epoch = UNKNOWN  # the previous batch's epoch may be the damaged field
 
 
-def _behind(bad: DamagedBatch) -> tuple[int, int]:
+def _next_after(damaged: DamagedBatch) -> tuple[int, int]:
     """Return the position and offset of the batch after a damaged one, or the end of the file if none can be found."""
-    segment = bad.segment
+    segment = damaged.segment
     try:
-        position = bad.position + read_header(segment.read(bad.position, HEADER_SIZE)).size
+        position = damaged.position + read_header(segment.read(damaged.position, HEADER_SIZE)).size
         return position, read_header(segment.read(position, HEADER_SIZE)).base_offset
     except (BatchError, StorageError):
         return segment.size, UNKNOWN

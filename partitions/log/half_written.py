@@ -39,9 +39,11 @@ def is_half_written(bad: DamagedBatch, segment_bytes: int | None = None) -> bool
 
 def _is_whole(remainder: bytes, header: BatchHeader) -> bool:
     """Return whether the batch's CRC matches with a shorter length. No CRC covers the length field, so it may be corrupt."""
-    crc, start = 0, CRC_START
+    crc = 0
+    start = CRC_START
     for end in _possible_ends(remainder, header.next_offset):
-        crc, start = crc32c(memoryview(remainder)[start:end], crc), end
+        crc = crc32c(memoryview(remainder)[start:end], crc)
+        start = end
         if crc == header.crc:
             return True
     return False
@@ -49,8 +51,8 @@ def _is_whole(remainder: bytes, header: BatchHeader) -> bool:
 
 def _possible_ends(remainder: bytes, next_offset: Offset) -> Iterator[int]:
     """Yield the positions at which the batch could end: each occurrence of the next base offset, and the end of the file."""
-    found = remainder.find(_OFFSET.pack(next_offset), HEADER_SIZE)
-    while found >= 0:
-        yield found
-        found = remainder.find(_OFFSET.pack(next_offset), found + 1)
+    position = remainder.find(_OFFSET.pack(next_offset), HEADER_SIZE)
+    while position >= 0:
+        yield position
+        position = remainder.find(_OFFSET.pack(next_offset), position + 1)
     yield len(remainder)

@@ -63,8 +63,8 @@ class _Block(Value, frozen=True):
 
     def floor(self, offset: Offset) -> IndexEntry:
         """Return the block's last entry at or below `offset`."""
-        at = bisect_right(self.deltas, offset - self.segment_base) - 1
-        return IndexEntry(self.segment_base + self.deltas[at], self.positions[at], self.timestamps[at])
+        index = bisect_right(self.deltas, offset - self.segment_base) - 1
+        return IndexEntry(self.segment_base + self.deltas[index], self.positions[index], self.timestamps[index])
 
     def below(self, offset: Offset) -> "_Block":
         """Return a block with only the entries below `offset`."""
@@ -83,7 +83,11 @@ def encode_blocks(segment_base: int, entries: Sequence[IndexEntry]) -> Iterator[
 def stored_positions(store: KVStore, keys: Keys, *, start: int, end: int) -> dict[int, int]:
     """Return offset -> byte position of the stored index entries of the segment with the offsets from `start` to `end`."""
     blocks = (_Block.decode(value) for _, value in store.scan(keys.index(start), keys.index(end)))
-    return {block.segment_base + delta: at for block in blocks for delta, at in zip(block.deltas, block.positions, strict=True)}
+    return {
+        block.segment_base + delta: position
+        for block in blocks
+        for delta, position in zip(block.deltas, block.positions, strict=True)
+    }
 
 
 class OffsetIndex:
@@ -151,11 +155,11 @@ class OffsetIndex:
 
     def floor_in_memory(self, segment_base: int, offset: Offset) -> IndexEntry | None:
         """Return the segment's last entry at or below `offset`, or None if finding it needs a read of the store."""
-        at = bisect_right(self._offsets, offset) - 1
-        if at >= 0:
-            if self._bases[at] == segment_base:
-                return IndexEntry(self._offsets[at], self._positions[at], self._timestamps[at])
-            if self._bases[at] < segment_base:
+        index = bisect_right(self._offsets, offset) - 1
+        if index >= 0:
+            if self._bases[index] == segment_base:
+                return IndexEntry(self._offsets[index], self._positions[index], self._timestamps[index])
+            if self._bases[index] < segment_base:
                 return IndexEntry(segment_base, 0, NO_TIMESTAMP)
         return IndexEntry(segment_base, 0, NO_TIMESTAMP) if offset == segment_base else None
 
@@ -181,12 +185,12 @@ class OffsetIndex:
         end = bisect_left(self._offsets, below)
         start = self._stored_count
         while start < end:
-            run = min(end, start + BLOCK_ENTRIES, bisect_right(self._bases, self._bases[start]))
-            is_last_of_segment = run < len(self._bases) and self._bases[run] != self._bases[start]
-            if run - start < BLOCK_ENTRIES and not is_last_of_segment and not all_entries:
+            block_end = min(end, start + BLOCK_ENTRIES, bisect_right(self._bases, self._bases[start]))
+            is_last_of_segment = block_end < len(self._bases) and self._bases[block_end] != self._bases[start]
+            if block_end - start < BLOCK_ENTRIES and not is_last_of_segment and not all_entries:
                 break
-            self._put_block(batch, start, run)
-            start = self._stored_count = run
+            self._put_block(batch, start, block_end)
+            start = self._stored_count = block_end
         if self._stored_count > TAIL_ENTRIES_MAX:
             self._delete_front(self._stored_count - TAIL_ENTRIES_MAX // 2)
 
@@ -195,12 +199,14 @@ class OffsetIndex:
 
         The next batch gets an entry, because its distance to the last remaining one is not known.
         """
-        offset, self._bytes_since_entry = cut.offset, self.interval_bytes
+        offset = cut.offset
+        self._bytes_since_entry = self.interval_bytes
         end = bisect_left(self._offsets, offset)
         for column in (self._bases, self._offsets, self._positions, self._timestamps):
             del column[end:]
         self._stored_count = min(self._stored_count, end)
-        self._cached, self._last = None, _NO_BATCH
+        self._cached = None
+        self._last = _NO_BATCH
         straddling = self._store.floor(self._keys.index(offset - 1), self._keys.index(0)) if offset > 0 else None
         if straddling is not None:
             batch.put(straddling[0], _Block.decode(straddling[1]).below(offset).encode())
@@ -227,7 +233,8 @@ class OffsetIndex:
         """
         self.drain(batch, below=base_offset, all_entries=True)
         self._delete_front(bisect_left(self._offsets, end_offset))
-        self._cached, self._last = None, _NO_BATCH
+        self._cached = None
+        self._last = _NO_BATCH
         batch.delete_range(self._keys.index(base_offset), self._keys.index(end_offset))
         for first_offset, block in blocks:
             batch.put(self._keys.index(first_offset), block)
@@ -245,10 +252,10 @@ class OffsetIndex:
 
     def _stored_block(self, segment_base: int, offset: Offset) -> _Block | None:
         """Return the segment's last stored block that begins at or below `offset`, if there is one."""
-        found = self._store.floor(self._keys.index(offset), self._keys.index(segment_base))
-        if found is None:
+        stored = self._store.floor(self._keys.index(offset), self._keys.index(segment_base))
+        if stored is None:
             return None
-        if self._cached is None or self._cached[0] != found[0]:
-            self._cached = (found[0], _Block.decode(found[1]))
+        if self._cached is None or self._cached[0] != stored[0]:
+            self._cached = (stored[0], _Block.decode(stored[1]))
         block = self._cached[1]
         return block if block.segment_base == segment_base else None

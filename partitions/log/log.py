@@ -69,16 +69,16 @@ def open_log(
     """
     derived = Derived(at, config, settings, is_blank=is_blank)
     if is_blank:
-        found = blank(at, derived, wall_ms)
+        recovered = blank(at, derived, wall_ms)
     else:
-        own = unsaved or Unsaved(at.disk, at.store)
-        found = recover(at, derived, own, segment_bytes=segment_bytes_max(config), wall_ms=wall_ms)
-        if unsaved is None or found.must_reset:
-            own.save()
-    log = Log(at, config, found, journal or Journal(at.disk), wall_ms)
-    if found.must_reset:
+        pending = unsaved or Unsaved(at.disk, at.store)
+        recovered = recover(at, derived, pending, segment_bytes=segment_bytes_max(config), wall_ms=wall_ms)
+        if unsaved is None or recovered.must_reset:
+            pending.save()
+    log = Log(at, config, recovered, journal or Journal(at.disk), wall_ms)
+    if recovered.must_reset:
         log.reset(log.start_offset, clears_torn_tail=False)
-    return log, found.report, found.damage
+    return log, recovered.report, recovered.damage
 
 
 class Log:
@@ -86,9 +86,15 @@ class Log:
 
     def __init__(self, at: Location, config: TopicConfig, found: Recovered, journal: Journal, wall_ms: int) -> None:
         self.location = at
-        self.disk, self.directory, self.store, self.keys = at.disk, at.directory, at.store, at.keys
+        self.disk = at.disk
+        self.directory = at.directory
+        self.store = at.store
+        self.keys = at.keys
         self.derived = derived = found.derived
-        self.index, self.epochs, self.aborted, self.producers = derived.index, derived.epochs, derived.aborted, derived.producers
+        self.index = derived.index
+        self.epochs = derived.epochs
+        self.aborted = derived.aborted
+        self.producers = derived.producers
         self.config = config
         self.segment_bytes = segment_bytes_max(config)
         # The first offset that may be read; it can lie inside a segment or a batch.
@@ -109,7 +115,8 @@ class Log:
             segment.has_gaps = self.has_gaps
 
     def apply_config(self, config: TopicConfig) -> None:
-        self.config, self.segment_bytes = config, segment_bytes_max(config)
+        self.config = config
+        self.segment_bytes = segment_bytes_max(config)
         self.derived.apply_config(config)
         self._set_segments(self.segments)
 
@@ -195,23 +202,24 @@ class Log:
         memory.
         """
         buffers: list[Buffer] = []
-        size, next_offset = 0, offset
+        size = 0
+        next_offset = offset
         while next_offset < limit and (size < max_bytes or not buffers):
             segment = self.segment_at(next_offset)
             try:
-                found = self._read_segment(segment, next_offset, limit, max_bytes - size, prefetched)
+                result = self._read_segment(segment, next_offset, limit, max_bytes - size, prefetched)
             except DamagedBatch:
                 if buffers:
                     break
                 raise
-            if isinstance(found, CacheMiss):
-                return Batches(buffers, size, next_offset, found)
-            data, following = found
+            if isinstance(result, CacheMiss):
+                return Batches(buffers, size, next_offset, result)
+            data, end_offset = result
             if not data or (buffers and len(data) > max_bytes - size):
                 break
             buffers.append(data)
             size += len(data)
-            next_offset = following
+            next_offset = end_offset
             if next_offset < segment.next_offset:  # there was no room for more, or no more below the limit
                 break
         return Batches(buffers, size, next_offset)
@@ -225,9 +233,9 @@ class Log:
         first = max(0, bisect_right(self._bases, offset) - 1)
         for segment in self.segments[first:]:
             entry = self.index.floor(segment.base_offset, max(offset, segment.base_offset))
-            for found in walk(segment, position=entry.position, offset=entry.offset):
-                if found.header.next_offset > offset:
-                    yield segment, found
+            for batch in walk(segment, position=entry.position, offset=entry.offset):
+                if batch.header.next_offset > offset:
+                    yield segment, batch
 
     # --- truncating and deleting
 
@@ -298,24 +306,24 @@ class Log:
         An offset below the current start changes nothing. The active segment is never deleted.
         """
         assert offset <= self.end_offset, (offset, self.end_offset)
-        doomed = list(takewhile(lambda segment: segment.next_offset <= offset, self.segments[:-1]))
+        obsolete = list(takewhile(lambda segment: segment.next_offset <= offset, self.segments[:-1]))
         # A segment below the log start could not be deleted while it was active. It may have been rolled since.
-        if offset < self.start_offset or (offset == self.start_offset and not doomed):
+        if offset < self.start_offset or (offset == self.start_offset and not obsolete):
             return 0
         self.settle_swap()
         self.start_offset = offset
         batch = WriteBatch()
         put_log_start(batch, self.keys, offset)
-        if not doomed:
+        if not obsolete:
             self.store.write(batch)
             return 0
-        self.derived.drop_below(offset, self.segments[len(doomed)].base_offset, batch)
+        self.derived.drop_below(offset, self.segments[len(obsolete)].base_offset, batch)
         self.store.write(batch)
         self.store.sync()
-        self._delete(doomed)
-        self._set_segments(self.segments[len(doomed) :])
+        self._delete(obsolete)
+        self._set_segments(self.segments[len(obsolete) :])
         self.durable.on_names_changed()
-        return len(doomed)
+        return len(obsolete)
 
     # --- compacting
 
@@ -345,15 +353,18 @@ class Log:
         Readers see it at once. The caller must finish the returned swap, which blocks.
         """
         self.settle_swap()
-        if self.journal.has_writes_to(self.directory, [one.path for one in old]):
+        if self.journal.has_writes_to(self.directory, [replaced.path for replaced in old]):
             self._files.before_rewrite()
-        at = self.segments.index(old[0])
+        first_index = self.segments.index(old[0])
         segment = Segment(self.disk, self.directory, cleaned.base_offset, created_ms=cleaned.created_ms, has_gaps=True)
-        segment.next_offset, segment.size, segment.max_timestamp = cleaned.next_offset, cleaned.size, cleaned.max_timestamp
+        segment.next_offset = cleaned.next_offset
+        segment.size = cleaned.size
+        segment.max_timestamp = cleaned.max_timestamp
         segment.written_ms = old[-1].written_ms
-        segment.path, segment.is_pinned = f"{self.directory}/{cleaned_name(cleaned.base_offset)}", True
+        segment.path = f"{self.directory}/{cleaned_name(cleaned.base_offset)}"
+        segment.is_pinned = True
         assert segment.file.size() == cleaned.size, f"{segment.path} has {segment.file.size()} bytes, expected {cleaned.size}"
-        held = [file for file in map(self._files.take, old) if file is not None]
+        old_files = [file for file in map(self._files.take, old) if file is not None]
         batch = WriteBatch()
         put_swap(batch, self.keys, cleaned.base_offset, cleaned.next_offset)
         batch.delete_range(self.keys.segment(cleaned.base_offset), self.keys.segment(cleaned.next_offset))
@@ -363,9 +374,9 @@ class Log:
             batch.delete(self.keys.aborted(marker_offset))
         self.set_compaction(replace(self.compaction, has_gaps=True), batch)
         self.store.write(batch)
-        self._set_segments([*self.segments[:at], segment, *self.segments[at + len(old) :]])
+        self._set_segments([*self.segments[:first_index], segment, *self.segments[first_index + len(old) :]])
         self.swaps += 1
-        self._swap = PendingSwap(self.disk, self.store, self.keys, self.directory, segment, held)
+        self._swap = PendingSwap(self.disk, self.store, self.keys, self.directory, segment, old_files)
         return self._swap
 
     def settle_swap(self) -> None:
@@ -471,22 +482,27 @@ class Log:
         active = self.active
         return active.size + size <= self.segment_bytes and last.last_offset - active.base_offset <= RELATIVE_OFFSET_MAX
 
-    def _fitting_count(self, found: Sequence[Found]) -> int:
+    def _fitting_count(self, batches: Sequence[Found]) -> int:
         """Return how many of the leading batches fit into the active segment; at least one."""
         count = 1
-        while count < len(found) and self._fits(found[count].end - found[0].position, found[count].header):
+        while count < len(batches) and self._fits(batches[count].end - batches[0].position, batches[count].header):
             count += 1
         return count
 
     def _append_run(self, data: memoryview, run: Sequence[Found], event_ids: FetchedIds) -> None:
-        active, newest = self.active, self.active.max_timestamp
+        active = self.active
+        newest = self.active.max_timestamp
         start = end = run[0].position
-        for found in run:
-            header, at, size = found.header, found.position, found.header.size
-            end = at + size
-            stored = StoredBatch(header, active, active.size + at - start, size, newest, self.wall_ms, (data[at:end],))
+        for batch in run:
+            header = batch.header
+            position = batch.position
+            size = batch.header.size
+            end = position + size
+            stored = StoredBatch(
+                header, active, active.size + position - start, size, newest, self.wall_ms, (data[position:end],)
+            )
             if event_ids:
-                stored.event_ids = event_ids.get(at)
+                stored.event_ids = event_ids.get(position)
             self.derived.on_append(stored)
             if (timestamp := header.newest_timestamp) > newest:
                 newest = timestamp
@@ -516,11 +532,12 @@ class Log:
 
     def _restore_producers(self) -> None:
         """Restore the producers from the newest snapshot and the batches after it."""
-        history, batch = self.derived.history, WriteBatch()
+        history = self.derived.history
+        batch = WriteBatch()
         start = history.restore(self.end_offset, first_base=self._bases[0])
-        for segment, found in self.walk_from(start) if start < self.end_offset else ():
-            header = found.header
-            history.learn(StoredBatch(header, segment, found.position, header.size, NO_TIMESTAMP, self.wall_ms), batch)
+        for segment, replayed in self.walk_from(start) if start < self.end_offset else ():
+            header = replayed.header
+            history.learn(StoredBatch(header, segment, replayed.position, header.size, NO_TIMESTAMP, self.wall_ms), batch)
         if batch:
             self.store.write(batch)
 
@@ -531,9 +548,10 @@ class Log:
         if segment is not self.active and not segment.is_pinned:
             self._files.on_read(segment)
         base = segment.base_offset
-        if (entry := self.index.last_batch(base, offset) or self.index.floor_in_memory(base, offset)) is None:
-            if prefetched and (place := prefetched.missing_keys(self.store, self.keys.index(base), self.keys.index(offset))):
-                return place
+        entry = self.index.last_batch(base, offset) or self.index.floor_in_memory(base, offset)
+        if entry is None:
+            if prefetched and (miss := prefetched.missing_keys(self.store, self.keys.index(base), self.keys.index(offset))):
+                return miss
             entry = self.index.floor(base, offset)
         slack = 0 if entry.offset == offset else self.index.interval_bytes
         return read_from(self.disk, segment, self.epochs, entry, prefetched, offset=offset, limit=limit, room=room, slack=slack)

@@ -20,7 +20,9 @@ class OpenFiles:
     """
 
     def __init__(self, durable: Durability, journal: Journal, directory: str) -> None:
-        self._durable, self._journal, self._directory = durable, journal, directory
+        self._durable = durable
+        self._journal = journal
+        self._directory = directory
         self._unsynced: dict[Segment, None] = {}  # the segments that were written since the last flush began
         self._tail: bytes | None = b""  # the unsynced bytes; None if they are not for the journal
         self._opened: dict[Segment, None] = {}  # rolled segments with an open file, the least recently read first
@@ -38,7 +40,8 @@ class OpenFiles:
 
         The caller must make them durable.
         """
-        data, self._tail = self._tail, b""
+        data = self._tail
+        self._tail = b""
         if data and len(self._unsynced) == 1:
             segment = self._unsynced.popitem()[0]
             file = segment.file

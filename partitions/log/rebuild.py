@@ -43,33 +43,33 @@ def rebuild(
     config = config or TopicConfig()
     replay_journal(disk, store)
     copy_unsynced(disk, store)
-    done = []
+    results = []
     for name in disk.list(LOGS_DIRECTORY):
         owner = parse_directory_name(name)
         if owner is None:
             continue
         tp, topic_id = owner
-        at = Location(tp, disk, f"{LOGS_DIRECTORY}/{name}", store, Keys(topic_id, tp.partition))
-        done.append(Rebuilt(at.directory, topic_id, tp.partition, _rebuild_one(at, config, wall_ms)))
+        location = Location(tp, disk, f"{LOGS_DIRECTORY}/{name}", store, Keys(topic_id, tp.partition))
+        results.append(Rebuilt(location.directory, topic_id, tp.partition, _rebuild_log(location, config, wall_ms)))
         if progress is not None:
-            progress(done[-1])
-    return done
+            progress(results[-1])
+    return results
 
 
-def _rebuild_one(at: Location, config: TopicConfig, wall_ms: int) -> RecoveryReport:
-    start_offset = read_log_start(at.store, at.keys)  # the segments do not record it
+def _rebuild_log(location: Location, config: TopicConfig, wall_ms: int) -> RecoveryReport:
+    start_offset = read_log_start(location.store, location.keys)  # the segments do not record it
     batch = WriteBatch()
-    batch.delete_range(*at.keys.everything())
-    if (torn_tail := read_torn_tail(at.store, at.keys)) is not None:
-        put_torn_tail(batch, at.keys, torn_tail)
-    at.store.write(batch)
-    log, report, damage = open_log(at, config, PartitionSettings(), wall_ms=wall_ms)
+    batch.delete_range(*location.keys.everything())
+    if (torn_tail := read_torn_tail(location.store, location.keys)) is not None:
+        put_torn_tail(batch, location.keys, torn_tail)
+    location.store.write(batch)
+    log, report, damage = open_log(location, config, PartitionSettings(), wall_ms=wall_ms)
     if damage is None:
         if log.start_offset < start_offset <= log.end_offset:
             log.raise_start(start_offset)
         batch = WriteBatch()
         log.put_final(batch)
-        at.store.write(batch)
+        location.store.write(batch)
     log.close()
-    at.store.sync()
+    location.store.sync()
     return report

@@ -166,7 +166,8 @@ class _Recovery:
 
     def _forget_everything(self) -> None:
         """Delete the partition's keys. Without a checkpoint it is unknown which state of the log they describe."""
-        store, everything = self.at.store, self.at.keys.everything()
+        store = self.at.store
+        everything = self.at.keys.everything()
         if next(iter(store.scan(*everything)), None) is None:  # deleting an empty range would still slow down later reads
             return
         batch = WriteBatch()
@@ -179,18 +180,18 @@ class _Recovery:
 
     def _list_segments(self) -> None:
         """Finish an interrupted swap or deletion, and load the segments' names and sizes and the log start offset."""
-        at = self.at
-        recover_swap(at.disk, at.store, at.keys, at.directory)
-        self.catalogue = read_segments(at.store, at.keys)
-        bases = [base for name in at.disk.list(at.directory) if (base := base_offset_of(name)) is not None]
-        self.start_offset = bases[0] if self.checkpoint is None and bases else read_log_start(at.store, at.keys)
+        location = self.at
+        recover_swap(location.disk, location.store, location.keys, location.directory)
+        self.catalogue = read_segments(location.store, location.keys)
+        bases = [base for name in location.disk.list(location.directory) if (base := base_offset_of(name)) is not None]
+        self.start_offset = bases[0] if self.checkpoint is None and bases else read_log_start(location.store, location.keys)
         if self.recovery_point > self.start_offset:
             self.promised_end = self.recovery_point
         # Retention stores the new log start, and then deletes files. Finish an interrupted deletion.
         if len(bases) > 1 and bases[1] <= self.start_offset:
-            at.store.sync()
+            location.store.sync()
         while len(bases) > 1 and bases[1] <= self.start_offset:
-            at.disk.delete(self._segment(bases.pop(0)).path)
+            location.disk.delete(self._segment(bases.pop(0)).path)
         self.segments = [self._segment(base) for base in bases]
         for segment in self.segments:
             segment.size = segment.file.size()
@@ -205,25 +206,26 @@ class _Recovery:
 
     def _begin_empty(self) -> None:
         """Set up a log without segment files. If records were synced before, report their loss as damage."""
-        at, start = self.at, self.start_offset
+        location = self.at
+        start = self.start_offset
         if self.checkpoint is None:
             self.compaction = CompactionRecord()
         self.has_files = self.checkpoint is not None and bool(start or self.recovery_point or self.derived.is_known_from(0))
         if self.has_files:
-            at.disk.make_directory(at.directory, durable=False)
-            self.segments = [at.create_segment(start, self.wall_ms, has_gaps=self.compaction.has_gaps)]
+            location.disk.make_directory(location.directory, durable=False)
+            self.segments = [location.create_segment(start, self.wall_ms, has_gaps=self.compaction.has_gaps)]
         else:
             self.segments = [self._segment(0)]
         if self.promised_end >= 0:
             self._note_damage(start, "there are no segments")
             return
         # The checkpoint marks the partition as known: recovery can distinguish a lost store from a young log.
-        put_checkpoint(self.batch, at.keys, Checkpoint(start, start, self.truncations))
+        put_checkpoint(self.batch, location.keys, Checkpoint(start, start, self.truncations))
         if not self.has_files:
-            at.store.write(self.batch)  # the log has no other state; the first flush syncs this
+            location.store.write(self.batch)  # the log has no other state; the first flush syncs this
             return
-        put_log_start(self.batch, at.keys, start)
-        self._forget_behind_end()
+        put_log_start(self.batch, location.keys, start)
+        self._forget_beyond_end()
 
     # --- deciding what must be read
 
@@ -234,16 +236,16 @@ class _Recovery:
         if first_base > self.start_offset:
             self._on_gap_at_start()
             return
-        vouched = self._vouched(self.segments)
-        snapshot = self.derived.history.newest_snapshot(self.recovery_point) if vouched == len(self.segments) else None
+        trusted_count = self._count_trusted(self.segments)
+        snapshot = self.derived.history.newest_snapshot(self.recovery_point) if trusted_count == len(self.segments) else None
         if snapshot is not None and snapshot.offset == self.end_offset:
             # A process that died after it rolled may have left the name of an empty segment that was never synced.
             self.unsaved.directories.append(self.at.directory)
             if self.derived.is_known_from(self.end_offset):
-                self._forget_behind_end()
+                self._forget_beyond_end()
             self.derived.restore(self.end_offset, self.wall_ms, first_base=first_base)
         else:
-            self._scan(vouched)
+            self._scan(trusted_count)
         if self.end_offset < self.promised_end and self.damage is None:
             self._note_damage(self.end_offset, f"the log ends there, and was synced up to offset {self.recovery_point}")
 
@@ -258,14 +260,14 @@ class _Recovery:
         self.segments = [Segment(self.at.disk, self.at.directory, start, created_ms=self.wall_ms)]
         self.is_new = True  # its file is created by the repair
 
-    def _forget_behind_end(self) -> None:
+    def _forget_beyond_end(self) -> None:
         """Durably remove the derived data beyond the end of the log."""
         end = self.end_offset
         self.derived.forget_from(Cut(end, end, end), self.segments[-1].base_offset, self.batch)
         self._save_later()
         self.unsaved.save()
 
-    def _vouched(self, segments: list[Segment]) -> int:
+    def _count_trusted(self, segments: list[Segment]) -> int:
         """Return the number of leading segments that were synced and match the catalogue, and fill in their fields from it."""
         for count, segment in enumerate(segments):
             record = self.catalogue.get(segment.base_offset)
@@ -282,26 +284,26 @@ class _Recovery:
 
     # --- reading the rest
 
-    def _scan(self, vouched: int) -> None:
+    def _scan(self, trusted_count: int) -> None:
         """Restore the newest usable snapshot, check and replay the batches from there on, and save the result."""
         segments = self.segments
         # The checkpoint may be older than the log start, and only a snapshot knows the producers of deleted records.
         newest = max(self.recovery_point, self.start_offset)
         snapshot_offset = self.derived.restore(newest, self.wall_ms, first_base=segments[0].base_offset)
         start = max(segments[0].base_offset, min(self.recovery_point, snapshot_offset))
-        first = min(vouched, max(i for i, segment in enumerate(segments) if segment.base_offset <= start))
-        last = segments[first + 1].base_offset - 1 if first + 1 < len(segments) else start
-        entry = self._entry(segments[first], min(start, last))
+        first_index = min(trusted_count, max(index for index, segment in enumerate(segments) if segment.base_offset <= start))
+        last_offset = segments[first_index + 1].base_offset - 1 if first_index + 1 < len(segments) else start
+        entry = self._scan_start(segments[first_index], min(start, last_offset))
         # The stored leader epochs below the recovery point are correct. They are kept, and the batches are checked against them.
         cut = Cut(entry.offset, max(entry.offset, snapshot_offset), max(entry.offset, self.promised_end))
-        self.derived.forget_from(cut, segments[first].base_offset, self.batch)
+        self.derived.forget_from(cut, segments[first_index].base_offset, self.batch)
         try:
-            self._scan_from(first, entry, snapshot_offset)
-        except DamagedBatch as bad:
-            self._end_at(bad)
-        self._save_scanned(first)
+            self._scan_from(first_index, entry, snapshot_offset)
+        except DamagedBatch as damaged:
+            self._end_at(damaged)
+        self._save_scanned(first_index)
 
-    def _entry(self, segment: Segment, offset: Offset) -> IndexEntry:
+    def _scan_start(self, segment: Segment, offset: Offset) -> IndexEntry:
         """Return where the scan begins: the index entry for `offset` if a batch really begins there, or else the
         segment's start.
         """
@@ -314,31 +316,37 @@ class _Recovery:
                 pass
         return IndexEntry(segment.base_offset, 0, NO_TIMESTAMP)
 
-    def _scan_from(self, first: int, entry: IndexEntry, snapshot_offset: int) -> None:
+    def _scan_from(self, first_index: int, entry: IndexEntry, snapshot_offset: int) -> None:
         """Check and replay the batches from `entry` to the end of the last file. Raises DamagedBatch."""
-        position, expected, max_timestamp = entry.position, entry.offset, entry.max_timestamp
-        current, leader_epoch = self.segments[first], UNDEFINED_EPOCH
-        for segment in self.segments[first:]:
+        position = entry.position
+        expected = entry.offset
+        max_timestamp = entry.max_timestamp
+        current = self.segments[first_index]
+        leader_epoch = UNDEFINED_EPOCH
+        for segment in self.segments[first_index:]:
             if segment is not current:
                 if segment.base_offset != expected:
                     reason = f"the next segment begins at offset {segment.base_offset}"
                     raise DamagedBatch(current, current.size, expected, reason)
-                current, position, max_timestamp = segment, 0, NO_TIMESTAMP
+                current = segment
+                position = 0
+                max_timestamp = NO_TIMESTAMP
                 self._save_segment_end(expected, snapshot_offset)
-            current.next_offset, current.max_timestamp = expected, max_timestamp
-            for found in walk(current, position=position, offset=expected, leader_epoch=leader_epoch):
-                self._check_epoch(found, current, expected)
-                leader_epoch = found.header.leader_epoch
-                self.has_gaps |= found.header.base_offset > expected
-                self._note(found, current, snapshot_offset)
-                expected = found.header.next_offset
+            current.next_offset = expected
+            current.max_timestamp = max_timestamp
+            for batch in walk(current, position=position, offset=expected, leader_epoch=leader_epoch):
+                self._check_epoch(batch, current, expected)
+                leader_epoch = batch.header.leader_epoch
+                self.has_gaps |= batch.header.base_offset > expected
+                self._note(batch, current, snapshot_offset)
+                expected = batch.header.next_offset
             current.next_offset = expected
 
-    def _check_epoch(self, found: Found, segment: Segment, expected: int) -> None:
+    def _check_epoch(self, batch: Found, segment: Segment, expected: int) -> None:
         """Raise DamagedBatch if a batch below the recovery point has another leader epoch than the store recorded."""
-        offset = found.header.base_offset
-        if offset < self.promised_end and (reason := self.derived.epochs.contradiction(offset, found.header.leader_epoch)):
-            raise DamagedBatch(segment, found.position, expected, reason)
+        offset = batch.header.base_offset
+        if offset < self.promised_end and (reason := self.derived.epochs.contradiction(offset, batch.header.leader_epoch)):
+            raise DamagedBatch(segment, batch.position, expected, reason)
 
     def _save_segment_end(self, offset: Offset, snapshot_offset: int) -> None:
         """Write the collected data to the store, so that memory does not grow with the length of the scan."""
@@ -348,51 +356,52 @@ class _Recovery:
         self.at.store.write(self.batch)
         self.batch = WriteBatch()
 
-    def _note(self, found: Found, segment: Segment, snapshot_offset: int) -> None:
+    def _note(self, batch: Found, segment: Segment, snapshot_offset: int) -> None:
         """Update the derived data and the counters with a valid batch."""
-        header = found.header
-        stored = StoredBatch(header, segment, found.position, header.size, segment.max_timestamp, self.wall_ms)
+        header = batch.header
+        stored = StoredBatch(header, segment, batch.position, header.size, segment.max_timestamp, self.wall_ms)
         self.derived.on_replayed(stored, self.batch, is_in_snapshot=header.next_offset <= snapshot_offset)
         segment.max_timestamp = max(segment.max_timestamp, header.newest_timestamp)
         self.scanned_bytes += header.size
         self.batches += 1
 
-    def _end_at(self, bad: DamagedBatch) -> None:
+    def _end_at(self, damaged: DamagedBatch) -> None:
         """End the log before an invalid batch: truncate a torn write, or else report damage or a torn tail."""
-        count = self.segments.index(bad.segment) + 1
+        count = self.segments.index(damaged.segment) + 1
         self.segments, later = self.segments[:count], self.segments[count:]
         later_bytes = sum(segment.size for segment in later)
         is_damage = (
-            bad.offset < self.promised_end
-            or isinstance(bad.__cause__, StorageError)  # a crash does not make bytes unreadable
-            or (self.checkpoint is None and (later_bytes > 0 or self._goes_on(bad)))
+            damaged.offset < self.promised_end
+            or isinstance(damaged.__cause__, StorageError)  # a crash does not make bytes unreadable
+            or (self.checkpoint is None and (later_bytes > 0 or self._has_next_batch(damaged)))
         )
-        if not is_damage and is_half_written(bad, self.segment_bytes):
-            self.truncated_bytes = bad.segment.size - bad.position + later_bytes
-            self.at.cut(bad.segment, bad.position, bad.offset)
+        if not is_damage and is_half_written(damaged, self.segment_bytes):
+            self.truncated_bytes = damaged.segment.size - damaged.position + later_bytes
+            self.at.cut(damaged.segment, damaged.position, damaged.offset)
         else:
-            bad.segment.size, bad.segment.next_offset = bad.position, bad.offset
-            self._note_damage(bad.offset, bad.reason, is_certain=is_damage)
+            damaged.segment.size = damaged.position
+            damaged.segment.next_offset = damaged.offset
+            self._note_damage(damaged.offset, damaged.reason, is_certain=is_damage)
 
     @staticmethod
-    def _goes_on(bad: DamagedBatch) -> bool:
+    def _has_next_batch(damaged: DamagedBatch) -> bool:
         """Return whether another batch seems to follow the invalid one. A crash tears the end of a log, not its middle."""
         try:
-            header = read_header(bad.segment.read(bad.position, 128))
-            follower = read_header(bad.segment.read(bad.position + header.size, 128))
+            header = read_header(damaged.segment.read(damaged.position, 128))
+            next_header = read_header(damaged.segment.read(damaged.position + header.size, 128))
         except (BatchError, ValueError):
             return False
-        return follower.base_offset == header.next_offset
+        return next_header.base_offset == header.next_offset
 
     # --- saving the result
 
-    def _save_scanned(self, first: int) -> None:
+    def _save_scanned(self, first_index: int) -> None:
         """Sync the scanned segments, which the previous process may not have done, and queue the store's updates.
 
         The sync of the last segment and the write to the store happen when the caller saves `unsaved`.
         """
         keys = self.at.keys
-        for segment in self.segments[first:-1]:
+        for segment in self.segments[first_index:-1]:
             segment.file.sync()
             segment.close()
             put_segment(self.batch, keys, segment.base_offset, segment.record())
@@ -422,8 +431,8 @@ class _Recovery:
         self.damage = Damage(offset, reason, is_certain)
 
     def _high_watermark(self) -> Offset:
-        known = self.checkpoint.high_watermark if self.checkpoint else 0
-        return min(max(known, self.start_offset), self.end_offset)
+        checkpointed = self.checkpoint.high_watermark if self.checkpoint else 0
+        return min(max(checkpointed, self.start_offset), self.end_offset)
 
     def _report(self) -> RecoveryReport:
         return RecoveryReport(

@@ -31,10 +31,11 @@ class Prefetched:
 
     def missing_bytes(self, disk: Disk, segment: Segment, position: int, size: int) -> CacheMiss | None:
         """Return a cache miss if this range of a segment must be prefetched first, or None if it may be read now."""
-        name, size = (segment.path, position), min(size, segment.size - position)
+        name = (segment.path, position)
+        size = min(size, segment.size - position)
         count = self._counts.get(name, 0)
-        is_near = segment.is_open or count  # opening a file may wait for its inode
-        if size <= 0 or count >= PREFETCHES_MAX or (is_near and segment.file.is_cached(position, size)):
+        may_open = segment.is_open or count  # opening a file may wait for its inode
+        if size <= 0 or count >= PREFETCHES_MAX or (may_open and segment.file.is_cached(position, size)):
             return None
         return CacheMiss(name, size, partial(disk.prefetch, segment.path, position, max(size, PREFETCH_BYTES_MIN)))
 

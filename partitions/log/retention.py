@@ -26,8 +26,8 @@ def retained_from(segments: Sequence[Segment], config: TopicConfig, *, high_wate
     excess = size - config.retention_bytes if config.retention_bytes >= 0 else 0
     offset = segments[0].base_offset
     for segment in segments[:-1]:
-        is_too_many = excess >= segment.size > 0
-        if segment.next_offset > high_watermark or not (is_too_many or is_expired(segment, config, wall_ms)):
+        exceeds_size = excess >= segment.size > 0
+        if segment.next_offset > high_watermark or not (exceeds_size or is_expired(segment, config, wall_ms)):
             break
         excess -= segment.size
         offset = segment.next_offset

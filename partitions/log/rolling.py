@@ -26,5 +26,5 @@ def roll_after_ms(segment: Segment, config: TopicConfig, directory: str) -> int:
     """
     segment_ms = min(config.segment_ms, config.max_compaction_lag_ms) if config.is_compacted else config.segment_ms
     jitter_max = min(config.segment_jitter_ms, segment_ms)
-    chance = crc32(f"{directory}/{segment.base_offset}".encode()) if jitter_max else 0
-    return segment_ms - chance % jitter_max if jitter_max else segment_ms
+    path_hash = crc32(f"{directory}/{segment.base_offset}".encode()) if jitter_max else 0
+    return segment_ms - path_hash % jitter_max if jitter_max else segment_ms

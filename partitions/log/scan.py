@@ -20,7 +20,7 @@ from .segment import Segment
 CHUNK_BYTES = 1 << 20
 LENGTH_MIN = HEADER_SIZE - LENGTH_OVERHEAD
 OFFSET_BYTES = 8  # the size of the base offset, the first field of a batch
-_SHAPE = struct.Struct(">qiibIhi")  # a header up to its last offset delta: the fields that `cut_to_batches` needs
+_HEADER_PREFIX = struct.Struct(">qiibIhi")  # a header up to its last offset delta: the fields that `cut_to_batches` needs
 
 
 class DamagedBatch(Exception):
@@ -54,32 +54,30 @@ def walk(segment: Segment, *, position: int, offset: Offset, leader_epoch: Leade
     """
     chunk, chunk_position = b"", position
     # If the previous batch came after a gap: its position, and the offset that was expected there.
-    behind_hole: tuple[int, int] | None = None
+    after_gap: tuple[int, int] | None = None
     while position < segment.size:
         if position + HEADER_SIZE > chunk_position + len(chunk):
             chunk, chunk_position = read_bytes(segment, position, CHUNK_BYTES, offset), position
         try:
             header = _header(segment, chunk, position - chunk_position, position, offset, leader_epoch)
-        except DamagedBatch as bad:
-            if behind_hole is not None and _is_sound_before(segment, position, offset):
-                raise DamagedBatch(segment, *behind_hole, "its offset is beyond that of the next batch") from bad
+        except DamagedBatch as damaged:
+            if after_gap is not None and _is_valid_and_below(segment, position, offset):
+                raise DamagedBatch(segment, *after_gap, "its offset is beyond that of the next batch") from damaged
             raise
-        within = position - chunk_position
-        if within + header.size > len(chunk) and header.size <= CHUNK_BYTES:
-            chunk, chunk_position, within = (
-                read_bytes(segment, position, CHUNK_BYTES, offset),
-                position,
-                0,
-            )
-        _check_crc(segment, memoryview(chunk)[within : within + header.size], position, offset, header)
+        chunk_cursor = position - chunk_position
+        if chunk_cursor + header.size > len(chunk) and header.size <= CHUNK_BYTES:
+            chunk = read_bytes(segment, position, CHUNK_BYTES, offset)
+            chunk_position = position
+            chunk_cursor = 0
+        _check_crc(segment, memoryview(chunk)[chunk_cursor : chunk_cursor + header.size], position, offset, header)
         yield Found(position, header)
-        behind_hole = (position, offset) if header.base_offset > offset else None
+        after_gap = (position, offset) if header.base_offset > offset else None
         position += header.size
         offset = header.next_offset
         leader_epoch = header.leader_epoch
 
 
-def _is_sound_before(segment: Segment, position: int, offset: Offset) -> bool:
+def _is_valid_and_below(segment: Segment, position: int, offset: Offset) -> bool:
     """Return whether the batch at `position` is valid and begins below `offset`.
 
     If so, the base offset of the previous batch is corrupt: it overlaps this one.
@@ -93,8 +91,11 @@ def _is_sound_before(segment: Segment, position: int, offset: Offset) -> bool:
 
 def walk_whole(segment: Segment) -> Iterator[tuple[BatchHeader, memoryview]]:
     """Check and yield the header and the bytes of every batch of a segment. Raises DamagedBatch."""
-    chunk, chunk_position, position = b"", 0, 0
-    offset, leader_epoch = segment.base_offset, -1
+    chunk = b""
+    chunk_position = 0
+    position = 0
+    offset = segment.base_offset
+    leader_epoch = -1
     while position < segment.size:
         if position + HEADER_SIZE > chunk_position + len(chunk):
             chunk, chunk_position = read_bytes(segment, position, CHUNK_BYTES, offset), position
@@ -104,11 +105,13 @@ def walk_whole(segment: Segment) -> Iterator[tuple[BatchHeader, memoryview]]:
                 read_bytes(segment, position, max(CHUNK_BYTES, header.size), offset),
                 position,
             )
-        within = position - chunk_position
-        batch = memoryview(chunk)[within : within + header.size]
+        chunk_cursor = position - chunk_position
+        batch = memoryview(chunk)[chunk_cursor : chunk_cursor + header.size]
         _check_crc(segment, batch, position, offset, header)
         yield header, batch
-        position, offset, leader_epoch = position + header.size, header.next_offset, header.leader_epoch
+        position = position + header.size
+        offset = header.next_offset
+        leader_epoch = header.leader_epoch
 
 
 def read_bytes(segment: Segment, position: int, size: int, offset: Offset) -> bytes:
@@ -123,18 +126,20 @@ def read_bytes(segment: Segment, position: int, size: int, offset: Offset) -> by
         raise DamagedBatch(segment, position, offset, str(error)) from error
 
 
-def _is_behind_hole(segment: Segment, base_offset: Offset, expected: int) -> bool:
+def _is_after_gap(segment: Segment, base_offset: Offset, expected: int) -> bool:
     """Return whether the batch begins after the expected offset, in a segment where compaction may have left gaps."""
     return segment.has_gaps and base_offset > expected
 
 
-def _header(segment: Segment, chunk: bytes, within: int, position: int, offset: Offset, leader_epoch: LeaderEpoch) -> BatchHeader:
-    """Parse the header at `within` of the chunk, and check its offset, leader epoch and size. Raises DamagedBatch."""
+def _header(
+    segment: Segment, chunk: bytes, chunk_cursor: int, position: int, offset: Offset, leader_epoch: LeaderEpoch
+) -> BatchHeader:
+    """Parse the header at `chunk_cursor` of the chunk, and check its offset, leader epoch and size. Raises DamagedBatch."""
     try:
-        header = read_header(chunk, within)
+        header = read_header(chunk, chunk_cursor)
     except BatchError as error:
         raise DamagedBatch(segment, position, offset, str(error)) from error
-    if header.base_offset != offset and not _is_behind_hole(segment, header.base_offset, offset):
+    if header.base_offset != offset and not _is_after_gap(segment, header.base_offset, offset):
         raise DamagedBatch(segment, position, offset, f"the batch there begins at offset {header.base_offset}")
     if header.leader_epoch < leader_epoch:
         raise DamagedBatch(segment, position, offset, f"epoch {header.leader_epoch} behind epoch {leader_epoch}")
@@ -143,14 +148,16 @@ def _header(segment: Segment, chunk: bytes, within: int, position: int, offset: 
     return header
 
 
-def _check_crc(segment: Segment, seen: memoryview, position: int, offset: Offset, header: BatchHeader) -> None:
-    crc = crc32c(seen[CRC_START:])
-    at, end = position + len(seen), position + header.size
-    while at < end:  # a batch larger than a chunk
-        piece = read_bytes(segment, at, min(CHUNK_BYTES, end - at), offset)
+def _check_crc(segment: Segment, prefix: memoryview, position: int, offset: Offset, header: BatchHeader) -> None:
+    crc = crc32c(prefix[CRC_START:])
+    cursor = position + len(prefix)
+    end = position + header.size
+    while cursor < end:  # a batch larger than a chunk
+        piece = read_bytes(segment, cursor, min(CHUNK_BYTES, end - cursor), offset)
         if not piece:
-            raise DamagedBatch(segment, position, offset, f"the file ends at byte {at}")
-        crc, at = crc32c(piece, crc), at + len(piece)
+            raise DamagedBatch(segment, position, offset, f"the file ends at byte {cursor}")
+        crc = crc32c(piece, crc)
+        cursor = cursor + len(piece)
     if crc != header.crc:
         raise DamagedBatch(segment, position, offset, f"CRC-32C {crc:#010x}, the header says {header.crc:#010x}")
 
@@ -174,8 +181,8 @@ def read_from(
     """
     wanted = max(room, HEADER_SIZE) + slack
     while True:
-        if prefetched and (place := prefetched.missing_bytes(disk, segment, entry.position, wanted)):
-            return place
+        if prefetched and (miss := prefetched.missing_bytes(disk, segment, entry.position, wanted)):
+            return miss
         data = read_bytes(segment, entry.position, wanted, offset)
         start, end, next_offset, missing = cut_to_batches(
             segment, data, epochs, position=entry.position, expected=entry.offset, offset=offset, limit=limit, max_bytes=room
@@ -216,47 +223,53 @@ def cut_to_batches(
     `limit`. A corrupt offset delta would otherwise hide the batch from its readers forever.
     """
     view = memoryview(data)
-    size, cursor, start, end = len(view), 0, -1, 0
-    stored = segment.size - position
+    size = len(view)
+    cursor = 0
+    start = -1
+    end = 0
+    stored_bytes = segment.size - position
     next_offset = offset
-    epoch, epoch_end = UNDEFINED_EPOCH, -1
-    while expected < limit and cursor < stored:
-        if cursor + HEADER_SIZE > stored:
+    epoch = UNDEFINED_EPOCH
+    epoch_end = -1
+    while expected < limit and cursor < stored_bytes:
+        if cursor + HEADER_SIZE > stored_bytes:
             raise DamagedBatch(segment, position + cursor, expected, "no room for a batch header")
         if size - cursor < HEADER_SIZE:
             missing = cursor + HEADER_SIZE if start < 0 else 0
             return Cut(max(start, 0), end, next_offset, missing)
-        base_offset, length, leader_epoch, magic, crc, _, delta = _SHAPE.unpack_from(view, cursor)
-        behind = cursor + length + LENGTH_OVERHEAD
-        following = base_offset + delta + 1
+        base_offset, length, leader_epoch, magic, crc, _, delta = _HEADER_PREFIX.unpack_from(view, cursor)
+        batch_end = cursor + length + LENGTH_OVERHEAD
+        batch_next_offset = base_offset + delta + 1
         reason = ""
-        if base_offset != expected or magic != MAGIC or length < LENGTH_MIN or delta < 0 or behind > stored:
-            reason = _misshape(segment, position + cursor, base_offset, expected, magic, behind - cursor, delta)
+        if base_offset != expected or magic != MAGIC or length < LENGTH_MIN or delta < 0 or batch_end > stored_bytes:
+            reason = _header_error(segment, position + cursor, base_offset, expected, magic, batch_end - cursor, delta)
         if not reason:
-            if start >= 0 and (following > limit or behind - start > max_bytes):
+            if start >= 0 and (batch_next_offset > limit or batch_end - start > max_bytes):
                 break
-            if behind > size:
-                return Cut(max(start, 0), end, next_offset, behind if start < 0 else 0)
+            if batch_end > size:
+                return Cut(max(start, 0), end, next_offset, batch_end if start < 0 else 0)
             if base_offset >= epoch_end:
                 epoch, epoch_end = epochs.at(base_offset)
-            if crc32c(view[cursor + CRC_START : behind]) != crc:
+            if crc32c(view[cursor + CRC_START : batch_end]) != crc:
                 reason = f"the CRC-32C is not {crc:#010x}, as the header says"
             elif leader_epoch != epoch != UNDEFINED_EPOCH:
                 reason = f"a batch of leader epoch {leader_epoch}, where epoch {epoch} was written"
-            elif base_offset != expected and following > _offset_at(segment, view, position, behind):
+            elif base_offset != expected and batch_next_offset > _offset_at(segment, view, position, batch_end):
                 reason = f"offset {base_offset} of the batch there is beyond that of the next one"
         if reason:
             if start >= 0:
                 break
             raise DamagedBatch(segment, position + cursor, expected, reason)
-        if following > limit:
+        if batch_next_offset > limit:
             break
-        if following > offset:
+        if batch_next_offset > offset:
             if start < 0:
                 start = cursor
-            end, next_offset = behind, following
-        cursor, expected = behind, following
-    if start < 0 and expected <= offset < min(limit, segment.next_offset) and cursor >= stored:
+            end = batch_end
+            next_offset = batch_next_offset
+        cursor = batch_end
+        expected = batch_next_offset
+    if start < 0 and expected <= offset < min(limit, segment.next_offset) and cursor >= stored_bytes:
         raise DamagedBatch(segment, position, expected, f"the segment ends at offset {expected}, not at {segment.next_offset}")
     return Cut(max(start, 0), end, next_offset, 0)
 
@@ -269,9 +282,9 @@ def _offset_at(segment: Segment, view: memoryview, position: int, cursor: int) -
     return int.from_bytes(field if len(field) == OFFSET_BYTES else segment.read(position + cursor, OFFSET_BYTES), "big")
 
 
-def _misshape(segment: Segment, position: int, base_offset: Offset, expected: int, magic: int, size: int, delta: int) -> str:
+def _header_error(segment: Segment, position: int, base_offset: Offset, expected: int, magic: int, size: int, delta: int) -> str:
     """Return what is wrong with these fields of a batch header, or an empty string if they are valid."""
-    if base_offset != expected and not _is_behind_hole(segment, base_offset, expected):
+    if base_offset != expected and not _is_after_gap(segment, base_offset, expected):
         return f"the batch there begins at offset {base_offset}"
     if magic != MAGIC or size < HEADER_SIZE or delta < 0:
         return f"no batch header: magic {magic}, {size} bytes, last offset delta {delta}"

@@ -108,14 +108,15 @@ class Segment:
 
     def opened_copy(self) -> "Segment":
         """Return a copy of the segment with its own open file, for a reader in another thread. The caller closes that file."""
-        other = copy(self)
-        other.release()
-        other.open()
-        return other
+        duplicate = copy(self)
+        duplicate.release()
+        duplicate.open()
+        return duplicate
 
     def release(self) -> DiskFile | None:
         """Detach and return the open file, if any, for the caller to close. The next use opens the file again."""
-        file, self._file = self._file, None
+        file = self._file
+        self._file = None
         return file
 
     def close(self) -> None:

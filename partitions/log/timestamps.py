@@ -44,10 +44,14 @@ class TimeSearch:
 
     def __init__(self, log: Log, *, limit: int, decompressed_bytes_max: int, check: Callable[[], None]) -> None:
         """Prepare a search. `check` is called after each step, and must raise if the log may have been truncated or closed."""
-        self._log, self._check = log, check
-        self._start, self._limit = log.start_offset, limit
+        self._log = log
+        self._check = check
+        self._start = log.start_offset
+        self._limit = limit
         self._decompressed_bytes_max = decompressed_bytes_max
-        self._segments = [one for one in log.segments if one.next_offset > self._start and one.base_offset < limit]
+        self._segments = [
+            segment for segment in log.segments if segment.next_offset > self._start and segment.base_offset < limit
+        ]
         self._shape = (log.segments[0], log.swaps)  # changes when retention or compaction removes segments
 
     def first_at(self, timestamp_ms: int) -> Steps[TimedOffset | None]:
@@ -58,8 +62,8 @@ class TimeSearch:
             entry = yield from self._entry_before(segment, timestamp_ms)
             if entry.position:  # start one entry earlier: the index has only the first timestamp of a batch that hides them
                 entry = self._log.index.floor(segment.base_offset, entry.offset - 1)
-            if found := (yield from self._scan(segment, self._first_in, entry, timestamp_ms)):
-                return found
+            if record := (yield from self._scan(segment, self._first_in, entry, timestamp_ms)):
+                return record
         return None
 
     def greatest(self) -> Steps[TimedOffset]:
@@ -77,8 +81,8 @@ class TimeSearch:
             best = max(best, newest, key=_time)
         if best == NOTHING:
             return NOTHING
-        if found := (yield from self.first_at(best.timestamp)):
-            return found
+        if record := (yield from self.first_at(best.timestamp)):
+            return record
         # The header's max timestamp exceeds those of its records. A leader that samples records accepts up to a minute of that.
         segment = self._log.segment_at(best.offset)
         entry = self._log.index.floor(segment.base_offset, best.offset)
@@ -109,8 +113,8 @@ class TimeSearch:
         def step() -> T | DamagedBatch:
             try:
                 return work()
-            except DamagedBatch as bad:
-                return bad
+            except DamagedBatch as damaged:
+                return damaged
 
         result: T | DamagedBatch = yield step
         self._check()
@@ -123,9 +127,9 @@ class TimeSearch:
     # --- within a step
 
     def _first_in(self, segment: Segment, entry: IndexEntry, timestamp_ms: int) -> TimedOffset | None:
-        for found in self._batches(segment, entry):
-            if found.header.newest_timestamp >= timestamp_ms or found.header.hides_timestamps:
-                for record in self._records(segment, found):
+        for batch in self._batches(segment, entry):
+            if batch.header.newest_timestamp >= timestamp_ms or batch.header.hides_timestamps:
+                for record in self._records(segment, batch):
                     if record.timestamp >= timestamp_ms and record.offset >= self._start:
                         return record
         return None
@@ -133,34 +137,34 @@ class TimeSearch:
     def _newest_in(self, segment: Segment, entry: IndexEntry) -> TimedOffset:
         """Return the greatest timestamp from `entry` on, with the offset of its batch, or of its record if that was read."""
         newest = NOTHING
-        for found in self._batches(segment, entry):
-            candidate = TimedOffset(found.header.base_offset, found.header.newest_timestamp)
-            if found.header.hides_timestamps:
-                candidate = max(self._records(segment, found), key=_time)
+        for batch in self._batches(segment, entry):
+            candidate = TimedOffset(batch.header.base_offset, batch.header.newest_timestamp)
+            if batch.header.hides_timestamps:
+                candidate = max(self._records(segment, batch), key=_time)
             newest = max(newest, candidate, key=_time)
         return newest
 
     def _newest_of_batch(self, segment: Segment, entry: IndexEntry, offset: Offset) -> TimedOffset:
-        found = next(found for found in self._batches(segment, entry) if found.header.next_offset > offset)
-        return max(self._records(segment, found), key=_time)
+        batch = next(batch for batch in self._batches(segment, entry) if batch.header.next_offset > offset)
+        return max(self._records(segment, batch), key=_time)
 
     def _batches(self, segment: Segment, entry: IndexEntry) -> Generator[Found, None, None]:
         """Yield the segment's batches from `entry` on that are within the searched offsets.
 
         Control batches without a producer are skipped: they have the node's time, and no consumer gets a record of them.
         """
-        for found in walk(segment, position=entry.position, offset=entry.offset):
-            if found.header.base_offset >= self._limit:
+        for batch in walk(segment, position=entry.position, offset=entry.offset):
+            if batch.header.base_offset >= self._limit:
                 return
-            if found.header.next_offset > self._start and not found.header.is_own_control:
-                yield found
+            if batch.header.next_offset > self._start and not batch.header.is_own_control:
+                yield batch
 
-    def _records(self, segment: Segment, found: Found) -> list[TimedOffset]:
+    def _records(self, segment: Segment, batch: Found) -> list[TimedOffset]:
         """Return the offset and timestamp of each record of a batch. If they cannot be read, return those of the header."""
-        header = found.header
-        batch = read_bytes(segment, found.position, header.size, header.base_offset)
+        header = batch.header
+        data = read_bytes(segment, batch.position, header.size, header.base_offset)
         try:
-            records = iterate_records(batch, header, decompressed_bytes_max=self._decompressed_bytes_max)
+            records = iterate_records(data, header, decompressed_bytes_max=self._decompressed_bytes_max)
             return [TimedOffset(record.offset, record.timestamp) for record in records]
         except BatchError:
             return [TimedOffset(header.base_offset, header.max_timestamp)]

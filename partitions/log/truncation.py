@@ -26,15 +26,16 @@ def end_before(segment: Segment, index: OffsetIndex, offset: Offset, *, at_damag
     entry = index.floor(segment.base_offset, offset)
     if segment.has_gaps:  # no index entry says where the previous batch ends
         entry = IndexEntry(segment.base_offset, 0, NO_TIMESTAMP)
-    max_timestamp, end = entry.max_timestamp, entry.offset
+    max_timestamp = entry.max_timestamp
+    end = entry.offset
     try:
-        for found in walk(segment, position=entry.position, offset=entry.offset):
-            if found.header.next_offset > offset:
-                return SegmentEnd(found.position, end, max_timestamp)
-            max_timestamp = max(max_timestamp, found.header.newest_timestamp)
-            end = found.header.next_offset
-    except DamagedBatch as bad:
+        for batch in walk(segment, position=entry.position, offset=entry.offset):
+            if batch.header.next_offset > offset:
+                return SegmentEnd(batch.position, end, max_timestamp)
+            max_timestamp = max(max_timestamp, batch.header.newest_timestamp)
+            end = batch.header.next_offset
+    except DamagedBatch as damaged:
         if not at_damage:
             raise
-        return SegmentEnd(bad.position, bad.offset, max_timestamp)
+        return SegmentEnd(damaged.position, damaged.offset, max_timestamp)
     return SegmentEnd(segment.size, segment.next_offset, max_timestamp)

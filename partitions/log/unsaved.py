@@ -27,4 +27,6 @@ class Unsaved:
             self._store.write(self.batch)
             # Sync before anything is appended, so that keys of a lost tail cannot reappear beside the new records.
             self._store.sync()
-        self.files, self.directories, self.batch = [], [], WriteBatch()
+        self.files = []
+        self.directories = []
+        self.batch = WriteBatch()

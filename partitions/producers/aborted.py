@@ -45,12 +45,13 @@ def in_order_of_records(aborted: Sequence[AbortedTransaction], buffers: Sequence
     if len(aborted) < 2:
         return aborted
     by_producer: dict[int, deque[AbortedTransaction]] = defaultdict(deque)
-    for one in aborted:
-        by_producer[one.producer_id].append(one)
+    for transaction in aborted:
+        by_producer[transaction.producer_id].append(transaction)
     ordered = []
     for buffer in buffers:
         for _, header in iterate_headers(buffer):
-            if (waiting := by_producer.get(header.producer_id)) and header.record_count:
+            waiting = by_producer.get(header.producer_id)
+            if waiting and header.record_count:
                 while waiting and waiting[0].last_offset < header.base_offset:
                     waiting.popleft()
                 if waiting and waiting[0].first_offset <= header.base_offset:
@@ -97,5 +98,5 @@ class AbortedIndex:
             self.newest = self.newest if self.newest >= offset else NOTHING
 
     def _find_newest(self, below: int = 1 << 62) -> int:
-        found = self._store.floor(self._keys.aborted(below - 1), self._keys.aborted(0)) if below > 0 else None
-        return NOTHING if found is None else self._keys.number_of(found[0])
+        stored = self._store.floor(self._keys.aborted(below - 1), self._keys.aborted(0)) if below > 0 else None
+        return NOTHING if stored is None else self._keys.number_of(stored[0])

@@ -73,18 +73,18 @@ class ProducerHistory:
         """
         keys = self._keys
         batch.put(keys.producers(offset), self._states.encode())
-        stored = [keys.number_of(key) for key, _ in self._store.scan(keys.producers(0), keys.end_of(b"p"))]
-        for old in stored[: 1 - SNAPSHOTS_KEPT]:
-            if old not in bases:
-                batch.delete(keys.producers(old))
+        snapshot_offsets = [keys.number_of(key) for key, _ in self._store.scan(keys.producers(0), keys.end_of(b"p"))]
+        for old_offset in snapshot_offsets[: 1 - SNAPSHOTS_KEPT]:
+            if old_offset not in bases:
+                batch.delete(keys.producers(old_offset))
 
     def newest_snapshot(self, offset: Offset, *, first_base: Offset = 0) -> Snapshot | None:
         """Return the newest stored snapshot from `first_base` up to `offset`, or None.
 
         A snapshot before the first segment is useless, because the batches after it are deleted.
         """
-        found = self._store.floor(self._keys.producers(offset), self._keys.producers(first_base))
-        return None if found is None else Snapshot(self._keys.number_of(found[0]), found[1])
+        stored = self._store.floor(self._keys.producers(offset), self._keys.producers(first_base))
+        return None if stored is None else Snapshot(self._keys.number_of(stored[0]), stored[1])
 
     def restore(self, offset: Offset, *, first_base: Offset) -> Offset:
         """Load the newest snapshot at or before `offset`, and return the offset from which batches must be replayed."""

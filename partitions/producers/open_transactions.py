@@ -28,7 +28,7 @@ class OpenTransactions:
     def __init__(self) -> None:
         self._open: dict[int, int] = {}  # producer id -> first offset, in rising order of the offsets
         self._decided: deque[Decided] = deque()  # in the order of their markers
-        self._decided_least = -1  # the smallest first offset in `_decided`; -1 if that is empty
+        self._decided_first_offset = -1  # the smallest first offset in `_decided`; -1 if that is empty
 
     def __bool__(self) -> bool:
         return bool(self._open or self._decided)
@@ -66,7 +66,7 @@ class OpenTransactions:
         first = self.first_open()
         if not self._decided:
             return first
-        return self._decided_least if first is None else min(first, self._decided_least)
+        return self._decided_first_offset if first is None else min(first, self._decided_first_offset)
 
     def settle(self, high_watermark: Offset) -> None:
         """Forget the ended transactions whose markers are below the high watermark, and therefore final."""
@@ -75,20 +75,22 @@ class OpenTransactions:
             return
         while decided and decided[0].marker_offset < high_watermark:
             decided.popleft()
-        self._decided_least = min((one.first_offset for one in decided), default=-1)
+        self._decided_first_offset = min((transaction.first_offset for transaction in decided), default=-1)
 
     def restore(self, opened: dict[int, int], decided: list[Decided]) -> None:
         """Replace all state with that of a snapshot. `opened` maps producer ids to first offsets."""
         self.clear()
         self._open.update(sorted(opened.items(), key=lambda item: item[1]))
-        for one in decided:
-            self._decide(one)
+        for transaction in decided:
+            self._decide(transaction)
 
     def clear(self) -> None:
         self._open.clear()
         self._decided.clear()
-        self._decided_least = -1
+        self._decided_first_offset = -1
 
-    def _decide(self, one: Decided) -> None:
-        self._decided_least = min(self._decided_least, one.first_offset) if self._decided else one.first_offset
-        self._decided.append(one)
+    def _decide(self, transaction: Decided) -> None:
+        self._decided_first_offset = (
+            min(self._decided_first_offset, transaction.first_offset) if self._decided else transaction.first_offset
+        )
+        self._decided.append(transaction)

@@ -114,7 +114,9 @@ class ProducerStates:
         state = self._producers.get(header.producer_id)
         if state is None or state.epoch != header.producer_epoch or self._is_expired(header.producer_id, state, wall_ms):
             return False
-        return (header.base_sequence, header.last_sequence) in ((one.first_sequence, one.last_sequence) for one in state.batches)
+        return (header.base_sequence, header.last_sequence) in (
+            (batch.first_sequence, batch.last_sequence) for batch in state.batches
+        )
 
     def check(
         self, header: BatchHeader, wall_ms: int, *, checks_sequence: bool = True, is_pipelined: bool = False
@@ -196,7 +198,7 @@ class ProducerStates:
 
     def update(self, header: BatchHeader, wall_ms: int) -> None:
         """Record an appended data batch in its producer's state. A first transactional batch opens a transaction."""
-        state = self._touched(header, wall_ms)
+        state = self._touch(header, wall_ms)
         if header.base_sequence != NO_SEQUENCE:  # what coordinators write for a producer has none
             append_time = header.max_timestamp if header.attributes & LOG_APPEND_TIME else NO_TIMESTAMP
             batch = ProducerBatch(header.base_sequence, header.last_sequence, header.base_offset, append_time)
@@ -213,7 +215,7 @@ class ProducerStates:
         """
         if marker is None:
             return None
-        state = self._touched(header, wall_ms)
+        state = self._touch(header, wall_ms)
         state.coordinator_epoch = max(state.coordinator_epoch, marker.coordinator_epoch)
         first_offset = self.transactions.end(header.producer_id, header.base_offset)
         self._make_room()
@@ -243,7 +245,9 @@ class ProducerStates:
 
     def forget_idle(self) -> None:
         """Forget all producers that have no transaction open."""
-        self._producers = {one: state for one, state in self._producers.items() if one in self.transactions}
+        self._producers = {
+            producer_id: state for producer_id, state in self._producers.items() if producer_id in self.transactions
+        }
 
     def clear(self) -> None:
         self._producers.clear()
@@ -264,12 +268,13 @@ class ProducerStates:
         """Serialize all producers and their transactions as a snapshot."""
         parts = [_HEAD.pack(_VERSION, self._has_forgotten, len(self._producers))]
         for producer_id, state in self._producers.items():
-            opened = self.transactions.first_offset(producer_id)
-            first_offset = -1 if opened is None else opened
-            count, coordinator_epoch = len(state.batches), state.coordinator_epoch
+            transaction_start = self.transactions.first_offset(producer_id)
+            first_offset = -1 if transaction_start is None else transaction_start
+            count = len(state.batches)
+            coordinator_epoch = state.coordinator_epoch
             parts.append(_PRODUCER.pack(producer_id, state.epoch, state.last_seen_ms, count, coordinator_epoch, first_offset))
             parts += starmap(_BATCH.pack, map(astuple, state.batches))
-        parts.extend(_DECIDED.pack(*one) for one in self.transactions.decided)
+        parts.extend(_DECIDED.pack(*transaction) for transaction in self.transactions.decided)
         return b"".join(parts)
 
     def restore(self, snapshot: bytes) -> None:
@@ -278,7 +283,8 @@ class ProducerStates:
         version, has_forgotten, count = _HEAD.unpack_from(snapshot)
         self._has_forgotten = bool(has_forgotten)
         layout = _PRODUCER if version >= _VERSION else _PRODUCER_V2
-        position, opened = _HEAD.size, {}
+        position = _HEAD.size
+        transaction_starts = {}
         for _ in range(count):
             producer_id, epoch, last_seen_ms, batch_count, *rest = layout.unpack_from(snapshot, position)
             coordinator_epoch, first_offset = rest or (NO_EPOCH, -1)
@@ -287,13 +293,15 @@ class ProducerStates:
             batches = [ProducerBatch(*fields) for fields in _BATCH.iter_unpack(snapshot[position:end])]
             self._producers[producer_id] = ProducerState(epoch, last_seen_ms, batches, coordinator_epoch)
             if first_offset >= 0:
-                opened[producer_id] = first_offset
+                transaction_starts[producer_id] = first_offset
             position = end
-        self.transactions.restore(opened, [Decided._make(fields) for fields in _DECIDED.iter_unpack(snapshot[position:])])
+        self.transactions.restore(
+            transaction_starts, [Decided._make(fields) for fields in _DECIDED.iter_unpack(snapshot[position:])]
+        )
 
     # --- inside
 
-    def _touched(self, header: BatchHeader, wall_ms: int) -> ProducerState:
+    def _touch(self, header: BatchHeader, wall_ms: int) -> ProducerState:
         """Mark the batch's producer as the most recently seen, and return its state. A new epoch gets a state without batches."""
         state = self._producers.pop(header.producer_id, None)
         if state is None or state.epoch != header.producer_epoch:
@@ -309,8 +317,8 @@ class ProducerStates:
         No client waits for such a batch, so its sequence may now carry other records: librdkafka can reuse it after an abort.
         If the new batch were acknowledged as a duplicate, its records would be missing from a transaction that commits.
         """
-        opened = self.transactions.first_offset(header.producer_id)
-        if header.is_transactional and (opened is None or repeated.first_offset < opened):
+        transaction_start = self.transactions.first_offset(header.producer_id)
+        if header.is_transactional and (transaction_start is None or repeated.first_offset < transaction_start):
             raise ClusterError(
                 ErrorCode.out_of_order_sequence_number,
                 f"producer {header.producer_id} sent sequence {header.base_sequence}, which it used in an ended transaction",
@@ -344,9 +352,9 @@ class ProducerStates:
         A producer with an open transaction is never evicted, because its marker needs the transaction's first offset.
         """
         if len(self._producers) > self._producers_max:
-            doomed = next((one for one in self._producers if one not in self.transactions), None)
-            if doomed is not None:
-                del self._producers[doomed]
+            evicted = next((producer_id for producer_id in self._producers if producer_id not in self.transactions), None)
+            if evicted is not None:
+                del self._producers[evicted]
                 self._has_forgotten = True
 
     def _is_expired(self, producer_id: int, state: ProducerState, wall_ms: int) -> bool:
@@ -375,9 +383,9 @@ def _check_open_transaction(
         )
 
 
-def _is_before(sequence: int, other: int) -> bool:
+def _is_before(sequence: int, later_sequence: int) -> bool:
     """Return whether the first sequence number precedes the second. Sequence numbers wrap around to 0."""
-    return 0 < (other - sequence) % SEQUENCE_LIMIT < SEQUENCE_LIMIT // 2
+    return 0 < (later_sequence - sequence) % SEQUENCE_LIMIT < SEQUENCE_LIMIT // 2
 
 
 def _previous_is_missing(header: BatchHeader) -> ClusterError:

@@ -23,11 +23,14 @@ class Follower:
     """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore) -> None:
-        self._status, self._log, self._replica = status, log, replica
+        self._status = status
+        self._log = log
+        self._replica = replica
 
     def position(self) -> Position:
         """Return the state of this log, which the follower sends to its leader in order to start fetching."""
-        log, replica = self._log, self._replica
+        log = self._log
+        replica = self._replica
         return Position(
             replica.leader_epoch,
             log.end_offset,
@@ -67,7 +70,9 @@ class Follower:
         were fetched in this epoch the logs match, so a late response to an older position is ignored. Raises ClusterError; a
         divergence below the high watermark counts as damage, unless unclean elections are enabled.
         """
-        status, log, high_watermark = self._status, self._log, self._replica.high_watermark
+        status = self._status
+        log = self._log
+        high_watermark = self._replica.high_watermark
         status.check_follows(leader_epoch)  # rule 2 in `replica.py`
         if status.has_fetched:
             return
@@ -81,8 +86,8 @@ class Follower:
             raise status.note_damage(Damage(offset, reason))
         try:
             self._truncate(max(offset, log.start_offset))
-        except DamagedBatch as bad:
-            raise status.note_damage(bad) from bad
+        except DamagedBatch as damaged:
+            raise status.note_damage(damaged) from damaged
 
     def reset(self, leader_epoch: LeaderEpoch, offset: Offset) -> None:
         """Delete the whole log and restart it at `offset`, after the leader has responded with `OutOfRange`.
@@ -125,8 +130,8 @@ class Follower:
     def _truncate_at_damage(self) -> None:
         try:
             self._truncate(self._status.take_damage().offset, at_damage=True)
-        except DamagedBatch as bad:  # the remaining log is damaged, too
-            self._status.note_damage(bad)
+        except DamagedBatch as damaged:  # the remaining log is damaged, too
+            self._status.note_damage(damaged)
 
     def _truncate(self, offset: Offset, *, at_damage: bool = False) -> None:
         """Truncate the log, and lower the replica's offsets to its new end, even if DamagedBatch is raised."""
@@ -141,9 +146,10 @@ class Follower:
         return 0 < log.start_offset == log.end_offset and not log.producers
 
     def _append(self, view: memoryview, high_watermark: Offset, wall_ms: int, event_ids: FetchedIds | None) -> None:
-        status, log = self._status, self._log
+        status = self._status
+        log = self._log
         try:
-            found, has_gaps = admit_fetched(
+            batches, has_gaps = admit_fetched(
                 view,
                 log.end_offset,
                 log.start_offset,
@@ -159,6 +165,6 @@ class Follower:
             raise ClusterError(ErrorCode.corrupt_message, message) from error
         if has_gaps:
             log.allow_gaps()
-        log.append_run(view, found, wall_ms, event_ids or {})
+        log.append_run(view, batches, wall_ms, event_ids or {})
         status.on_fetched()
         self._replica.on_appended(log.end_offset, 0.0)

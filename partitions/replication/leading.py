@@ -18,7 +18,10 @@ class Leader:
     """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, tier: Tier) -> None:
-        self._status, self._log, self._replica, self._tier = status, log, replica, tier
+        self._status = status
+        self._log = log
+        self._replica = replica
+        self._tier = tier
 
     @property
     def low_watermark(self) -> Offset:
@@ -32,7 +35,8 @@ class Leader:
         (`EarlierProducers`). An accepted position may advance the high watermark. Raises ClusterError if the follower names
         another leader epoch, or is not a replica.
         """
-        status, log = self._status, self._log
+        status = self._status
+        log = self._log
         status.check_leads(-1)
         status.check_epoch(position.leader_epoch)
         status.check_sound()

@@ -81,7 +81,7 @@ class ReplicaCore:
         self.flushed_offset = flushed_offset  # this replica has synced all records below it; at most `log_end_offset`
         self.high_watermark = high_watermark  # records below it are committed; at most `log_end_offset`
         self.configured_min_insync_replicas = min_insync_replicas
-        self._count_needed()
+        self._update_min_insync()
         self._waits_for_sync = waits_for_sync  # False: an append counts as flushed at once
         self._lag_time_max_s = lag_time_max_s
         self._proposal_timeout_s = proposal_timeout_s
@@ -112,8 +112,8 @@ class ReplicaCore:
         """
         if not self.is_leader or len(self.isr) < self.min_insync_replicas:
             return UNKNOWN_OFFSET
-        others = (self._followers.get(node) for node in self.effective_isr if node != self.node_id)
-        return min([own_start, *(UNKNOWN_OFFSET if other is None else other.log_start_offset for other in others)])
+        followers = (self._followers.get(node) for node in self.effective_isr if node != self.node_id)
+        return min([own_start, *(UNKNOWN_OFFSET if follower is None else follower.log_start_offset for follower in followers)])
 
     # --- roles
 
@@ -160,13 +160,14 @@ class ReplicaCore:
             del self._followers[node]
         for node in set(isr) - set(self.isr) - {self.node_id}:
             if node in self._followers:
-                self._followers[node].caught_up_at, self._followers[node].is_awaited = now, False
+                self._followers[node].caught_up_at = now
+                self._followers[node].is_awaited = False
         self._set_isr(replicas, isr, adding)
         self._advance()
 
     def set_min_insync_replicas(self, count: int) -> None:
         self.configured_min_insync_replicas = count
-        self._count_needed()
+        self._update_min_insync()
         self._advance()
 
     # --- the log
@@ -209,21 +210,22 @@ class ReplicaCore:
 
     def on_position(self, follower: NodeId, flushed_offset: Offset, now: float, *, log_start_offset: Offset = 0) -> None:
         """Record that a follower starts to fetch. The caller has checked that its log is a prefix of the leader's."""
-        seen = self._followers[follower]
+        progress = self._followers[follower]
         # A repair may have removed records that it acknowledged earlier, so only the new position counts.
-        seen.flushed_offset = UNKNOWN_OFFSET
-        seen.is_fetching, seen.is_paused = True, False
-        seen.log_start_offset = log_start_offset
-        self._note(seen, flushed_offset, now)
+        progress.flushed_offset = UNKNOWN_OFFSET
+        progress.is_fetching = True
+        progress.is_paused = False
+        progress.log_start_offset = log_start_offset
+        self._note(progress, flushed_offset, now)
 
     def on_lost(self, follower: NodeId) -> None:
         """Record that a follower's replication stream has ended.
 
         Its flushed offset still counts. It may return with another disk, so it must report a position again to join the set.
         """
-        seen = self._followers.get(follower)
-        if seen is not None:
-            seen.is_fetching = seen.is_awaited = False
+        progress = self._followers.get(follower)
+        if progress is not None:
+            progress.is_fetching = progress.is_awaited = False
 
     def release(self, follower: NodeId) -> bool:
         """Forget the progress of a damaged follower that wants to truncate its log, and return whether it may.
@@ -231,14 +233,14 @@ class ReplicaCore:
         Return False while it is in the ISR, or in a proposal that the controller may still accept. In both cases it can join the
         ISR again only after it has reported a new position.
         """
-        seen = self._followers.get(follower)
-        if not self.is_leader or seen is None:
+        progress = self._followers.get(follower)
+        if not self.is_leader or progress is None:
             return False
         # Do this even if it must wait. Otherwise its old position would get it proposed again whenever the controller removes it.
-        seen.is_fetching = seen.is_awaited = False
+        progress.is_fetching = progress.is_awaited = False
         if follower in self.effective_isr:
             return False
-        seen.flushed_offset = seen.log_start_offset = UNKNOWN_OFFSET
+        progress.flushed_offset = progress.log_start_offset = UNKNOWN_OFFSET
         return True
 
     def on_paused(self, follower: NodeId, *, is_paused: bool) -> None:
@@ -246,36 +248,41 @@ class ReplicaCore:
 
         If it is paused and behind, it is proposed for removal at once.
         """
-        seen = self._followers.get(follower)
-        if seen is not None:
-            seen.is_paused = is_paused
+        progress = self._followers.get(follower)
+        if progress is not None:
+            progress.is_paused = is_paused
 
     def on_acknowledged(self, follower: NodeId, leader_epoch: LeaderEpoch, flushed_offset: Offset, now: float) -> None:
         """Record that a follower has synced up to `flushed_offset`, and advance the high watermark if possible."""
-        seen = self._followers.get(follower)
-        if not self.is_leader or leader_epoch != self.leader_epoch or seen is None:
+        progress = self._followers.get(follower)
+        if not self.is_leader or leader_epoch != self.leader_epoch or progress is None:
             return  # rule 3
-        if seen.flushed_offset == UNKNOWN_OFFSET or flushed_offset > self.log_end_offset:
+        if progress.flushed_offset == UNKNOWN_OFFSET or flushed_offset > self.log_end_offset:
             return  # rule 1: its position was not matched in this epoch, or the offset belongs to another log
-        self._note(seen, max(flushed_offset, seen.flushed_offset), now)
+        self._note(progress, max(flushed_offset, progress.flushed_offset), now)
 
     def on_log_start(self, follower: NodeId, leader_epoch: LeaderEpoch, offset: Offset) -> None:
         """Record the log start offset that a follower has made durable."""
-        seen = self._followers.get(follower)
-        if self.is_leader and leader_epoch == self.leader_epoch and seen is not None and seen.log_start_offset != UNKNOWN_OFFSET:
-            seen.log_start_offset = offset
+        progress = self._followers.get(follower)
+        if (
+            self.is_leader
+            and leader_epoch == self.leader_epoch
+            and progress is not None
+            and progress.log_start_offset != UNKNOWN_OFFSET
+        ):
+            progress.log_start_offset = offset
 
     def read_replicas(self, offset: Offset) -> tuple[NodeId, ...]:
         """Return the in-sync followers that can serve a consumer at `offset` (KIP-392), the most advanced first.
 
         As in Kafka, they are sorted by flushed offset, and then by the time at which they last caught up.
         """
-        found = [
+        candidates = [
             (follower.flushed_offset, follower.caught_up_at, node)
             for node, follower in self._followers.items()
             if node in self.isr and follower.is_fetching and follower.flushed_offset >= offset
         ]
-        return tuple(node for *_, node in sorted(found, reverse=True))
+        return tuple(node for *_, node in sorted(candidates, reverse=True))
 
     @property
     def majority(self) -> int:
@@ -365,11 +372,11 @@ class ReplicaCore:
     def _set_isr(self, replicas: tuple[NodeId, ...], isr: tuple[NodeId, ...], adding: tuple[NodeId, ...] = ()) -> None:
         self.replicas = replicas
         self._settled_count = len(replicas) - len(adding)
-        self._count_needed()
+        self._update_min_insync()
         self.isr = tuple(sorted(isr))
         self._forget_proposals()  # they name an older partition epoch: the controller will refuse them
 
-    def _count_needed(self) -> None:
+    def _update_min_insync(self) -> None:
         """Set `min_insync_replicas` to the configured number, or to the number of replicas if that is smaller.
 
         Replicas that a move is adding do not count.
@@ -396,8 +403,8 @@ class ReplicaCore:
         return follower.flushed_offset < self.log_end_offset and is_late
 
     def _may_join(self, follower: _Follower, log_start_offset: Offset) -> bool:
-        reached = max(self.high_watermark, self._epoch_start_offset)
-        is_complete = follower.flushed_offset >= reached and follower.log_start_offset >= log_start_offset
+        required_offset = max(self.high_watermark, self._epoch_start_offset)
+        is_complete = follower.flushed_offset >= required_offset and follower.log_start_offset >= log_start_offset
         return follower.is_fetching and not follower.is_paused and is_complete  # rule 4
 
     def _flushed_offset_of(self, node: NodeId) -> Offset:
