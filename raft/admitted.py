@@ -65,9 +65,9 @@ class Admitted:
 
     def with_voter_ids(self, voter_ids: Iterable[int]) -> "Admitted":
         """Return a copy with exactly these voter ids. It drops the disks and addresses of all other nodes."""
-        held = set(voter_ids)
-        voters, addresses = (tuple(pair for pair in pairs if pair[0] in held) for pairs in (self.voters, self.addresses))
-        return Admitted(voters, tuple(sorted(held)), addresses)
+        kept_ids = set(voter_ids)
+        voters, addresses = (tuple(pair for pair in pairs if pair[0] in kept_ids) for pairs in (self.voters, self.addresses))
+        return Admitted(voters, tuple(sorted(kept_ids)), addresses)
 
     def at(self, voter: int, address: str) -> "Admitted":
         """Return a copy in which the voter has the given address."""
@@ -95,12 +95,15 @@ def parse_admitted(data: bytes) -> Admitted:
         parsed = pb.Admitted.FromString(data)
     except DecodeError as error:
         raise ValueError(f"{len(data)} bytes that do not name the admitted voters") from error
-    voters, voter_ids = [(voter.node_id, voter.storage) for voter in parsed.voters], tuple(parsed.voter_ids)
+    voters = [(voter.node_id, voter.storage) for voter in parsed.voters]
+    voter_ids = tuple(parsed.voter_ids)
     if len(dict(voters)) != len(voters) or not all(0 < len(storage) <= STORAGE_ID_CHARACTERS_MAX for _, storage in voters):
         raise ValueError(f"these are no admitted voters: {voters[:10]}")
     if voter_ids and (voter_ids != tuple(sorted(set(voter_ids))) or not set(dict(voters)) <= set(voter_ids)):
         raise ValueError(f"the voters {voters[:10]} do not belong to the voter set {voter_ids[:10]}")
-    addresses = tuple((one.node_id, one.address) for one in parsed.addresses)
-    if not {node for node, _ in addresses} <= set(voter_ids) or any(len(one) > ADDRESS_CHARACTERS_MAX for _, one in addresses):
+    addresses = tuple((entry.node_id, entry.address) for entry in parsed.addresses)
+    if not {node for node, _ in addresses} <= set(voter_ids) or any(
+        len(address) > ADDRESS_CHARACTERS_MAX for _, address in addresses
+    ):
         raise ValueError(f"these are no addresses of the voters {voter_ids[:10]}: {addresses[:10]}")
     return Admitted(tuple(sorted(voters)), voter_ids, tuple(sorted(addresses)))

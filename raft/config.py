@@ -49,15 +49,15 @@ class QuorumConfig:
     snapshot_bytes_max: int = 256 << 20
 
     def __post_init__(self) -> None:
-        for complaint in self._complaints():
-            raise ValueError(complaint)
+        for violation in self._violations():
+            raise ValueError(violation)
 
-    def _complaints(self) -> list[str]:
+    def _violations(self) -> list[str]:
         """Return an error message for each invalid setting."""
         low, high = self.election_timeout_min_s, self.election_timeout_max_s
         rules = (
             (bool(self.voters), "voters must name at least one node"),
-            (self._voters_are_sane(), f"voters {self.voters} must be distinct ids in 0..2^31-1"),
+            (self._has_valid_voter_ids(), f"voters {self.voters} must be distinct ids in 0..2^31-1"),
             (0 < self.heartbeat_s * 3 < low, f"heartbeat_s {self.heartbeat_s} must be above 0 and under a third of {low}"),
             (low < high, f"election_timeout_max_s {high} must exceed election_timeout_min_s {low}"),
             # The library pickles a larger command.
@@ -69,9 +69,9 @@ class QuorumConfig:
             (self.trailing_entries >= 0, f"trailing_entries {self.trailing_entries} must not be negative"),
             (self.early_election_step_s >= 0, f"early_election_step_s {self.early_election_step_s} must not be negative"),
         )
-        return [complaint for holds, complaint in rules if not holds]
+        return [violation for is_valid, violation in rules if not is_valid]
 
-    def _voters_are_sane(self) -> bool:
+    def _has_valid_voter_ids(self) -> bool:
         return len(set(self.voters)) == len(self.voters) and all(0 <= voter < 1 << 31 for voter in self.voters)
 
     @property

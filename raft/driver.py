@@ -41,7 +41,9 @@ class QuorumDriver(ABC):
         inbox_calls_max: int = 10_000,
     ) -> None:
         self._quorum = quorum
-        self._deliver, self._on_fatal, self._on_bad_frame = deliver, on_fatal, on_bad_frame
+        self._deliver = deliver
+        self._on_fatal = on_fatal
+        self._on_bad_frame = on_bad_frame
         self._inbox_calls_max = inbox_calls_max
         self._inbox: list[Call] = []
         self._lock = threading.Lock()
@@ -121,12 +123,12 @@ class QuorumDriver(ABC):
         Returns True if no more rounds may run: the driver has stopped, or the quorum has failed and `on_fatal` was called.
         """
         try:
-            calls, last = self._take_calls()
+            calls, is_last_round = self._take_calls()
             for call in calls:
                 call()
             self._quorum.tick()
             self._status = self._quorum.status()
-            if last:
+            if is_last_round:
                 self._quorum.close()
             self._hand_over_results()
         except BaseException as error:
@@ -134,7 +136,7 @@ class QuorumDriver(ABC):
             log.critical("the raft quorum ends: %r", error)
             self._on_fatal(_fatal(error))
             return True
-        return last
+        return is_last_round
 
     def _take_calls(self) -> tuple[list[Call], bool]:
         """Empty the inbox. Return its calls, and whether the driver is stopping."""

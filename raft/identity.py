@@ -60,9 +60,9 @@ def format_quorum(
     `storages` are the storage ids of all voters of a new cluster, where one program formats them all. Otherwise its voters
     learn them from each other, and the cluster begins when all of them have met.
     """
-    held = read_identity(store)
-    if held is not None:
-        raise StorageRefused(f"the storage is formatted already: cluster {held.cluster_id!r}, node {held.node_id}")
+    existing = read_identity(store)
+    if existing is not None:
+        raise StorageRefused(f"the storage is formatted already: cluster {existing.cluster_id!r}, node {existing.node_id}")
     identity = StorageIdentity(cluster_id, node_id, storage_id, tuple(voters), only_new_cluster)
     batch = WriteBatch()
     batch.put(IDENTITY_KEY, _encode(identity))
@@ -93,24 +93,24 @@ def read_identity(store: KVStore) -> StorageIdentity | None:
 
 def adopt_voters(store: KVStore, voters: Sequence[int]) -> StorageIdentity:
     """Write the voters into an identity that was formatted without any, durably. Raises StorageRefused if it has some."""
-    held = read_identity(store)
-    if held is None or held.voters:
-        raise StorageRefused(f"only storage formatted without voters can adopt some; this is {held}")
-    return _rewrite(store, replace(held, voters=tuple(voters)))
+    identity = read_identity(store)
+    if identity is None or identity.voters:
+        raise StorageRefused(f"only storage formatted without voters can adopt some; this is {identity}")
+    return _rewrite(store, replace(identity, voters=tuple(voters)))
 
 
 def allow_old_cluster(store: KVStore) -> None:
     """Durably clear the identity's `only_new_cluster` flag, so that the node may join an existing cluster."""
-    held = read_identity(store)
-    if held is not None and held.only_new_cluster:
-        _rewrite(store, replace(held, only_new_cluster=False))
+    identity = read_identity(store)
+    if identity is not None and identity.only_new_cluster:
+        _rewrite(store, replace(identity, only_new_cluster=False))
 
 
 def renew_storage_id(store: KVStore, storage_id: str) -> None:
     """Durably replace the storage id of a disk that was rolled back, so that the cluster treats it as another disk."""
-    held = read_identity(store)
-    assert held is not None, "only a formatted disk can have been set back"
-    _rewrite(store, replace(held, storage_id=storage_id))
+    identity = read_identity(store)
+    assert identity is not None, "only a formatted disk can have been set back"
+    _rewrite(store, replace(identity, storage_id=storage_id))
 
 
 def needs_journal(store: KVStore) -> bool:

@@ -83,7 +83,7 @@ class Journal:
         # (index, voter configuration), ascending. The first pair is the configuration in effect at the first entry that is kept;
         # each later pair comes from an ADMITTED entry. The last one applies now.
         self._admissions = [(self.first.index, _load_admitted(store)), *_admissions_in(self._entries[1:])]
-        self._is_older = store.get(_ADMITTED_KEY) is None  # the log was begun by a version that did not record disks
+        self._predates_storage_ids = store.get(_ADMITTED_KEY) is None  # the log was begun by a version that did not record disks
         self._committed, self._held_by_all = self._saved = _load_committed(store)
 
     def _refuse_broken_log(self) -> None:
@@ -126,7 +126,7 @@ class Journal:
 
         A voter with such a log does not know whether its own disk is admitted.
         """
-        return self.admitted is None and not self.is_blank and not self._is_older
+        return self.admitted is None and not self.is_blank and not self._predates_storage_ids
 
     @property
     def admitted(self) -> Admitted | None:
@@ -140,7 +140,9 @@ class Journal:
 
     def admitted_at(self, index: int) -> Admitted | None:
         """Return the voter configuration that was in effect at log index `index`, which must not have been trimmed."""
-        return next((admitted for at, admitted in reversed(self._admissions) if at <= index), self._admissions[0][1])
+        return next(
+            (admitted for entry_index, admitted in reversed(self._admissions) if entry_index <= index), self._admissions[0][1]
+        )
 
     @property
     def committed(self) -> int:
@@ -221,7 +223,11 @@ class Journal:
             admitted = self.admitted_at(index)
             self._delete_keys(self.first.index, index - 1)
             del self._entries[:position]
-            self._begin_admissions(index, admitted, [(at, later) for at, later in self._admissions if at > index])
+            self._begin_admissions(
+                index,
+                admitted,
+                [(entry_index, configuration) for entry_index, configuration in self._admissions if entry_index > index],
+            )
 
     def _begin_admissions(self, index: int, admitted: Admitted | None, later: "list[tuple[int, Admitted | None]]") -> None:
         """Record `admitted` as the voter configuration at the log's new first index, followed by the `later` ones."""
@@ -243,7 +249,8 @@ class Journal:
             self._refuse(f"the term would go back from {self._term} to {term}")
         if term == self._term and self._vote is not None and vote != self._vote:
             self._refuse(f"a second vote in term {term}: {self._vote} has it, {vote} would get it")
-        self._term, self._vote = term, vote
+        self._term = term
+        self._vote = vote
         self._batch.put(_VOTE_KEY, _vote_value(term, vote))
 
     def barrier(self) -> None:
@@ -337,7 +344,8 @@ def _load_vote(store: KVStore) -> tuple[int, int | None]:
     # Without the record the voter must stop: if it voted again, one term could have two leaders.
     if value is None or len(value) != _TERM_VOTE.size + _CRC.size:
         raise Fatal("raft journal: the record of term and vote is missing or malformed")
-    body, crc = value[: _TERM_VOTE.size], value[_TERM_VOTE.size :]
+    body = value[: _TERM_VOTE.size]
+    crc = value[_TERM_VOTE.size :]
     if _CRC.pack(zlib.crc32(body)) != crc:
         raise Fatal("raft journal: the record of term and vote fails its checksum")
     term, vote = _TERM_VOTE.unpack(body)

@@ -235,17 +235,20 @@ def _append(frame: pb.AppendEntries, term: Term, config: QuorumConfig) -> Append
     """Convert a parsed AppendEntries, and check that its terms neither decrease nor exceed `term`. Raises BadFrame."""
     prev_index = _number("previous index", frame.prev_index, lowest=1)
     prev_term = _number("previous term", frame.prev_term, highest=term)
-    entries = tuple(Entry(entry.command, prev_index + place, entry.term) for place, entry in enumerate(frame.entries, start=1))
-    lowest = prev_term
+    entries = tuple(
+        Entry(entry.command, prev_index + distance, entry.term) for distance, entry in enumerate(frame.entries, start=1)
+    )
+    term_min = prev_term
     for entry in entries:
-        lowest = _number(f"term of entry {entry.index}", entry.term, lowest=lowest, highest=term)
+        term_min = _number(f"term of entry {entry.index}", entry.term, lowest=term_min, highest=term)
         _require_command(entry, config)
     return AppendEntries(prev_index, prev_term, _number("commit index", frame.commit_index, lowest=1), entries)
 
 
 def _require_command(entry: Entry, config: QuorumConfig) -> None:
     """Raise BadFrame unless the entry is a no-op, a valid voter set, or a command within the size limit."""
-    size, kind = len(entry.command), entry.command[:1]
+    size = len(entry.command)
+    kind = entry.command[:1]
     if kind == bytes([ADMITTED]):
         _require_admitted(entry)
         return
@@ -285,6 +288,6 @@ def _number(name: str, value: int, lowest: int = 0, highest: int = NUMBER_MAX) -
     return value
 
 
-def _require(holds: bool, complaint: str) -> None:
-    if not holds:
-        raise BadFrame(f"raft frame: {complaint}")
+def _require(is_valid: bool, violation: str) -> None:
+    if not is_valid:
+        raise BadFrame(f"raft frame: {violation}")

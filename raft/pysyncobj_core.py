@@ -78,10 +78,13 @@ class Core:
     """
 
     def __init__(self, config: QuorumConfig, journal: Journal, clock: Clock, owner: CoreOwner) -> None:
-        self._owner, self._clock = owner, clock
+        self._owner = owner
+        self._clock = clock
         self._heartbeat_s = config.heartbeat_s
-        self._own, self._nodes = LibraryNode(config.node_id), {peer: LibraryNode(peer) for peer in config.peers}
-        settings, transport = library_settings(config, self._on_role_changed), LibraryTransport(self._send)
+        self._own = LibraryNode(config.node_id)
+        self._nodes = {peer: LibraryNode(peer) for peer in config.peers}
+        settings = library_settings(config, self._on_role_changed)
+        transport = LibraryTransport(self._send)
         self._library: _Library = SyncObj(self._own, self._nodes.values(), settings, transport=transport)
         self._take_over(journal)
         self.next_index: dict[int, int] = self._library._SyncObj__raftNextIndex
@@ -105,14 +108,14 @@ class Core:
         The library always counts its own node. If that is no voter (a leader that is being removed), it is also added as a peer
         that never answers. Of these n + 2 nodes, a majority is then the leader plus a majority of the n voters.
         """
-        others = {self._node(voter) for voter in voters if voter != self._own}
-        for added in others - self._library._SyncObj__otherNodes:
+        peers = {self._node(voter) for voter in voters if voter != self._own}
+        for added in peers - self._library._SyncObj__otherNodes:
             self.know(added)
             self.answered_at[added] = self._clock.now()
         if self._own not in voters:
-            others.add(self._own)
+            peers.add(self._own)
             self.match_index[self._own], self.answered_at[self._own] = 0, AT_ONCE
-        self._library._SyncObj__otherNodes = others
+        self._library._SyncObj__otherNodes = peers
 
     def know(self, peer: int) -> None:
         """Give a peer, voter or learner, a next index and a match index if it has none, so that a leader can send it the log."""
@@ -128,7 +131,8 @@ class Core:
 
     def _take_over(self, journal: Journal) -> None:
         """Replace the library's log, poller and private methods by our journal and the owner's callbacks."""
-        library, owner = self._library, self._owner
+        library = self._library
+        owner = self._owner
         library._poller = NothingToPoll()
         library._SyncObj__raftLog = LibraryLog(journal)
         library._SyncObj__raftCurrentTerm = journal.term

@@ -28,9 +28,9 @@ _SHA256 = "e8bdf06797085d734df86e24ab4802fe87893dff77268565ec036f7ad4a1cfe4"
 
 def check_library(version: str, source: bytes) -> None:
     """Raise ImportError unless pysyncobj has the exact version and source whose private names pysyncobj_core.py uses."""
-    seen = hashlib.sha256(source).hexdigest()
-    if version != _VERSION or seen != _SHA256:
-        raise ImportError(f"quorumlog.raft needs pysyncobj {_VERSION} unchanged; found {version} with syncobj.py {seen[:16]}")
+    digest = hashlib.sha256(source).hexdigest()
+    if version != _VERSION or digest != _SHA256:
+        raise ImportError(f"quorumlog.raft needs pysyncobj {_VERSION} unchanged; found {version} with syncobj.py {digest[:16]}")
 
 
 class NoPickle:
@@ -72,7 +72,8 @@ def entered(clock: Clock, rng: random.Random) -> Iterator[None]:
     Contexts can nest, because a synchronous send may enter another quorum on the same thread.
     """
     before = dict(_entered.__dict__)
-    _entered.clock, _entered.rng = clock, rng
+    _entered.clock = clock
+    _entered.rng = rng
     try:
         yield
     finally:
@@ -88,7 +89,8 @@ def _take_over() -> None:
     for module in (library, pysyncobj.serializer, pysyncobj.tcp_connection):
         module.pickle = NoPickle
     # Importing pysyncobj replaces these functions for the whole process, with ones that work only with Python 2 on Windows.
-    socket.inet_ntop, socket.inet_pton = _socket.inet_ntop, _socket.inet_pton
+    socket.inet_ntop = _socket.inet_ntop
+    socket.inet_pton = _socket.inet_pton
 
 
 _take_over()

@@ -48,8 +48,11 @@ class Quorum:
         rng: random.Random,
     ) -> None:
         identity = require_identity(store, node_id=config.node_id)
-        configured, self.config = config.voters, replace(config, voters=identity.voters)
-        self._store, self._clock, self._rng = store, clock, rng
+        configured = config.voters
+        self.config = replace(config, voters=identity.voters)
+        self._store = store
+        self._clock = clock
+        self._rng = rng
         self._stopped_by: str | None = None
         with self._entered():
             journal = Journal(store)

@@ -33,8 +33,8 @@ def stored_voter(store: KVStore) -> StoredVoter:
     identity = read_identity(store)
     journal = None if identity is None else Journal(store)
     if identity is None or journal is None or identity.node_id not in _voters(identity, journal):
-        held = "not formatted" if identity is None else f"of node {identity.node_id}, which is no voter"
-        raise StorageRefused(f"this is not the data directory of a voter: it is {held}")
+        description = "not formatted" if identity is None else f"of node {identity.node_id}, which is no voter"
+        raise StorageRefused(f"this is not the data directory of a voter: it is {description}")
     voters = _voters(identity, journal)
     return StoredVoter(identity, voters, journal.last.index, journal.last.term, journal.committed, journal.admitted)
 
@@ -51,14 +51,15 @@ def admit_disks(store: KVStore, storages: Mapping[int, str], *, dry_run: bool = 
     Returns the new configuration. With `dry_run`, nothing is written. Raises StorageRefused.
     """
     voter = stored_voter(store)
-    identity, voters = voter.identity, voter.voters
+    identity = voter.identity
+    voters = voter.voters
     if unknown := sorted(set(storages) - set(voters)):
         raise StorageRefused(f"{unknown} are no voters; the voters are {sorted(voters)}")
     journal = Journal(store)
     if journal.is_blank:
         raise StorageRefused("this voter has an empty disk itself: run the command on one that has kept its data")
-    held = journal.admitted or Admitted.of({})
-    admitted = Admitted.of({**storages, identity.node_id: identity.storage_id}, held.voter_ids, dict(held.addresses))
+    previous = journal.admitted or Admitted.of({})
+    admitted = Admitted.of({**storages, identity.node_id: identity.storage_id}, previous.voter_ids, dict(previous.addresses))
     if dry_run:
         return admitted
     # Use a new term, so that no other leader can have written a different entry with this term and index.

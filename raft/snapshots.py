@@ -48,7 +48,8 @@ def parse_snapshot(blob: bytes) -> Snapshot:
     """Parse the content of a snapshot file and verify its checksum. Raises a ValueError that says what is wrong."""
     if len(blob) < HEADER_BYTES:
         raise ValueError(f"a snapshot of {len(blob)} bytes has no whole header ({HEADER_BYTES})")
-    fields, content = blob[: _FIELDS.size], blob[HEADER_BYTES:]
+    fields = blob[: _FIELDS.size]
+    content = blob[HEADER_BYTES:]
     magic, index, term, length = _FIELDS.unpack(fields)
     if magic not in (_MAGIC, _MAGIC_OF_BODY_ALONE) or length != len(content):
         raise ValueError(f"a snapshot begins with {magic!r} and claims {length} bytes, it has {len(content)}")
@@ -57,7 +58,8 @@ def parse_snapshot(blob: bytes) -> Snapshot:
     if magic == _MAGIC_OF_BODY_ALONE:
         return Snapshot(index, term, content)
     (size,) = _LENGTH.unpack_from(content)
-    admitted, body = content[_LENGTH.size : _LENGTH.size + size], content[_LENGTH.size + size :]
+    admitted = content[_LENGTH.size : _LENGTH.size + size]
+    body = content[_LENGTH.size + size :]
     return Snapshot(index, term, body, parse_admitted(admitted) if admitted else None)
 
 
@@ -148,7 +150,8 @@ class SnapshotSender:
             return False
         if not transfer.acknowledged_bytes < received_bytes <= transfer.sent_bytes:
             return False
-        transfer.acknowledged_bytes, transfer.progress_at = received_bytes, now
+        transfer.acknowledged_bytes = received_bytes
+        transfer.progress_at = now
         return True
 
     def cancel(self, follower: int) -> None:
@@ -177,7 +180,8 @@ class SnapshotReceiver:
         """
         source = (leader, term, chunk.index)
         if chunk.offset == 0:
-            self._source, self._received = source, bytearray()
+            self._source = source
+            self._received = bytearray()
         if self._source != source or chunk.offset != len(self._received):
             return None
         self._received += chunk.data
@@ -189,4 +193,5 @@ class SnapshotReceiver:
 
     def forget(self) -> None:
         """Discard the partly received snapshot."""
-        self._source, self._received = None, bytearray()
+        self._source = None
+        self._received = bytearray()

@@ -42,9 +42,14 @@ class Applying:
     """
 
     def __init__(self, parts: Parts, core: Core, leadership: Leadership, proposals: Proposals) -> None:
-        self._config, self._journal, self._snapshots = parts.config, parts.journal, parts.snapshots
-        self._machine, self._clock = parts.machine, parts.clock
-        self._core, self._leadership, self._proposals = core, leadership, proposals
+        self._config = parts.config
+        self._journal = parts.journal
+        self._snapshots = parts.snapshots
+        self._machine = parts.machine
+        self._clock = parts.clock
+        self._core = core
+        self._leadership = leadership
+        self._proposals = proposals
         self._snapshot_wanted = False
         self._dump: _Dump | None = None
         self._save_committed_at = AT_ONCE
@@ -55,11 +60,11 @@ class Applying:
         """Sync the journal, and apply all committed entries that are not applied yet. Return True if there were any."""
         self._journal.barrier()  # a leader counts itself: its entries are durable before they have any effect
         core = self._core
-        before = core.applied_index
+        applied_before = core.applied_index
         while core.applied_index < core.commit_index:
             self._apply_next()
         self._remember_committed()
-        return core.applied_index > before
+        return core.applied_index > applied_before
 
     def _remember_committed(self) -> None:
         """Record the commit index in the journal, which saves it with the next change, or after about a second.
@@ -98,13 +103,16 @@ class Applying:
 
     def start(self) -> None:
         """Restore the latest snapshot at startup. The entries after it are applied when they are known to be committed."""
-        snapshot, first = self._snapshots.load(), self._journal.first.index
-        if first > (snapshot.index if snapshot else 1):
-            raise Fatal(f"the log begins at {first} and the snapshot ends at {snapshot.index if snapshot else 'nothing'}: a gap")
+        snapshot = self._snapshots.load()
+        first_index = self._journal.first.index
+        if first_index > (snapshot.index if snapshot else 1):
+            raise Fatal(
+                f"the log begins at {first_index} and the snapshot ends at {snapshot.index if snapshot else 'nothing'}: a gap"
+            )
         if snapshot is None:
             return
-        held = self._journal.entry(snapshot.index)
-        if held is None or held.term != snapshot.term:
+        entry = self._journal.entry(snapshot.index)
+        if entry is None or entry.term != snapshot.term:
             # The process ended after it had stored a leader's snapshot and before it had restarted the log there.
             self._journal.restart_at(snapshot.index, snapshot.term, snapshot.admitted)
         self.restore(snapshot)
@@ -130,12 +138,14 @@ class Applying:
     def compact_log(self) -> None:
         """Begin or continue a snapshot if it is due or wanted, and drop the entries that it covers."""
         new_entries = self._core.applied_index - self._snapshots.durable_index
-        is_wanted, self._snapshot_wanted = self._snapshot_wanted and new_entries > 0, False
+        is_wanted = self._snapshot_wanted and new_entries > 0
+        self._snapshot_wanted = False
         if is_wanted or (self._dump is None and new_entries >= self._config.snapshot_every_entries):
             last = self._journal.entry(self._core.applied_index)
             assert last is not None, self._core.applied_index
             self._dump = _Dump(last, self._journal.admitted_at(last.index), self._machine.dump())
-        if (dump := self._dump) is not None and dump.read(None if is_wanted else self._config.snapshot_pieces_per_tick):
+        dump = self._dump
+        if dump is not None and dump.read(None if is_wanted else self._config.snapshot_pieces_per_tick):
             self._dump = None
             self._save_snapshot(Snapshot(dump.last.index, dump.last.term, bytes(dump.body), dump.admitted))
 

@@ -52,9 +52,15 @@ class VoterChanges:
         membership: Membership,
         transfer: Transfer,
     ) -> None:
-        self._node_id, self._journal, self._clock = parts.config.node_id, parts.journal, parts.clock
-        self._core, self._voter_set, self._followers, self._learners = core, voter_set, followers, learners
-        self._membership, self._transfer = membership, transfer
+        self._node_id = parts.config.node_id
+        self._journal = parts.journal
+        self._clock = parts.clock
+        self._core = core
+        self._voter_set = voter_set
+        self._followers = followers
+        self._learners = learners
+        self._membership = membership
+        self._transfer = transfer
         self._request: _Request | None = None
         self._is_leaving = False  # this leader's removal is committed, and it has begun to transfer leadership
 
@@ -74,7 +80,8 @@ class VoterChanges:
 
         Without a pending change, a leader that was removed hands over. Called at each tick of an active leader.
         """
-        request, committed = self._request, self._core.commit_index
+        request = self._request
+        committed = self._core.commit_index
         if request is None:
             self._leave_if_removed()
         elif request.index is not None:
@@ -83,11 +90,11 @@ class VoterChanges:
         elif (refusal := self._refusal(request.change)) is not None:
             self._answer(*refusal)
         else:
-            wait = self._reason_to_wait(request.change)
-            if wait is None:
+            reason_to_wait = self._reason_to_wait(request.change)
+            if reason_to_wait is None:
                 request.index = self._append(request.change)
             elif self._clock.now() >= request.deadline:
-                self._answer(ChangeOutcome.TIMED_OUT, wait)
+                self._answer(ChangeOutcome.TIMED_OUT, reason_to_wait)
 
     def end(self) -> None:
         """Fail the pending change after a loss of leadership: with UNKNOWN if it was appended, otherwise with NOT_LEADER."""
@@ -110,7 +117,8 @@ class VoterChanges:
 
     def _refusal(self, change: VoterChange) -> tuple[ChangeOutcome, str] | None:
         """Return the outcome and the reason if the change must be refused, or None if it is allowed."""
-        node, voter_ids = change.node_id, self._voter_set.voter_ids
+        node = change.node_id
+        voter_ids = self._voter_set.voter_ids
         if not isinstance(change, RemoveVoter) and (length := len(change.address)) > ADDRESS_CHARACTERS_MAX:
             return ChangeOutcome.REFUSED, f"an address of {length} characters; the log takes {ADDRESS_CHARACTERS_MAX} at most"
         match change:
@@ -121,26 +129,27 @@ class VoterChanges:
                 if change.storage and storage not in (None, change.storage):
                     return ChangeOutcome.REFUSED, f"node {node} has the storage id {storage}, not {change.storage}"
             case RemoveVoter() | UpdateVoter():
-                held = self._admitted.storage_of(node)
+                admitted_storage = self._admitted.storage_of(node)
                 if node not in voter_ids:
                     return ChangeOutcome.NO_VOTER, f"node {node} is no voter; the voters are {_listed(voter_ids)}"
-                if change.storage and held not in ("", change.storage):
-                    return ChangeOutcome.NO_VOTER, f"voter {node} has the storage id {held}, not {change.storage}"
-                return self._refusal_to_do_without(node) if isinstance(change, RemoveVoter) else None
+                if change.storage and admitted_storage not in ("", change.storage):
+                    return ChangeOutcome.NO_VOTER, f"voter {node} has the storage id {admitted_storage}, not {change.storage}"
+                return self._refusal_to_remove(node) if isinstance(change, RemoveVoter) else None
             case _:
                 assert_never(change)
         return None
 
-    def _refusal_to_do_without(self, node: int) -> tuple[ChangeOutcome, str] | None:
+    def _refusal_to_remove(self, node: int) -> tuple[ChangeOutcome, str] | None:
         """Return a refusal to remove `node` if the remaining voters would have no live majority; otherwise None."""
-        left = set(self._voter_set.voter_ids) - {node}
-        if not left:
+        remaining = set(self._voter_set.voter_ids) - {node}
+        if not remaining:
             return ChangeOutcome.REFUSED, f"node {node} is the only voter: add another one first"
-        up, needed = [voter for voter in left if self._may_be_up(voter)], len(left) // 2 + 1
+        up = [voter for voter in remaining if self._may_be_up(voter)]
+        needed = len(remaining) // 2 + 1
         if len(up) >= needed:
             return None
         return ChangeOutcome.REFUSED, (
-            f"without node {node}, {len(up)} of {len(left)} voters would be up ({_listed(up)}), and a majority is {needed}: "
+            f"without node {node}, {len(up)} of {len(remaining)} voters would be up ({_listed(up)}), and a majority is {needed}: "
             "start the others or remove those first"
         )
 
@@ -152,9 +161,9 @@ class VoterChanges:
         if isinstance(change, UpdateVoter):
             return None
         if isinstance(change, RemoveVoter):
-            left = set(self._voter_set.voter_ids) - {node}
-            up = [voter for voter in left if self._may_be_up(voter) and self._has_answered(voter)]
-            return None if len(up) > len(left) // 2 else "most of the remaining voters have not answered this leader yet"
+            remaining = set(self._voter_set.voter_ids) - {node}
+            live = [voter for voter in remaining if self._may_be_up(voter) and self._has_answered(voter)]
+            return None if len(live) > len(remaining) // 2 else "most of the remaining voters have not answered this leader yet"
         if self._learners.storage_of(node) is None or self._membership.is_silent(node):
             return f"node {node} does not copy the metadata log: it must run and reach the leader, node {self._node_id}"
         journal = self._journal
@@ -183,7 +192,8 @@ class VoterChanges:
 
     def _append(self, change: VoterChange) -> int:
         """Append the voter configuration that results from the change, and return the index of its entry."""
-        voter_ids, node = set(self._voter_set.voter_ids), change.node_id
+        voter_ids = set(self._voter_set.voter_ids)
+        node = change.node_id
         if isinstance(change, UpdateVoter):
             return self._append_address(node, change.address)
         if isinstance(change, AddVoter):

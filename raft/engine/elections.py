@@ -26,15 +26,16 @@ class Elections:
         self._retry_s = retry_s  # the interval between two rounds of pre-votes
         self._step_s = step_s  # the interval between the early elections of two voters
         self._round: _PreVoteRound | None = None
-        self._counted: tuple[int, set[int]] = (0, set())  # a term, and the nodes whose vote in it has arrived, valid or not
-        self._voted: tuple[int, dict[int, str]] = (0, {})  # a term, and the storage id of each voter with a valid vote in it
+        self._votes_seen: tuple[int, set[int]] = (0, set())  # a term, and the nodes whose vote in it has arrived, valid or not
+        self._valid_votes: tuple[int, dict[int, str]] = (0, {})  # a term, and the storage ids of its valid votes, by voter
         self._gone: set[int] = set()  # the peers whose process is known to have ended
-        self._met: set[int] = set()  # the peers that have been connected since this process started
+        self._ever_connected: set[int] = set()  # the peers that have been connected since this process started
         self._last_message: tuple[int, float] | None = None  # the leader that last sent a message, and when
 
     def on_leader_message(self, leader: int, now: float) -> None:
         """Record that the leader is alive, and abandon any round of pre-votes."""
-        self._last_message, self._round = (leader, now), None
+        self._last_message = (leader, now)
+        self._round = None
         self._gone.discard(leader)
 
     def on_process_gone(self, peer: int) -> None:
@@ -42,7 +43,7 @@ class Elections:
 
     def on_connected(self, peer: int) -> None:
         self._gone.discard(peer)
-        self._met.add(peer)
+        self._ever_connected.add(peer)
 
     def may_begin(self, others: Collection[int], others_needed: int) -> bool:
         """Return whether to request pre-votes after a start, without waiting for the election timer.
@@ -50,7 +51,7 @@ class Elections:
         This is so when just enough voters for an election have connected, and no leader has sent anything. If there is a leader,
         the others refuse.
         """
-        return self._last_message is None and bool(others) and len(self._met.intersection(others)) == others_needed
+        return self._last_message is None and bool(others) and len(self._ever_connected.intersection(others)) == others_needed
 
     def last_leader(self) -> int | None:
         """Return the leader that last sent this node a message, or None if none has."""
@@ -90,20 +91,20 @@ class Elections:
 
     def is_first_vote(self, voter: int, term: int) -> bool:
         """Record that a voter's vote has arrived, and return whether it is its first in the term. A duplicate must not count."""
-        if self._counted[0] != term:
-            self._counted = (term, set())
-        if voter in self._counted[1]:
+        if self._votes_seen[0] != term:
+            self._votes_seen = (term, set())
+        if voter in self._votes_seen[1]:
             return False
-        self._counted[1].add(voter)
+        self._votes_seen[1].add(voter)
         return True
 
     def on_vote(self, voter: int, storage: str, term: int) -> dict[int, str]:
         """Record a valid vote for this node. Return the storage ids, by voter, of all peers that have voted for it in `term`."""
-        if self._voted[0] != term:
-            self._voted = (term, {})
-        self._voted[1][voter] = storage
-        return self._voted[1]
+        if self._valid_votes[0] != term:
+            self._valid_votes = (term, {})
+        self._valid_votes[1][voter] = storage
+        return self._valid_votes[1]
 
     def voted(self, term: int) -> dict[int, str]:
         """Return the storage ids, by voter, of the peers that have voted for this node in `term`."""
-        return self._voted[1] if self._voted[0] == term else {}
+        return self._valid_votes[1] if self._valid_votes[0] == term else {}

@@ -49,7 +49,9 @@ class Engine:
 
     def __init__(self, parts: Parts) -> None:
         config = parts.config
-        self._journal, self._snapshots, self._clock = parts.journal, parts.snapshots, parts.clock
+        self._journal = parts.journal
+        self._snapshots = parts.snapshots
+        self._clock = parts.clock
         self._heartbeat_s = config.heartbeat_s
         self._standing = Standing(parts.identity, config.peers, now=parts.clock.now(), is_blank=parts.journal.is_blank)
         learners = Learners()
@@ -75,7 +77,7 @@ class Engine:
         self._voters = config.voters  # with `_addresses`: what the core and the listener were last given
         self._addresses: tuple[tuple[int, str], ...] = ()
         core.set_voters(voter_set.voter_ids)  # the core counts this node as a voter at first, which it may not be
-        self._follow_voters()
+        self._sync_voter_set()
         if not voter_set.others and not parts.journal.is_blank:
             # A sole voter need not wait. With an empty disk it does: it may belong to an existing cluster with a leader.
             core.stand_by(AT_ONCE)
@@ -83,7 +85,8 @@ class Engine:
         self._journal.barrier()
 
     def status(self) -> QuorumStatus:
-        core, journal = self.core, self._journal
+        core = self.core
+        journal = self._journal
         return QuorumStatus(
             term=core.term,
             role=core.role,
@@ -112,9 +115,10 @@ class Engine:
 
     def tick(self) -> None:
         """Do the work that is due: elections, commits, applying entries, replication, snapshots, voter changes and reads."""
-        core, transmitter = self.core, self._transmitter
+        core = self.core
+        transmitter = self._transmitter
         for _ in range(2):  # the second pass sends what the callbacks of the first one have proposed or requested
-            self._follow_voters()
+            self._sync_voter_set()
             self._journal.barrier()
             if transmitter.must_send and core.is_leader:
                 core.replicate_soon()
@@ -140,17 +144,19 @@ class Engine:
         # With one interval, a follower would wake just before each heartbeat arrives.
         return max(0.0, min(2 * self._heartbeat_s, core.timer - self._clock.now()))
 
-    def _follow_voters(self) -> None:
+    def _sync_voter_set(self) -> None:
         """Pass the log's current voters and addresses to the core and the listener, if they have changed.
 
         The newest entry that names the voters applies, committed or not. A truncation can also bring an earlier one back.
         """
-        voters, addresses = self._voter_set.voter_ids, self._voter_set.addresses
+        voters = self._voter_set.voter_ids
+        addresses = self._voter_set.addresses
         if (voters, addresses) == (self._voters, self._addresses):
             return
         if voters != self._voters:
             self.core.set_voters(voters)
-        self._voters, self._addresses = voters, addresses
+        self._voters = voters
+        self._addresses = addresses
         self._leadership.announce_voters(voters, dict(addresses))
 
     def announce_leader(self) -> None:
@@ -202,9 +208,11 @@ class Engine:
         A message of a newer term makes this node a follower in that term (Raft, section 5.1). The exceptions are a pre-vote, a
         TimeoutNow, and a message of a candidate or leader that the voter set rejects.
         """
-        self._follow_voters()  # an earlier message may have changed the voters
+        self._sync_voter_set()  # an earlier message may have changed the voters
         self._standing.on_message(envelope.source, envelope.expects)
-        core, term, message = self.core, envelope.term, envelope.message
+        core = self.core
+        term = envelope.term
+        message = envelope.message
         match message:
             case AppendEntries() | Heartbeat() | SnapshotChunk():
                 self._on_leader_message(envelope)
@@ -233,7 +241,8 @@ class Engine:
 
         A leader of an old term gets HigherTerm. A second leader in our own term is Fatal.
         """
-        leader, term = envelope.source, self.core.term
+        leader = envelope.source
+        term = self.core.term
         if envelope.term < term:
             self._transmitter.send(leader, HigherTerm())
             return

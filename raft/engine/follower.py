@@ -20,9 +20,14 @@ class Follower:
     """The part of the engine that handles the leader's entries, heartbeats and snapshots. Owned by the Engine."""
 
     def __init__(self, parts: Parts, core: Core, transmitter: Transmitter, voter_set: VoterSet, applying: Applying) -> None:
-        self._node_id, self._storage_id = parts.config.node_id, parts.identity.storage_id
-        self._journal, self._snapshots = parts.journal, parts.snapshots
-        self._core, self._transmitter, self._voter_set, self._applying = core, transmitter, voter_set, applying
+        self._node_id = parts.config.node_id
+        self._storage_id = parts.identity.storage_id
+        self._journal = parts.journal
+        self._snapshots = parts.snapshots
+        self._core = core
+        self._transmitter = transmitter
+        self._voter_set = voter_set
+        self._applying = applying
         self._receiver = SnapshotReceiver()
         self._newest_round = (0, 0)  # the highest (term, round) in any leader's message so far
 
@@ -31,7 +36,9 @@ class Follower:
         self._require_own_disk(envelope)
         self._journal.on_held_by_all(envelope.held_by_all)
         self._transmitter.echoed_round = envelope.round
-        leader, term, message = envelope.source, envelope.term, envelope.message
+        leader = envelope.source
+        term = envelope.term
+        message = envelope.message
         if isinstance(message, AppendEntries):
             self._on_append_entries(leader, term, message)
             return
@@ -47,8 +54,9 @@ class Follower:
 
         A frame of an earlier term or round than the newest one proves nothing, and is not checked.
         """
-        sent = (envelope.term, envelope.round)
-        is_late, self._newest_round = sent < self._newest_round, max(sent, self._newest_round)
+        term_and_round = (envelope.term, envelope.round)
+        is_late = term_and_round < self._newest_round
+        self._newest_round = max(term_and_round, self._newest_round)
         is_refused = envelope.expects == "" and not is_late
         if is_refused and self._journal.admitted is not None and self._voter_set.counts_itself():
             raise SetBack(
@@ -64,13 +72,14 @@ class Follower:
         The log is truncated only on a conflict: what follows a matching entry may have been acknowledged already (Raft, figure
         2).
         """
-        core, journal = self._core, self._journal
+        core = self._core
+        journal = self._journal
         previous = journal.entry(append.prev_index)
         if previous is None or previous.term != append.prev_term:
             core.on_heartbeat(leader, term, core.commit_index)
             self._transmitter.send(leader, self._mismatch(leader, previous))
             return
-        fresh = list(dropwhile(self._holds, append.entries))
+        fresh = list(dropwhile(self._has_entry, append.entries))
         matched = append.prev_index + len(append.entries) - len(fresh)
         if not fresh and matched < journal.last.index:
             core.on_heartbeat(leader, term, min(append.commit_index, matched))
@@ -78,11 +87,11 @@ class Follower:
             return
         if fresh and fresh[0].index <= journal.last.index:
             self._require_uncommitted(leader, fresh[0].index)
-        last_held = journal.entry(matched)
-        assert last_held is not None, matched
-        core.on_append(leader, term, append.commit_index, last_held, fresh)
+        last_matching = journal.entry(matched)
+        assert last_matching is not None, matched
+        core.on_append(leader, term, append.commit_index, last_matching, fresh)
 
-    def _holds(self, entry: Entry) -> bool:
+    def _has_entry(self, entry: Entry) -> bool:
         """Return whether our log has an entry with the same index and term."""
         return self._term_at(entry.index) == entry.term
 
@@ -90,16 +99,16 @@ class Follower:
         entry = self._journal.entry(index)
         return None if entry is None else entry.term
 
-    def _mismatch(self, leader: int, held: Entry | None) -> AppendReply:
+    def _mismatch(self, leader: int, previous: Entry | None) -> AppendReply:
         """Return the rejection of an AppendEntries, given our entry at its `prev_index` (None if we have none).
 
         The leader is to continue after the end of our log, or at the first uncommitted entry of the conflicting term.
         """
-        if held is None:
+        if previous is None:
             return AppendReply(self._journal.last.index + 1, AppendOutcome.MISSING)
-        self._require_uncommitted(leader, held.index)
-        next_index = held.index
-        while next_index - 1 > self._core.commit_index and self._term_at(next_index - 1) == held.term:
+        self._require_uncommitted(leader, previous.index)
+        next_index = previous.index
+        while next_index - 1 > self._core.commit_index and self._term_at(next_index - 1) == previous.term:
             next_index -= 1
         return AppendReply(next_index, AppendOutcome.CONFLICTS)
 

@@ -20,17 +20,17 @@ class Followers:
         self._probed_at: dict[int, float] = {}
         # The highest index from which to send to a follower that has reported a conflict. A later MISSING reply must not move the
         # next index beyond the conflict again. It is removed when the logs match.
-        self._bounds: dict[int, int] = {}
+        self._next_index_max: dict[int, int] = {}
         # The highest (term, round) that each voter has echoed from its admitted disk. It never decreases. Reads wait for it.
-        self._confirmed: dict[int, tuple[int, int]] = {}
+        self._confirmed_round: dict[int, tuple[int, int]] = {}
         # For each follower whose reply lacked acknowledged entries: the first round that was sent after that reply. Only a second
         # such reply, to this round or a later one, proves that its disk was rolled back.
-        self._suspected: dict[int, int] = {}
+        self._suspected_from_round: dict[int, int] = {}
 
     def begin_term(self, peers: Iterable[int]) -> None:
         """Begin to probe all peers after this voter's election, because it knows nothing about their logs."""
-        self._bounds.clear()
-        self._suspected.clear()
+        self._next_index_max.clear()
+        self._suspected_from_round.clear()
         for peer in peers:
             self.probe(peer)
 
@@ -54,8 +54,8 @@ class Followers:
 
     def on_match(self, follower: int) -> None:
         """Stop probing and suspecting a follower, because its log matches the leader's."""
-        self._bounds.pop(follower, None)
-        self._suspected.pop(follower, None)
+        self._next_index_max.pop(follower, None)
+        self._suspected_from_round.pop(follower, None)
         self._probed_at.pop(follower, None)
 
     def on_mismatch(self, follower: int, next_index: int, *, conflicts: bool, match_index: int) -> int:
@@ -64,9 +64,9 @@ class Followers:
         That is the follower's `next_index`, lowered to its last reported conflict, but always above `match_index`.
         """
         if conflicts:
-            self._bounds[follower] = next_index
+            self._next_index_max[follower] = next_index
         self.probe(follower)
-        return max(min(next_index, self._bounds.get(follower, next_index)), match_index + 1)
+        return max(min(next_index, self._next_index_max.get(follower, next_index)), match_index + 1)
 
     def suspect(self, follower: int, answered_round: int, next_round: int) -> bool:
         """Record that a follower's reply lacks entries which it has acknowledged. Return whether its data loss is now proven.
@@ -74,23 +74,23 @@ class Followers:
         The first such reply only makes it a suspect; the caller must then send its frames with `next_round`. The proof is another
         such reply that answers that round or a later one.
         """
-        if follower in self._suspected:
-            return answered_round >= self._suspected[follower]
-        self._suspected[follower] = next_round
+        if follower in self._suspected_from_round:
+            return answered_round >= self._suspected_from_round[follower]
+        self._suspected_from_round[follower] = next_round
         self.probe(follower)
         return False
 
     def is_suspected(self, follower: int) -> bool:
         """Return whether the follower is suspected of having lost entries that it acknowledged."""
-        return follower in self._suspected
+        return follower in self._suspected_from_round
 
     def clear_suspicion(self, follower: int) -> None:
-        self._suspected.pop(follower, None)
+        self._suspected_from_round.pop(follower, None)
 
     def on_confirmed(self, follower: int, term: int, round_: int) -> None:
         """Record that a follower has answered a frame of this term and round, and so still followed this leader then."""
-        self._confirmed[follower] = max(self._confirmed.get(follower, (0, 0)), (term, round_))
+        self._confirmed_round[follower] = max(self._confirmed_round.get(follower, (0, 0)), (term, round_))
 
     def confirmations(self, voters: Iterable[int], term: int, round_: int) -> int:
         """Return how many of these voters have answered this leader in the given term and round, or later."""
-        return sum(1 for peer in voters if self._confirmed.get(peer, (0, 0)) >= (term, round_))
+        return sum(1 for peer in voters if self._confirmed_round.get(peer, (0, 0)) >= (term, round_))

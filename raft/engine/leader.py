@@ -32,9 +32,14 @@ class Leader:
         learners: Learners,
     ) -> None:
         config = parts.config
-        self._config, self._journal, self._clock = config, parts.journal, parts.clock
-        self._core, self._transmitter, self._voter_set = core, transmitter, voter_set
-        self._followers, self._learners = followers, learners
+        self._config = config
+        self._journal = parts.journal
+        self._clock = parts.clock
+        self._core = core
+        self._transmitter = transmitter
+        self._voter_set = voter_set
+        self._followers = followers
+        self._learners = learners
         self._snapshots = SnapshotSender(
             parts.snapshots,
             chunk_bytes=config.snapshot_chunk_bytes,
@@ -42,14 +47,14 @@ class Leader:
             stall_s=config.election_timeout_min_s,
         )
         # The last log index at the election. It is None after the first `replicate` of the term has used it.
-        self._elected_at: int | None = None
+        self._last_index_at_election: int | None = None
 
     def begin_term(self) -> None:
         """Reset what is known about followers, learners and snapshot transfers, after this node was elected."""
         self._followers.begin_term(self._peers)
         self._learners.begin_term()
         self._snapshots.cancel_all()
-        self._elected_at = self._journal.last.index
+        self._last_index_at_election = self._journal.last.index
 
     def end_term(self) -> None:
         self._snapshots.cancel_all()
@@ -62,9 +67,10 @@ class Leader:
         The followers are visited in a fixed order, and each gets a bounded number of frames.
         """
         self._note_held_by_all()
-        if self._elected_at is not None:
-            self._begin_where_elected(self._elected_at)
-        core, first_index = self._core, self._journal.first.index
+        if self._last_index_at_election is not None:
+            self._rewind_to_term_start(self._last_index_at_election)
+        core = self._core
+        first_index = self._journal.first.index
         for peer in self._peers:
             self._probe_acknowledged(peer)
             if peer not in core.connected:
@@ -79,22 +85,25 @@ class Leader:
 
         Nothing is recorded while a change of the voters is uncommitted, or a voter does not run on an admitted disk.
         """
-        admitted, voter_set, core = self._journal.admitted, self._voter_set, self._core
-        voter_ids, is_final = voter_set.voter_ids, self._journal.admitted_index <= self._core.commit_index
+        admitted = self._journal.admitted
+        voter_set = self._voter_set
+        core = self._core
+        voter_ids = voter_set.voter_ids
+        is_committed = self._journal.admitted_index <= self._core.commit_index
         if (
             admitted is not None
-            and is_final
+            and is_committed
             and len(admitted.voters) == len(voter_ids)
             and not self._learners.are_among(voter_ids)
         ):
             self._journal.on_held_by_all(min([core.commit_index, *(core.match_index[peer] for peer in voter_set.others)]))
 
-    def _begin_where_elected(self, last_index: int) -> None:
+    def _rewind_to_term_start(self, last_index: int) -> None:
         """Set each follower's next index to the first entry of this term, which follows `last_index`.
 
         The core would begin at its no-op, but an entry with the voter configuration may precede that.
         """
-        self._elected_at = None
+        self._last_index_at_election = None
         for peer in self._core.next_index:
             self._core.next_index[peer] = last_index + 1
 
@@ -154,7 +163,9 @@ class Leader:
 
         Only a voter's admitted disk counts for commits and reads. The progress of any other sender is tracked in `Learners`.
         """
-        sender, message, core = envelope.source, envelope.message, self._core
+        sender = envelope.source
+        message = envelope.message
+        core = self._core
         # An acknowledgment of another term proves nothing: what it acknowledged may have been truncated since.
         if not core.is_leader or envelope.term != core.term:
             return
@@ -183,8 +194,9 @@ class Leader:
         One such reply may just be late, so it only makes the voter a suspect and begins a new round. If a reply to that round
         also lacks the entries, the voter stops counting, and the result is True.
         """
-        voter, acknowledged = envelope.source, self._acknowledged_by(envelope.source)
-        if envelope.last_index >= acknowledged and not _is_denial(envelope.message, acknowledged):
+        voter = envelope.source
+        acknowledged = self._acknowledged_by(envelope.source)
+        if envelope.last_index >= acknowledged and not _rejects_acknowledged(envelope.message, acknowledged):
             return False
         if not self._followers.suspect(voter, envelope.round, self._transmitter.round + 1):
             self._transmitter.round += 1
@@ -200,7 +212,8 @@ class Leader:
 
     def _on_append_reply(self, sender: int, reply: AppendReply, *, counts: bool) -> None:
         """Update a follower's next index and match index from its reply. Unless the reply `counts`, it cannot cause a commit."""
-        matches, next_index = reply.outcome is AppendOutcome.MATCHES, reply.next_index
+        matches = reply.outcome is AppendOutcome.MATCHES
+        next_index = reply.next_index
         next_indexes = self._core.next_index
         sent_up_to = next_indexes[sender]
         if matches:
@@ -233,7 +246,7 @@ class Leader:
         """The (node id, match index) of each other voter and connected learner, by id. Empty unless this node leads."""
         if not self._core.is_leader:
             return ()
-        return tuple((peer, self._matched_of(peer)) for peer in self._peers)
+        return tuple((peer, self._match_index_of(peer)) for peer in self._peers)
 
     @property
     def learners(self) -> tuple[tuple[int, str], ...]:
@@ -249,7 +262,7 @@ class Leader:
         """The ids of the nodes to replicate to, ascending: the other voters, and the connected learners."""
         return sorted(self._core.connected.union(self._voter_set.others))
 
-    def _matched_of(self, peer: int) -> int:
+    def _match_index_of(self, peer: int) -> int:
         """Return the index up to which a peer's log is known to equal ours, whether it is a voter or a learner."""
         as_learner = self._learners.matched(peer)
         if as_learner is None and peer in self._voter_set.voter_ids:
@@ -257,7 +270,7 @@ class Leader:
         return as_learner or 0
 
 
-def _is_denial(message: Message, acknowledged: int) -> bool:
+def _rejects_acknowledged(message: Message, acknowledged: int) -> bool:
     """Return whether a reply says that the follower's log differs from ours at or before the index `acknowledged`."""
     return (
         isinstance(message, AppendReply) and message.outcome is not AppendOutcome.MATCHES and message.next_index <= acknowledged

@@ -16,17 +16,18 @@ class Leadership:
     """
 
     def __init__(self, core: Core, listener: QuorumListener) -> None:
-        self._core, self._listener = core, listener
+        self._core = core
+        self._listener = listener
         self.active_term: int | None = None
         """The term in which this voter leads and has applied its no-op; None if it is not the active leader."""
         self._announced: tuple[int | None, int] = (None, 0)  # the leader and the term that the listener last received
 
     def announce_leader(self) -> None:
         """Notify the listener if the leader or the term has changed."""
-        now = (self._core.leader, self._core.term)
-        if now != self._announced:
-            self._announced = now
-            self._notify(lambda: self._listener.on_leader(*now))
+        leader_and_term = (self._core.leader, self._core.term)
+        if leader_and_term != self._announced:
+            self._announced = leader_and_term
+            self._notify(lambda: self._listener.on_leader(*leader_and_term))
 
     def announce_voters(self, voters: tuple[int, ...], addresses: Mapping[int, str]) -> None:
         """Notify the listener that the log names other voters or addresses, committed or not."""

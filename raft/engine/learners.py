@@ -67,8 +67,8 @@ class Learners:
 
         `last_index` is the end of the leader's log, which a new disk must reach.
         """
-        held = self._learners.get(voter)
-        if held is not None and held.storage == storage:
+        learner = self._learners.get(voter)
+        if learner is not None and learner.storage == storage:
             return False
         self._learners[voter] = _Learner(storage, matched=0, goal=last_index)
         return True
@@ -102,10 +102,10 @@ class Learners:
         for voter, learner in sorted(self._learners.items()):
             if voter not in voter_ids:
                 continue
-            held = admitted.storage_of(voter)
-            if held and (voter in silent or voter in self._set_back):
+            admitted_storage = admitted.storage_of(voter)
+            if admitted_storage and (voter in silent or voter in self._set_back):
                 return admitted.without(voter)
-            if not held and learner.matched >= learner.goal:
+            if not admitted_storage and learner.matched >= learner.goal:
                 return admitted.including(voter, learner.storage)
         return None
 
@@ -142,16 +142,17 @@ class Standing:
 
     def lack(self, admitted: Admitted | None, leader: int | None) -> str | None:
         """Return a message for the operator on why this voter does not count, and what to do about it. None if it counts."""
-        node_id, storage = self._identity.node_id, self._identity.storage_id
+        node_id = self._identity.node_id
+        storage = self._identity.storage_id
         if admitted is not None and admitted.storage_of(node_id) == storage and not self._is_refused_by(leader):
             return None
-        known = [expects for expects in self._expected.values() if expects is not None]
-        if admitted is None and (not known or storage in known):
-            return None if known else self._lack_of_others()
-        before = next((f"storage id {expects}" for expects in known if expects), "none")
+        expected_storages = [expects for expects in self._expected.values() if expects is not None]
+        if admitted is None and (not expected_storages or storage in expected_storages):
+            return None if expected_storages else self._missing_voters_message()
+        wanted = next((f"storage id {expects}" for expects in expected_storages if expects), "none")
         return (
-            f"voter {node_id} does not count: its disk (storage id {storage}) is not the one that the cluster knows ({before}). "
-            + self._way_back(is_empty=admitted is None, has_leader=leader is not None)
+            f"voter {node_id} does not count: its disk (storage id {storage}) is not the one that the cluster knows ({wanted}). "
+            + self._advice(is_empty=admitted is None, has_leader=leader is not None)
         )
 
     def log_lack(self, admitted: Admitted | None, leader: int | None, now: float) -> None:
@@ -164,7 +165,7 @@ class Standing:
             log.warning("%s", lack)
         self._logged = lack
 
-    def _way_back(self, *, is_empty: bool, has_leader: bool) -> str:
+    def _advice(self, *, is_empty: bool, has_leader: bool) -> str:
         """Return advice for the operator on how this voter's disk gets admitted."""
         if is_empty and self._identity.only_new_cluster:
             return (
@@ -182,7 +183,7 @@ class Standing:
         """Return whether the leader's last message shows that it does not admit this node's disk."""
         return leader is not None and self._expected.get(leader) not in (self._identity.storage_id, None)
 
-    def _lack_of_others(self) -> str | None:
+    def _missing_voters_message(self) -> str | None:
         """Return a message that names the voters for which a new cluster still waits, or None if all have been in contact."""
         missing = [peer for peer in self._peers if peer not in self._expected]
         if not missing:

@@ -26,10 +26,15 @@ class Membership:
         voter_set: VoterSet,
         learners: Learners,
     ) -> None:
-        self._config, self._journal, self._clock = parts.config, parts.journal, parts.clock
+        self._config = parts.config
+        self._journal = parts.journal
+        self._clock = parts.clock
         self._storage_id = parts.identity.storage_id
-        self._core, self._transmitter, self._elections = core, transmitter, elections
-        self._voter_set, self._learners = voter_set, learners
+        self._core = core
+        self._transmitter = transmitter
+        self._elections = elections
+        self._voter_set = voter_set
+        self._learners = learners
 
     def begin_term(self) -> None:
         """Append the cluster's first voter configuration after an election, unless the log has had one already.
@@ -41,7 +46,8 @@ class Membership:
             return
         term = self._core.term
         elected_by = Admitted.of({self._config.node_id: self._storage_id, **self._elections.voted(term)})
-        admitted, voter_ids = self._journal.admitted or elected_by, self._voter_set.voter_ids
+        admitted = self._journal.admitted or elected_by
+        voter_ids = self._voter_set.voter_ids
         if len(voter_ids) > 1:  # a cluster that begins with one voter records no ids: see `_began_alone` in quorum.py
             admitted = admitted.with_voter_ids(voter_ids)
         self._append(admitted)
@@ -86,7 +92,8 @@ class Membership:
                 log.warning("node %d %s", peer, _described_change(after, peer))
 
     def _append(self, admitted: Admitted) -> None:
-        index, time_ms = self._journal.last.index + 1, self._clock.wall_ms()
+        index = self._journal.last.index + 1
+        time_ms = self._clock.wall_ms()
         self._journal.append(admitted_entry(admitted, index=index, term=self._core.term, time_ms=time_ms))
 
 

@@ -37,7 +37,10 @@ class Proposals:
     """A leader's pending proposals: it appends each command, and calls back when that is applied. Owned by the Engine."""
 
     def __init__(self, parts: Parts, core: Core, transmitter: Transmitter) -> None:
-        self._config, self._journal, self._core, self._transmitter = parts.config, parts.journal, core, transmitter
+        self._config = parts.config
+        self._journal = parts.journal
+        self._core = core
+        self._transmitter = transmitter
         self._waiting: dict[int, _Proposal] = {}  # by log index
         self._waiting_bytes = 0  # the sum of their `size_bytes`; at most `in_flight_bytes_max`
 
@@ -74,7 +77,9 @@ class Proposals:
 
     def end(self) -> None:
         """Answer all pending proposals with UNKNOWN after a loss of leadership. This voter may never learn their outcomes."""
-        waiting, self._waiting, self._waiting_bytes = self._waiting, {}, 0
+        waiting = self._waiting
+        self._waiting = {}
+        self._waiting_bytes = 0
         for index, proposal in sorted(waiting.items()):
             _answer(proposal.done, ProposeOutcome.UNKNOWN, index)
 
@@ -94,8 +99,12 @@ class Reads:
         followers: Followers,
         leadership: Leadership,
     ) -> None:
-        self._config, self._core, self._transmitter, self._voter_set = parts.config, core, transmitter, voter_set
-        self._followers, self._leadership = followers, leadership
+        self._config = parts.config
+        self._core = core
+        self._transmitter = transmitter
+        self._voter_set = voter_set
+        self._followers = followers
+        self._leadership = leadership
         self._waiting: list[_Read] = []
 
     def read_barrier(self, done: ReadDone, *, is_urgent: bool) -> None:

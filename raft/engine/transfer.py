@@ -12,7 +12,10 @@ class Transfer:
     """
 
     def __init__(self, parts: Parts, core: Core, voter_set: VoterSet) -> None:
-        self._config, self._clock, self._core, self._voter_set = parts.config, parts.clock, core, voter_set
+        self._config = parts.config
+        self._clock = parts.clock
+        self._core = core
+        self._voter_set = voter_set
         self._deadline: float | None = None  # when to give up; None if no transfer is in progress
         self._retry_at = AT_ONCE  # the earliest time for the next TimeoutNow
 

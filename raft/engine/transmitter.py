@@ -10,8 +10,11 @@ class Transmitter:
     """The sender of one node's Raft messages, which syncs the journal and adds the envelope. Owned by the Engine."""
 
     def __init__(self, parts: Parts, core: Core, voter_set: VoterSet) -> None:
-        self._node_id, self._storage_id = parts.config.node_id, parts.identity.storage_id
-        self._journal, self._core, self._voter_set = parts.journal, core, voter_set
+        self._node_id = parts.config.node_id
+        self._storage_id = parts.identity.storage_id
+        self._journal = parts.journal
+        self._core = core
+        self._voter_set = voter_set
         self._send_frame = parts.send
         self.round = 0
         """Leader only: the round that its frames carry and followers echo (`Envelope.round`). It never decreases.
@@ -26,7 +29,8 @@ class Transmitter:
     def send(self, peer: int, message: Message) -> bool:
         """Make the journal durable, then send a message to a peer. Return False if the frame will certainly not be sent."""
         self._journal.barrier()
-        core, journal = self._core, self._journal
+        core = self._core
+        journal = self._journal
         envelope = Envelope(
             self._node_id,
             peer,

@@ -17,10 +17,12 @@ class VoterSet:
     """
 
     def __init__(self, parts: Parts, learners: Learners) -> None:
-        self._config, self._journal, self._learners = parts.config, parts.journal, learners
+        self._config = parts.config
+        self._journal = parts.journal
+        self._learners = learners
         self._storage_id = parts.identity.storage_id
         self._only_new_cluster = parts.identity.only_new_cluster
-        self._older_copies: set[int] = set()  # the voters whose rolled-back disk was already reported in a warning
+        self._warned_of_rollback: set[int] = set()  # the voters whose rolled-back disk was already reported in a warning
 
     @property
     def voter_ids(self) -> tuple[int, ...]:
@@ -91,8 +93,8 @@ class VoterSet:
             return False
         if envelope.last_index >= self._journal.held_by_all:
             return True
-        if envelope.source not in self._older_copies:
-            self._older_copies.add(envelope.source)
+        if envelope.source not in self._warned_of_rollback:
+            self._warned_of_rollback.add(envelope.source)
             log.warning(
                 "voter %d lacks entries that it had: its disk is an older copy, and its vote does not count", envelope.source
             )

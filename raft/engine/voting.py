@@ -16,9 +16,13 @@ class Voting:
     """The handlers of one node's election messages, both as a candidate and as a voter. Owned by the Engine."""
 
     def __init__(self, parts: Parts, core: Core, transmitter: Transmitter, elections: Elections, voter_set: VoterSet) -> None:
-        self._config, self._journal, self._clock = parts.config, parts.journal, parts.clock
-        self._core, self._transmitter = core, transmitter
-        self._elections, self._voter_set = elections, voter_set
+        self._config = parts.config
+        self._journal = parts.journal
+        self._clock = parts.clock
+        self._core = core
+        self._transmitter = transmitter
+        self._elections = elections
+        self._voter_set = voter_set
 
     # As a candidate.
 
@@ -48,37 +52,39 @@ class Voting:
 
     def on_pre_vote_reply(self, envelope: Envelope, message: PreVoteReply) -> None:
         """Count a granted pre-vote, if it is for the next term and the sender may elect this node."""
-        is_ours = message.granted and message.proposed_term == self._core.term + 1
-        if is_ours and self._voter_set.may_elect(envelope):
+        is_granted_for_next_term = message.granted and message.proposed_term == self._core.term + 1
+        if is_granted_for_next_term and self._voter_set.may_elect(envelope):
             self._elections.on_granted(envelope.source, message.proposed_term)
 
     def on_vote(self, envelope: Envelope) -> None:
         """Count a vote for this node, if it is for the current term, is no duplicate, and the sender may elect this node."""
-        voter, term = envelope.source, self._core.term
+        voter = envelope.source
+        term = self._core.term
         if envelope.term != term or not self._elections.is_first_vote(voter, term) or not self._voter_set.may_elect(envelope):
             return
-        voted = self._elections.on_vote(voter, envelope.storage, term)
+        electors = self._elections.on_vote(voter, envelope.storage, term)
         if not self._journal.is_blank:
             self._core.on_vote(voter)
-        elif len(voted) >= self._voter_set.others_needed():
+        elif len(electors) >= self._voter_set.others_needed():
             # A new cluster needs all voters, but the core elects with a majority. So it gets no vote until all have arrived.
-            for one in sorted(voted):
-                self._core.on_vote(one)
+            for elector in sorted(electors):
+                self._core.on_vote(elector)
 
     def on_peer_connected(self, peer: int) -> None:
         """Record a new connection. After a start, begin an early election once enough voters are connected."""
         self._elections.on_connected(peer)
-        others, needed = self._voter_set.others, self._voter_set.others_needed()
+        others = self._voter_set.others
+        needed = self._voter_set.others_needed()
         if not self._core.is_leader and self._elections.may_begin(others, needed):
-            self._stand_early()
+            self._schedule_early_election()
 
     def on_process_gone(self, peer: int) -> None:
         """Record that a peer's process has ended. If the peer was the leader, begin an early election."""
         self._elections.on_process_gone(peer)
         if self._elections.last_leader() == peer and not self._core.is_leader:
-            self._stand_early()
+            self._schedule_early_election()
 
-    def _stand_early(self) -> None:
+    def _schedule_early_election(self) -> None:
         """Forget the leader, and make the election timer fire early, after a delay that differs for each voter."""
         delay_s = self._elections.early_delay_s(self._config.node_id, self._voter_set.voter_ids)
         self._core.stand_by(self._clock.now() + delay_s)
@@ -97,7 +103,9 @@ class Voting:
 
         The candidate's log must also admit our disk. The request changes neither our term nor our vote.
         """
-        core, last, term = self._core, self._journal.last, envelope.term
+        core = self._core
+        last = self._journal.last
+        term = envelope.term
         up_to_date = (message.last_log_term, message.last_log_index) >= (last.term, last.index)
         granted = term >= core.term and up_to_date and not core.is_leader and not self._elections.has_leader(self._clock.now())
         granted = granted and self._voter_set.may_vote_for(envelope, message.last_log_index)
