@@ -41,13 +41,14 @@ def endings(
     """
     ordered = sorted(open_ones.items(), key=lambda item: item[1])
     # The last stable offset after each marker: the start of the next open transaction, or the end of the log.
-    stable = [first for _, (first, *_) in ordered[1:]] + [end + len(ordered)]
-    markers, aborted = [], []
-    for at, (producer_id, (first, epoch, _)) in enumerate(ordered):
+    stable_offsets = [first_offset for _, (first_offset, *_) in ordered[1:]] + [end + len(ordered)]
+    markers = []
+    aborted = []
+    for index, (producer_id, (first_offset, epoch, _)) in enumerate(ordered):
         marker = build_marker(Marker(producer_id in committed, 0), producer_id=producer_id, producer_epoch=epoch, wall_ms=wall_ms)
-        markers.append(placed(marker, end + at, leader_epoch))
+        markers.append(placed(marker, end + index, leader_epoch))
         if producer_id not in committed:
-            aborted.append(AbortedTransaction(producer_id, first, end + at, stable[at]))
+            aborted.append(AbortedTransaction(producer_id, first_offset, end + index, stable_offsets[index]))
     return b"".join(markers), aborted
 
 
@@ -92,7 +93,9 @@ class GroupRecords:
         Offsets and share positions are limited to `ends`. Members are left out, so that no consumer waits for their timeouts.
         Offsets count as committed at `wall_ms`, or else they might expire.
         """
-        records, groups, ahead = [], set(), set()
+        records = []
+        groups = set()
+        ahead = set()
         shares: dict[str, ShareGroup] = {}
         for key, (_, value) in sorted(self._last.items(), key=lambda item: item[1][0]):
             kind = int.from_bytes(key[:2], "big")
@@ -113,15 +116,17 @@ class GroupRecords:
                 case _:
                     records.append(LogRecord(key, value))
         for group_id, group in shares.items():
-            for place, position in group.positions.items():
-                if (end := ends.get(place)) is None:
+            for partition, position in group.positions.items():
+                if (end := ends.get(partition)) is None:
                     continue
                 if (progress := position.progress()) is not None:
                     ahead.update([group_id] if progress.end_offset > end else [])
                     progress = truncated(progress, end)
                     del progress.locks[:]
                 groups.add(group_id)
-                records.append(encode_record(SharePosition(group_id, place, position.with_progress(progress, position.version))))
+                records.append(
+                    encode_record(SharePosition(group_id, partition, position.with_progress(progress, position.version)))
+                )
         return records, groups, ahead
 
 
@@ -138,7 +143,8 @@ def skipped_schema_ids(state: State, end: Offset, leader_epoch: LeaderEpoch, wal
 
 def as_log(records: list[LogRecord], leader_epoch: LeaderEpoch, wall_ms: int) -> list[bytes]:
     """Pack the records into the batches of a new log that begins at offset 0."""
-    batches, offset = [], 0
+    batches = []
+    offset = 0
     for batch in batches_of(records, wall_ms=wall_ms, bytes_max=BATCH_BYTES):
         batches.append(placed(batch, offset, leader_epoch))
         offset = read_header(batches[-1]).next_offset

@@ -149,7 +149,7 @@ def _open(url: str, credentials: Mapping[str, str]) -> RetryingObjects:
 def _print(lines: Iterable[str], is_json: bool) -> None:
     """Print lines with unprintable characters escaped. With `is_json` they go to standard error, apart from the JSON."""
     for line in lines:
-        click.echo("".join(one if one.isprintable() else ascii(one)[1:-1] for one in line), err=is_json)
+        click.echo("".join(character if character.isprintable() else ascii(character)[1:-1] for character in line), err=is_json)
 
 
 def _progress(title: str, total: int | None) -> Callable[[int], None]:
@@ -157,7 +157,8 @@ def _progress(title: str, total: int | None) -> Callable[[int], None]:
 
     It prints lines instead of a bar, because a restore often runs where only a log is kept.
     """
-    done, shown_at = 0, time.monotonic()
+    done = 0
+    shown_at = time.monotonic()
 
     def advance(size: int) -> None:
         nonlocal done, shown_at

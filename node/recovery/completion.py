@@ -34,14 +34,19 @@ class Completion:
     """
 
     def __init__(self, new: ObjectStore, plan: Plan) -> None:
-        self._new, self._plan = new, plan
+        self._new = new
+        self._plan = plan
         self.groups: set[str] = set()  # the ids of the restored groups
         self.groups_ahead: set[str] = set()  # those that had read beyond the restored end of a partition
 
     async def run(self, partitions: Sequence[Copied]) -> None:
         """Write the final log of each partition under the new prefix, and record its manifest and pieces in its Copied."""
-        sources = [one.source for one in partitions]
-        ends = {(topic, one.state.partition): one.end_offset for one in sources for topic in (one.topic, one.state.topic_id)}
+        sources = [copied.source for copied in partitions]
+        ends = {
+            (topic, source.state.partition): source.end_offset
+            for source in sources
+            for topic in (source.topic, source.state.topic_id)
+        }
 
         async def complete(copied: Copied) -> None:
             if copied.source.manifest is not None:
@@ -58,8 +63,9 @@ class Completion:
 
     def _endings(self, copied: Copied) -> tuple[bytes, list[AbortedTransaction]]:
         """Return the markers that end the partition's open transactions, and the transactions that they abort."""
-        source, open_ones = copied.source, copied.progress.trace.open_ones
-        return endings(open_ones, copied.committed, source.end_offset, source.leader_epoch, self._plan.wall_ms)
+        source = copied.source
+        open_transactions = copied.progress.trace.open_ones
+        return endings(open_transactions, copied.committed, source.end_offset, source.leader_epoch, self._plan.wall_ms)
 
     # --- tiered partitions
 
@@ -68,18 +74,21 @@ class Completion:
 
         An object lists the aborted transactions that overlap it, so those from the first newly aborted one on are packed again.
         """
-        source, progress = copied.source, copied.progress
+        source = copied.source
+        progress = copied.progress
         stamps = (Stamp(source.leader_epoch, sequence) for sequence in count())
         markers, aborted = self._endings(copied)
         segments = list(old.segments)
         for number, segment in enumerate(segments):
-            overlapping = [one for one in aborted if one.first_offset < segment.end_offset]
+            overlapping = [transaction for transaction in aborted if transaction.first_offset < segment.end_offset]
             if number in progress.lost:
                 batches = progress.lost[number][1]
             elif overlapping:
                 data = await self._new.get(source.directory + segment.name)
                 batches = data[: segment.size]
-                overlapping[:0] = (one for one in unpack(data, segment).aborted if one.last_offset < old.end_offset)
+                overlapping[:0] = (
+                    transaction for transaction in unpack(data, segment).aborted if transaction.last_offset < old.end_offset
+                )
             else:
                 continue
             packed = await self._put_segment(source, segment.base_offset, batches, overlapping, next(stamps))
@@ -103,11 +112,13 @@ class Completion:
 
         Replicas derive both from their local logs only.
         """
-        source, manifest, batches = copied.source, copied.manifest, bytearray()
+        source = copied.source
+        manifest = copied.manifest
+        batches = bytearray()
         assert manifest is not None
         window_ms = source.config.quorumlog_dedup_window_ms
         oldest_ms = self._plan.wall_ms - window_ms
-        recent = [one.base_offset for one in manifest.segments if window_ms and one.uploaded_ms >= oldest_ms]
+        recent = [segment.base_offset for segment in manifest.segments if window_ms and segment.uploaded_ms >= oldest_ms]
         tail = manifest.segments[manifest.position_of(min([manifest.end_offset, *recent, *copied.progress.trace.entries])) :]
         copied.start_offset = max(manifest.start_offset, tail[0].base_offset) if tail else 0
         for segment in tail:
@@ -129,7 +140,8 @@ class Completion:
 
     async def _complete_backup(self, copied: Copied) -> None:
         """List the pieces of a compacted partition's local log: the copied ones, fillers for lost ones, and the final markers."""
-        progress, backup = copied.progress, copied.source.backup
+        progress = copied.progress
+        backup = copied.source.backup
         assert backup is not None
         copied.start_offset = backup.start_offset
         for number in range(len(backup.pieces)):
@@ -144,27 +156,33 @@ class Completion:
         """Replay the batches of the partition's pieces, from its start offset on, into the state machine `shard`."""
         for key in copied.pieces:
             batches = opened(await self._new.get(key), PIECE_MAGIC)
-            kept = [batches[at : at + h.size] for at, h in iterate_headers(batches) if h.next_offset > copied.start_offset]
+            kept = [
+                batches[position : position + header.size]
+                for position, header in iterate_headers(batches)
+                if header.next_offset > copied.start_offset
+            ]
             replay_batches(kept, shard)
 
     async def _skip_schema_ids(self, copied: Copied) -> None:
         """Append a batch to `_schemas` that skips the ids which the old cluster may have given out after its last backup."""
-        source, old = copied.source, SchemaShard()
-        await self._replay(copied, old)
+        source = copied.source
+        shard = SchemaShard()
+        await self._replay(copied, shard)
         end = source.end_offset + len(copied.progress.trace.open_ones)  # after the markers
-        await self._add_piece(copied, "ids", skipped_schema_ids(old.state, end, source.leader_epoch, self._plan.wall_ms))
+        await self._add_piece(copied, "ids", skipped_schema_ids(shard.state, end, source.leader_epoch, self._plan.wall_ms))
 
     async def _rewrite_groups(self, copied: Copied, ends: Ends) -> None:
         """Replace a partition of `__consumer_offsets` by a new log without members, whose offsets are limited to `ends`.
 
         No client reads that topic by offset, so the log begins again at 0.
         """
-        old = GroupRecords()
-        await self._replay(copied, old)
-        records, groups, ahead = old.restored(ends, self._plan.wall_ms)
+        old_records = GroupRecords()
+        await self._replay(copied, old_records)
+        records, groups, ahead = old_records.restored(ends, self._plan.wall_ms)
         self.groups |= groups
         self.groups_ahead |= ahead
-        copied.start_offset, copied.pieces = 0, []
+        copied.start_offset = 0
+        copied.pieces = []
         log = as_log(records, copied.source.leader_epoch, self._plan.wall_ms)
         for first in range(0, len(log), BATCHES_IN_PIECE):
             await self._add_piece(copied, f"groups-{first}", b"".join(log[first : first + BATCHES_IN_PIECE]))

@@ -48,7 +48,9 @@ class Progress:
         The distances between the copies double with their age, so that the cut rereads only a few times what it needs. Before
         object 13, for example, the copies are those of 0, 8, 10, 12 and 13.
         """
-        self.earlier = {at: trace for at, trace in self.earlier.items() if at == 0 or self.done - at < 2 * (at & -at)}
+        self.earlier = {
+            number: trace for number, trace in self.earlier.items() if number == 0 or self.done - number < 2 * (number & -number)
+        }
         self.earlier[self.done] = deepcopy(self.trace)
 
 
@@ -86,7 +88,8 @@ class Copied:
 
     def load(self, stored: dict[str, Any]) -> Manifest:
         """Replace the progress and the source's manifest by those in a dictionary from `stored`, and return the manifest."""
-        self.progress, self.source.manifest = Progress.of(stored["progress"]), decode_head(stored["manifest"])
+        self.progress = Progress.of(stored["progress"])
+        self.source.manifest = decode_head(stored["manifest"])
         return self.source.manifest
 
     async def batches(self, new: ObjectStore, number: int) -> memoryview:
@@ -96,7 +99,8 @@ class Copied:
         """
         if number in self.progress.lost:
             return memoryview(self.progress.lost[number][1])
-        data, manifest = await new.get(self.key(number)), self.source.manifest
+        data = await new.get(self.key(number))
+        manifest = self.source.manifest
         if manifest is None:
             return opened(data, PIECE_MAGIC)
         unpack(data, manifest.segments[number])

@@ -25,16 +25,18 @@ def source_credentials(url: str, environment: Mapping[str, str]) -> dict[str, st
     source = parse_object_url(url)
     prefixed = {name.removeprefix(PREFIX): value.strip() for name, value in environment.items() if name.startswith(PREFIX)}
     given = {name: value for name, value in prefixed.items() if value and name.startswith(STORES)}
-    if not given or (known := VARIABLES.get(source.scheme)) is None:
+    if not given or (option_names := VARIABLES.get(source.scheme)) is None:
         return {}
     for name, value in sorted(given.items()):
-        if name not in known:
-            raise Refused(f"{PREFIX}{name} does not apply to {source}; use {', '.join(PREFIX + one for one in known)}")
+        if name not in option_names:
+            raise Refused(
+                f"{PREFIX}{name} does not apply to {source}; use {', '.join(PREFIX + variable for variable in option_names)}"
+            )
         if not value.isprintable():
             raise Refused(f"{PREFIX}{name} has a line break or an invisible character: remove it")
-    if source.scheme == "s3" and (missing := known.keys() - given.keys() - {OPTIONAL}):
+    if source.scheme == "s3" and (missing := option_names.keys() - given.keys() - {OPTIONAL}):
         raise Refused(f"{PREFIX}{min(given)} is set, but {PREFIX}{min(missing)} is not")
     endpoints = [name for name, value in environment.items() if value and name.startswith(ENDPOINTS.get(source.scheme, ()))]
     if endpoints and "endpoint" not in source.options:
         raise Refused(f"with {PREFIX}{min(given)}, {min(endpoints)} applies only to the new prefix: add ?endpoint= to --from")
-    return {known[name]: value for name, value in given.items()}
+    return {option_names[name]: value for name, value in given.items()}

@@ -53,25 +53,27 @@ class Reach:
 
     def __init__(self, watermarks: UploadWatermarks, uploaded: Collection[TopicIdPartition], image_index: int) -> None:
         """Take the watermarks, and the partitions that are `uploaded` according to the metadata at `image_index`."""
-        self._watermarks, self._uploaded, self._image_index = watermarks, frozenset(uploaded), image_index
+        self._watermarks = watermarks
+        self._uploaded = frozenset(uploaded)
+        self._image_index = image_index
         self._ordered = lru_cache(maxsize=1024)(self._order)
 
     def in_doubt(self, note: CommitNote) -> list[TopicIdPartition]:
         """Return the partitions of a transaction whose upload watermark does not cover its commit, so the bucket may lack it."""
         ordered = self._ordered(note.places, note.shard, note.image_index > self._image_index)
         is_covered = not ordered or ordered[0][0] >= note.decision
-        return [] if is_covered else [place for watermark, place in ordered if watermark < note.decision]
+        return [] if is_covered else [partition for watermark, partition in ordered if watermark < note.decision]
 
     def confirmed_ms(self) -> dict[TopicIdPartition, int]:
         """Return, for each uploaded partition, the time up to which its commits are known to be uploaded (0 if unknown)."""
-        return {place: self._watermarks.times_ms.get(place, 0) for place in sorted(self._uploaded)}
+        return {partition: self._watermarks.times_ms.get(partition, 0) for partition in sorted(self._uploaded)}
 
     def is_behind(self, place: TopicIdPartition) -> bool:
         """Return whether the partition's upload watermark lags behind the latest transaction decisions that the bucket knows."""
         return self._watermarks.reached.get(place) != self._watermarks.decided
 
     def _order(
-        self, places: frozenset[TopicIdPartition], shard: int, is_after_image: bool
+        self, partitions: frozenset[TopicIdPartition], shard: int, is_after_image: bool
     ) -> list[tuple[Offset, TopicIdPartition]]:
         """Return (upload watermark for `shard`, partition) for each partition of a transaction, lowest watermark first.
 
@@ -80,11 +82,13 @@ class Reach:
         A partition may not be uploaded according to the metadata. If the transaction is newer than the metadata, the partition
         may be new too, and gets the watermark 0. Otherwise its uploads had ended, and it is ignored.
         """
-        known = [(self._watermarks.of(place, shard), place) for place in (places or self._uploaded) & self._uploaded]
-        if not places:  # a partition without an upload watermark is new, and had no part in what all others have uploaded
-            least = min((watermark for watermark, place in known if place in self._watermarks.reached), default=0)
-            known = [(max(watermark, least), place) for watermark, place in known]
-        return sorted(known + [(0, place) for place in places - self._uploaded if is_after_image])
+        watermarks = [
+            (self._watermarks.of(partition, shard), partition) for partition in (partitions or self._uploaded) & self._uploaded
+        ]
+        if not partitions:  # a partition without an upload watermark is new, and had no part in what all others have uploaded
+            lowest = min((watermark for watermark, partition in watermarks if partition in self._watermarks.reached), default=0)
+            watermarks = [(max(watermark, lowest), partition) for watermark, partition in watermarks]
+        return sorted(watermarks + [(0, partition) for partition in partitions - self._uploaded if is_after_image])
 
 
 @dataclass(slots=True)
@@ -109,26 +113,33 @@ def find_cut(commits: Collection[Commit], reach: Reach, fixed_to: Mapping[TopicI
     `fixed_to` has the lowest offset at which each partition may end. An incomplete transaction with records below it cannot be
     removed, and is listed in `Cut.partial`.
     """
-    lacks = {one: [place for place in reach.in_doubt(one.note) if place not in one.parts] for one in commits}
-    cut = Cut(behind={place for places in lacks.values() for place in places})
-    whole, waiting, seen = _by_end(commits), [one for one in commits if lacks[one]], set[Commit]()
-    while waiting:
-        if (commit := waiting.pop()) in seen:
+    lacking = {
+        commit: [partition for partition in reach.in_doubt(commit.note) if partition not in commit.parts] for commit in commits
+    }
+    cut = Cut(behind={partition for partitions in lacking.values() for partition in partitions})
+    complete = _by_end(commits)
+    incomplete = [commit for commit in commits if lacking[commit]]
+    seen = set[Commit]()
+    while incomplete:
+        commit = incomplete.pop()
+        if commit in seen:
             continue
         seen.add(commit)
-        if _is_fixed(commit, lacks[commit], fixed_to):
+        if _is_fixed(commit, lacking[commit], fixed_to):
             cut.partial.append(commit)
             continue
         cut.removed.append(commit)
-        for place, part in commit.parts.items():
-            if part.end and part.marker < cut.ends.get(place, maxsize):
-                cut.ends[place] = part.marker
+        for partition, part in commit.parts.items():
+            if part.end and part.marker < cut.ends.get(partition, maxsize):
+                cut.ends[partition] = part.marker
                 # Each transaction that has records beyond the new end becomes incomplete too.
-                while whole[place] and whole[place][-1].parts[place].end > part.marker:
-                    waiting.append(whole[place].pop())
+                while complete[partition] and complete[partition][-1].parts[partition].end > part.marker:
+                    incomplete.append(complete[partition].pop())
     for commit in set(commits) - set(cut.removed):
-        places = (place for place, part in commit.parts.items() if part.first < cut.ends.get(place, maxsize) <= part.marker)
-        cut.committed.update((place, commit.producer_id) for place in places)
+        partitions = (
+            partition for partition, part in commit.parts.items() if part.first < cut.ends.get(partition, maxsize) <= part.marker
+        )
+        cut.committed.update((partition, commit.producer_id) for partition in partitions)
     return cut
 
 
@@ -137,17 +148,21 @@ def may_have_remains(commit: Commit, forgotten_ms: Mapping[TopicIdPartition, int
 
     Such effects are delayed records and deleted keys. `forgotten_ms` is `Survey.forgotten_ms`.
     """
-    unseen = (one for one in commit.note.places or forgotten_ms if one not in commit.parts or not commit.parts[one].end)
-    return any(commit.note.decided_ms <= forgotten_ms.get(place, -1) for place in unseen)
+    without_records = (
+        partition
+        for partition in commit.note.places or forgotten_ms
+        if partition not in commit.parts or not commit.parts[partition].end
+    )
+    return any(commit.note.decided_ms <= forgotten_ms.get(partition, -1) for partition in without_records)
 
 
 def _by_end(commits: Iterable[Commit]) -> dict[TopicIdPartition, list[Commit]]:
     """Return the transactions of each partition, sorted by the end offset of their records in it."""
-    found = defaultdict[TopicIdPartition, list[Commit]](list)
-    parts = ((part.end, place, commit) for commit in commits for place, part in commit.parts.items())
-    for _, place, commit in sorted(parts, key=lambda one: one[0]):
-        found[place].append(commit)
-    return found
+    by_partition = defaultdict[TopicIdPartition, list[Commit]](list)
+    parts = ((part.end, partition, commit) for commit in commits for partition, part in commit.parts.items())
+    for _, partition, commit in sorted(parts, key=lambda item: item[0]):
+        by_partition[partition].append(commit)
+    return by_partition
 
 
 def _is_fixed(commit: Commit, lacking: Collection[TopicIdPartition], fixed_to: Mapping[TopicIdPartition, Offset]) -> bool:
@@ -157,4 +172,6 @@ def _is_fixed(commit: Commit, lacking: Collection[TopicIdPartition], fixed_to: M
     partitions that may never have uploaded the marker.
     """
     vanished = commit.note.places.difference(commit.parts, lacking)
-    return any(map(fixed_to.get, vanished)) or any(part.first < fixed_to.get(place, 0) for place, part in commit.parts.items())
+    return any(map(fixed_to.get, vanished)) or any(
+        part.first < fixed_to.get(partition, 0) for partition, part in commit.parts.items()
+    )

@@ -27,7 +27,9 @@ class Cutting:
     """
 
     def __init__(self, new: ObjectStore, found: Survey, partitions: Sequence[Copied]) -> None:
-        self._new, self._found, self._partitions = new, found, partitions
+        self._new = new
+        self._survey = found
+        self._partitions = partitions
 
     async def find(self, *, keeps_all: bool) -> Cut:
         """Read the latest commit markers, and compute where each partition must end. With `keeps_all`, none is truncated.
@@ -36,15 +38,16 @@ class Cutting:
         cut affects an earlier one. All markers of a transaction have the same time, so a transaction that was decided at or after
         `since_ms` is read whole.
         """
-        fixed_to = {one.source.place: maxsize if keeps_all else one.progress.trace.fixed_to for one in self._partitions}
-        cut, since_ms = Cut(), maxsize
-        needed_ms = min((one.progress.doubted_ms for one in self._partitions), default=maxsize)
-        while self._found.reach is not None and needed_ms < since_ms:
+        fixed_to = {copied.source.place: maxsize if keeps_all else copied.progress.trace.fixed_to for copied in self._partitions}
+        cut = Cut()
+        since_ms = maxsize
+        needed_ms = min((copied.progress.doubted_ms for copied in self._partitions), default=maxsize)
+        while self._survey.reach is not None and needed_ms < since_ms:
             since_ms = needed_ms
-            cut = find_cut(await self._commits(since_ms), self._found.reach, fixed_to)
-            needed_ms = min((one.note.decided_ms for one in (*cut.removed, *cut.partial)), default=since_ms)
-        forgotten_ms = self._found.forgotten_ms
-        cut.partial += (one for one in cut.removed if may_have_remains(one, forgotten_ms))
+            cut = find_cut(await self._commits(since_ms), self._survey.reach, fixed_to)
+            needed_ms = min((commit.note.decided_ms for commit in (*cut.removed, *cut.partial)), default=since_ms)
+        forgotten_ms = self._survey.forgotten_ms
+        cut.partial += (commit for commit in cut.removed if may_have_remains(commit, forgotten_ms))
         return cut
 
     async def apply(self, cut: Cut) -> None:
@@ -52,40 +55,45 @@ class Cutting:
 
         async def shorten(copied: Copied) -> None:
             await self._shorten(copied, cut.ends[copied.source.place])
-            copied.committed = {one for one in copied.progress.trace.open_ones if (copied.source.place, one) in cut.committed}
+            copied.committed = {
+                producer_id
+                for producer_id in copied.progress.trace.open_ones
+                if (copied.source.place, producer_id) in cut.committed
+            }
 
-        await each_partition([one for one in self._partitions if one.source.place in cut.ends], shorten)
+        await each_partition([copied for copied in self._partitions if copied.source.place in cut.ends], shorten)
 
     async def _commits(self, since_ms: int) -> list[Commit]:
         """Assemble transactions from the commit markers of all partitions, including all that were decided from `since_ms` on."""
         commits: dict[tuple[int, ...], Commit] = {}
-        markers = await each_partition(self._partitions, lambda one: self._markers(one, since_ms))
-        for copied, found in zip(self._partitions, markers, strict=True):
-            for marked in found:
-                commit = commits.setdefault(marked.identity, Commit(marked.producer_id, marked.note))
-                commit.parts.setdefault(copied.source.place, marked.part)  # a marker can be written twice
+        markers = await each_partition(self._partitions, lambda copied: self._markers(copied, since_ms))
+        for copied, partition_markers in zip(self._partitions, markers, strict=True):
+            for marker in partition_markers:
+                commit = commits.setdefault(marker.identity, Commit(marker.producer_id, marker.note))
+                commit.parts.setdefault(copied.source.place, marker.part)  # a marker can be written twice
         return list(commits.values())
 
     async def _markers(self, copied: Copied, since_ms: int) -> list[Marked]:
         """Return a partition's commit markers from `since_ms` on, and some earlier ones: it rereads from a saved trace."""
-        progress, found = copied.progress, []
+        progress = copied.progress
+        markers = []
         traces = progress.earlier | {progress.done: progress.trace}
         first = max(number for number, trace in traces.items() if trace.newest_ms < since_ms)
         trace = deepcopy(traces[first])
         for number in range(first, progress.done):
-            found += trace.read(await copied.batches(self._new, number), self._found.bucket_id)
-        return found
+            markers += trace.read(await copied.batches(self._new, number), self._survey.bucket_id)
+        return markers
 
     async def _shorten(self, copied: Copied, end: Offset) -> None:
         """Truncate one copied partition at the offset `end`, and rebuild its trace as of that offset."""
         progress = copied.progress
-        last = sum(one.base_offset < end for one in copied.source.objects()) - 1
+        last = sum(stored.base_offset < end for stored in copied.source.objects()) - 1
         first = max(number for number in progress.earlier if number <= last)
         progress.trace = deepcopy(progress.earlier[first])
         for number in range(first, last + 1):
             batches = await copied.batches(self._new, number)
-            batches = batches[: next((at for at, header in iterate_headers(batches) if header.base_offset >= end), None)]
-            progress.trace.read(batches, self._found.bucket_id)
+            batches = batches[: next((start for start, header in iterate_headers(batches) if header.base_offset >= end), None)]
+            progress.trace.read(batches, self._survey.bucket_id)
         if copied.source.object(last).end_offset == end:
             await self._end_with(copied, last + 1, b"")
         else:
@@ -96,18 +104,25 @@ class Cutting:
 
         If there are such batches, they are stored as a new object.
         """
-        source, headers = copied.source, [header for _, header in iterate_headers(batches)]
+        source = copied.source
+        headers = [header for _, header in iterate_headers(batches)]
         end = headers[-1].next_offset if headers else source.object(count).base_offset
         if (manifest := source.manifest) is not None:
             old, stamp = manifest.segments[count], Stamp(source.leader_epoch - 1, 0)  # no other object has this epoch
-            aborted = [one for one in unpack(await self._new.get(copied.key(count)), old).aborted if one.first_offset < end]
+            aborted = [
+                transaction
+                for transaction in unpack(await self._new.get(copied.key(count)), old).aborted
+                if transaction.first_offset < end
+            ]
             packed = pack(old.base_offset, [batches], aborted, stamp=stamp, wall_ms=old.uploaded_ms)
             segments = manifest.segments[:count] + ((packed.segment,) if batches else ())
-            epochs = tuple(one for one in manifest.epochs if one[1] < end)
-            source.manifest, data = replace(manifest, end_offset=end, epochs=epochs, segments=segments), packed.data
+            epochs = tuple(epoch_start for epoch_start in manifest.epochs if epoch_start[1] < end)
+            source.manifest = replace(manifest, end_offset=end, epochs=epochs, segments=segments)
+            data = packed.data
         else:
             assert source.backup is not None
-            data, pieces = sealed([batches], PIECE_MAGIC), source.backup.pieces
+            data = sealed([batches], PIECE_MAGIC)
+            pieces = source.backup.pieces
             newest = max((header.newest_timestamp for header in headers), default=-1)
             piece = Piece(f"{pieces[count].key}-{end}", pieces[count].base_offset, end, len(batches), crc_of(data), newest)
             source.backup = replace(source.backup, end_offset=end, pieces=pieces[:count] + ((piece,) if batches else ()))

@@ -45,8 +45,8 @@ class LocalLog(NamedTuple):
 
 def restore_id_of(store: KVStore) -> str | None:
     """Return the id of the restore that has begun in this data directory, or None if none has."""
-    held = store.get(RESTORE_KEY)
-    return held.decode().split()[0] if held else None
+    value = store.get(RESTORE_KEY)
+    return value.decode().split()[0] if value else None
 
 
 async def check_first_directory(new: ObjectStore, node_id: NodeId, own: bytes | None) -> None:
@@ -69,7 +69,11 @@ class DataDirectory:
     """
 
     def __init__(self, config: NodeConfig, disk: Disk, store: KVStore, new: ObjectStore, plan: Plan) -> None:
-        self._config, self._disk, self._store, self._new, self._plan = config, disk, store, new, plan
+        self._config = config
+        self._disk = disk
+        self._store = store
+        self._new = new
+        self._plan = plan
 
     def begin(self) -> None:
         """Record in the store that this directory belongs to the restore, unless an earlier run has done so."""
@@ -89,35 +93,37 @@ class DataDirectory:
         batch = WriteBatch()
         batch.delete_range(LOG_KEYS, LOG_KEYS_END)
         self._store.write(batch)
-        if {one.key for one in await self._new.list(NODES)} >= {f"{NODES}{node}" for node in self._plan.nodes}:
+        if {listed.key for listed in await self._new.list(NODES)} >= {f"{NODES}{node}" for node in self._plan.nodes}:
             async for page in self._new.list_pages(PIECES):
                 with suppress(ObjectLocked):
                     await self._new.delete_many([piece.key for piece in page])
 
     async def _write_log(self, image: Image, log: LocalLog, advance: Callable[[int], None]) -> None:
         """Write the segment files and the keys of one partition from its pieces, unless an earlier run has completed them."""
-        tp, start_offset = TopicPartition(log.topic, log.partition), log.start_offset
-        topic_id, disk = image.topics[tp.topic].topic_id, self._disk
-        done = b"%b%b-%d" % (LOG_KEYS, topic_id.bytes, tp.partition)
-        if self._store.get(done) is not None:
+        tp = TopicPartition(log.topic, log.partition)
+        start_offset = log.start_offset
+        topic_id = image.topics[tp.topic].topic_id
+        disk = self._disk
+        done_key = b"%b%b-%d" % (LOG_KEYS, topic_id.bytes, tp.partition)
+        if self._store.get(done_key) is not None:
             return
-        at = Location(tp, disk, directory_name(tp, topic_id), self._store, Keys(topic_id, tp.partition))
+        location = Location(tp, disk, directory_name(tp, topic_id), self._store, Keys(topic_id, tp.partition))
         batch = WriteBatch()
-        batch.delete_range(*at.keys.everything())
+        batch.delete_range(*location.keys.everything())
         self._store.write(batch)
-        disk.delete(at.directory)
-        disk.make_directory(at.directory)
+        disk.delete(location.directory)
+        disk.make_directory(location.directory)
         end = None
         for key in log.pieces:
             batches = await self._read(key, PIECE_MAGIC)
             base = min(start_offset, read_header(batches).base_offset) if end is None else end
-            disk.write_atomic(f"{at.directory}/{file_name(base)}", bytes(batches))
+            disk.write_atomic(f"{location.directory}/{file_name(base)}", bytes(batches))
             end = max(header.next_offset for _, header in iterate_headers(batches))
             advance(len(batches))
         if end is None:
-            disk.write_atomic(f"{at.directory}/{file_name(start_offset)}", b"")
-        self._index(at, image, start_offset, [bytes(await self._read(key, EVENT_IDS_MAGIC)) for key in log.event_ids])
-        self._write(done, b"")
+            disk.write_atomic(f"{location.directory}/{file_name(start_offset)}", b"")
+        self._index(location, image, start_offset, [bytes(await self._read(key, EVENT_IDS_MAGIC)) for key in log.event_ids])
+        self._write(done_key, b"")
 
     async def _read(self, key: str, magic: bytes) -> memoryview:
         """Return the payload of a sealed object under the new prefix. Raises Refused if it is damaged."""
@@ -126,19 +132,20 @@ class DataDirectory:
         except CorruptObject as error:
             raise Refused(f"{self._new.url}/{key} is damaged: {error}. Begin again with an empty prefix") from error
 
-    def _index(self, at: Location, image: Image, start_offset: Offset, event_ids: Sequence[bytes]) -> None:
+    def _index(self, location: Location, image: Image, start_offset: Offset, event_ids: Sequence[bytes]) -> None:
         """Derive a partition's keys in the store from its segment files, as `quorumlog rebuild` does, and add its event ids.
 
         Raises Refused if the log is not valid.
         """
-        config = effective_topic_config(image, at.tp.topic, self._config.broker_defaults, self._config.node_id)
-        log, _, damage = open_log(at, config, partition_settings(self._config), wall_ms=self._plan.wall_ms)
+        config = effective_topic_config(image, location.tp.topic, self._config.broker_defaults, self._config.node_id)
+        log, _, damage = open_log(location, config, partition_settings(self._config), wall_ms=self._plan.wall_ms)
         with closing(log):
             if damage is not None:
-                raise Refused(f"the restored log of {at.tp} is not valid: {damage.reason}")
+                raise Refused(f"the restored log of {location.tp} is not valid: {damage.reason}")
             log.raise_start(start_offset)
             batch = WriteBatch()
-            if (dedup := log.derived.dedup) is not None and event_ids:
+            dedup = log.derived.dedup
+            if dedup is not None and event_ids:
                 dedup.add_exported(event_ids, log.end_offset, self._plan.wall_ms)
                 dedup.put(batch, log.end_offset)
             log.put_final(batch)
@@ -146,16 +153,17 @@ class DataDirectory:
 
     async def _format(self, image: Image) -> None:
         """Save the metadata snapshot on a voter, claim the node id under the new prefix, and format the directory."""
-        plan, node_id = self._plan, self._config.node_id
+        plan = self._plan
+        node_id = self._config.node_id
         storages = {voter: str(plan.storage_id(voter)) for voter in plan.voters}
         if node_id in plan.voters:
             SnapshotStore(self._disk).save(Snapshot(image.index, 0, dump_image(image), Admitted.of(storages)))
-        own = self._store.get(RESTORE_KEY)
-        assert own is not None, "`begin` comes first"
+        directory_id = self._store.get(RESTORE_KEY)
+        assert directory_id is not None, "`begin` comes first"
         with suppress(ObjectExists):
-            await self._new.put(f"{NODES}{node_id}", own, create_only=True)
-            await self._new.put_verified(f"{NODES}{node_id}", own)  # a put with a condition is not verified
-        await check_first_directory(self._new, node_id, own)
+            await self._new.put(f"{NODES}{node_id}", directory_id, create_only=True)
+            await self._new.put_verified(f"{NODES}{node_id}", directory_id)  # a put with a condition is not verified
+        await check_first_directory(self._new, node_id, directory_id)
         format_quorum(
             self._store,
             cluster_id=plan.cluster_id,

@@ -54,19 +54,24 @@ async def read_metadata(old: ObjectStore) -> tuple[bytes, MetadataKey, list[str]
 
     Returns its content, its key, and the keys of the damaged snapshots that had later changes.
     """
-    found = await _read_folder(old, METADATA, parse_metadata_key)
-    if found.damaged and not found.sound:
-        raise Refused(f"cannot use {old.url}/{found.damaged[0]}: it is damaged, and there is no earlier snapshot")
-    if (key := next(map(parse_metadata_key, found.sound), None)) is None:
+    snapshots = await _read_folder(old, METADATA, parse_metadata_key)
+    if snapshots.damaged and not snapshots.sound:
+        raise Refused(f"cannot use {old.url}/{snapshots.damaged[0]}: it is damaged, and there is no earlier snapshot")
+    key = next(map(parse_metadata_key, snapshots.sound), None)
+    if key is None:
         raise Refused(
             f"{old.url} has no {METADATA}: it is not the remote_storage_url of a cluster. "
             "For a backup of `quorumlog backup create`, use `quorumlog backup restore`"
         )
     try:
-        load_image(data := bytes(opened(found.sound[str(key)], METADATA_MAGIC)))
+        load_image(data := bytes(opened(snapshots.sound[str(key)], METADATA_MAGIC)))
     except (CorruptObject, CorruptRecord) as error:
         raise Refused(f"cannot use {old.url}/{key}: {error}") from error
-    return data, key, [str(one) for one in map(parse_metadata_key, found.damaged) if one and one.image_index > key.image_index]
+    return (
+        data,
+        key,
+        [str(newer) for newer in map(parse_metadata_key, snapshots.damaged) if newer and newer.image_index > key.image_index],
+    )
 
 
 async def read_heads(old: ObjectStore, pin: Pin | None) -> Heads:
@@ -78,8 +83,8 @@ async def read_heads(old: ObjectStore, pin: Pin | None) -> Heads:
     read_list = partial(_pinned_list, old, pin) if pin else partial(newest_list, old)
     logs = await in_parallel(await _places(old, BACKUPS), read_list, FOLDERS_AT_ONCE)
     logs += await in_parallel(await _places(old, TOPICS), partial(newest_manifest, old), FOLDERS_AT_ONCE)
-    sound = {key: data for one in (watermarks, *logs) for key, data in one.sound.items()}
-    return Heads(sound, [key for one in (watermarks, *logs) for key in one.damaged])
+    valid = {key: data for heads in (watermarks, *logs) for key, data in heads.sound.items()}
+    return Heads(valid, [key for heads in (watermarks, *logs) for key in heads.damaged])
 
 
 async def newest_manifest(old: ObjectStore, place: TopicIdPartition) -> Heads:
@@ -97,22 +102,22 @@ def outrun(old: ObjectStore, folder: str) -> Refused:
     return Refused(f"the objects in {old.url}/{folder} are replaced faster than they can be read: run the command again")
 
 
-async def _pinned_list(old: ObjectStore, pin: Pin, place: TopicIdPartition) -> Heads:
+async def _pinned_list(old: ObjectStore, pin: Pin, partition: TopicIdPartition) -> Heads:
     """Read a partition's newest backup list and copy its pieces. If one is missing and the list has changed, try the new one."""
-    found = await newest_list(old, place)
+    lists = await newest_list(old, partition)
     for _ in range(ATTEMPTS_MAX):
-        backup = next((decoded(old.url, key, data, decode_backup) for key, data in found.sound.items()), None)
-        if backup is None or await pin(backup) or (newer := await newest_list(old, place)) == found:
-            return found
-        found = newer
-    raise outrun(old, backup_folder(*place))
+        backup = next((decoded(old.url, key, data, decode_backup) for key, data in lists.sound.items()), None)
+        if backup is None or await pin(backup) or (newer := await newest_list(old, partition)) == lists:
+            return lists
+        lists = newer
+    raise outrun(old, backup_folder(*partition))
 
 
 async def _places(old: ObjectStore, folder: str) -> list[TopicIdPartition]:
     """Return the partitions that have a subfolder (TOPIC-ID/PARTITION) in `folder`."""
     topics = [name for name in await old.folders(folder) if re.fullmatch("[0-9a-f]{32}", name)]
     numbers = await in_parallel([folder + topic for topic in topics], old.folders, FOLDERS_AT_ONCE)
-    return [(UUID(topic), int(one)) for topic, names in zip(topics, numbers, strict=True) for one in names if one.isdecimal()]
+    return [(UUID(topic), int(name)) for topic, names in zip(topics, numbers, strict=True) for name in names if name.isdecimal()]
 
 
 async def _read_folder(old: ObjectStore, folder: str, is_head: Callable[[str], object], *, takes_all: bool = False) -> Heads:
@@ -121,17 +126,17 @@ async def _read_folder(old: ObjectStore, folder: str, is_head: Callable[[str], o
     If a head vanishes meanwhile, the folder is listed again. Raises Refused after too many attempts.
     """
     for attempt in range(ATTEMPTS_MAX):
-        found = Heads()
+        heads = Heads()
         with suppress(NoSuchObject):
-            for key in [one.key for one in reversed(await old.list(folder)) if is_head(one.key)]:
-                if found.sound and not takes_all:
+            for key in [listed.key for listed in reversed(await old.list(folder)) if is_head(listed.key)]:
+                if heads.sound and not takes_all:
                     break
                 try:
                     check_seal(data := await old.get(key))
-                    found.sound[key] = data
+                    heads.sound[key] = data
                 except CorruptObject:
-                    found.damaged.append(key)
-            if found.sound or attempt:  # a listing during a replacement can miss both objects
-                return found
+                    heads.damaged.append(key)
+            if heads.sound or attempt:  # a listing during a replacement can miss both objects
+                return heads
         await sleep(attempt * BACKOFF_S)
     raise outrun(old, folder)

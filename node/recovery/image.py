@@ -31,29 +31,31 @@ def restored_image(plan: Plan, found: Survey, partitions: Sequence[Copied]) -> I
 
     It looks as after a stop of all nodes: each is fenced, and each replica is complete and eligible.
     """
-    old, topics = found.image, dict(found.image.topics)
-    keeps_places = set(old.brokers) == set(plan.nodes)
-    for place, source in enumerate(found.sources):
-        topic, state = topics[source.topic], _partition(source, _replica_count(old, source), plan.nodes, place, keeps_places)
+    old = found.image
+    topics = dict(found.image.topics)
+    keeps_replicas = set(old.brokers) == set(plan.nodes)
+    for position, source in enumerate(found.sources):
+        topic = topics[source.topic]
+        state = _partition(source, _replica_count(old, source), plan.nodes, position, keeps_replicas)
         topics[topic.name] = replace(topic, partitions=topic.partitions.set(state.partition, state))
-    known = {CLUSTER_DEFAULT, *map(str, plan.nodes)}
+    kept_brokers = {CLUSTER_DEFAULT, *map(str, plan.nodes)}
     image = replace(
         old,
         cluster_id=plan.cluster_id,
         brokers=Map(),
         topics=Map(topics),
-        broker_configs=Map({name: values for name, values in old.broker_configs.items() if name in known}),
+        broker_configs=Map({name: values for name, values in old.broker_configs.items() if name in kept_brokers}),
         next_producer_id=old.next_producer_id + PRODUCER_ID_MARGIN,
         bucket=None,
         remotes=Map(),
     )
-    records: list[Record] = [_broker(plan, node, old.next_broker_epoch + at) for at, node in enumerate(plan.nodes)]
+    records: list[Record] = [_broker(plan, node, old.next_broker_epoch + index) for index, node in enumerate(plan.nodes)]
     records.append(BucketRecord(Bucket(plan.bucket_id, is_claimed=True)))
     records += (ConfigRecord(ResourceKind.BROKER, CLUSTER_DEFAULT, key, None) for key in NODE_LISTS)
     records += (record for record, _ in setting_changes(plan, found))
-    for one in partitions:
-        if one.manifest is not None:
-            records.append(RemoteRecord(one.source.state.topic_id, one.source.state.partition, one.manifest.summary()))
+    for copied in partitions:
+        if copied.manifest is not None:
+            records.append(RemoteRecord(copied.source.state.topic_id, copied.source.state.partition, copied.manifest.summary()))
     if old.level >= DISASTER_RECOVERY:
         records += _original_replicas(plan, found)
         records += (_lineage(old, topic, list(group)) for topic, group in groupby(found.sources, lambda source: source.topic))
@@ -66,12 +68,13 @@ def _lineage(old: Image, topic: str, sources: Sequence[Source]) -> LineageRecord
     `__consumer_offsets` forks at 0, because it is written again. No mirror continues a restored topic, so a fork that was still
     being copied gets its end too.
     """
-    topic_id, forks = old.topics[topic].topic_id, list(old.lineages.get(topic, ()))
-    ends = tuple(0 if topic == OFFSETS_TOPIC else one.end_offset for one in sources)
-    fork = Fork(topic_id, True, ends, tuple(one.leader_epoch for one in sources))
-    for at, earlier in enumerate(forks):
+    topic_id = old.topics[topic].topic_id
+    forks = list(old.lineages.get(topic, ()))
+    ends = tuple(0 if topic == OFFSETS_TOPIC else source.end_offset for source in sources)
+    fork = Fork(topic_id, True, ends, tuple(source.leader_epoch for source in sources))
+    for index, earlier in enumerate(forks):
         for partition in (number for number, end in enumerate(earlier.ends) if end == STILL_COPIED):
-            forks[at] = with_end(forks[at], partition, fork.end(partition), fork.epoch(partition))
+            forks[index] = with_end(forks[index], partition, fork.end(partition), fork.epoch(partition))
     return LineageRecord(topic_id, forked(forks, fork, topic_id))
 
 
@@ -82,29 +85,30 @@ def _replica_count(old: Image, source: Source) -> int:
 
 def reduced_topics(plan: Plan, found: Survey) -> dict[str, int]:
     """Return the topics whose replication factor exceeds the number of new nodes, each with that factor."""
-    counts = sorted((one.topic, _replica_count(found.image, one)) for one in found.sources)
+    counts = sorted((source.topic, _replica_count(found.image, source)) for source in found.sources)
     return {topic: count for topic, count in counts if count > len(plan.nodes)}
 
 
-def _original_replicas(plan: Plan, found: Survey) -> Iterator[ConfigRecord]:
+def _original_replicas(plan: Plan, survey: Survey) -> Iterator[ConfigRecord]:
     """Yield the settings that remember the replication factor of each reduced topic, or clear it where it fits again."""
-    reduced = reduced_topics(plan, found)
-    for topic in sorted(found.image.topics):
-        if topic in reduced or original_replicas(found.image, topic):
+    reduced = reduced_topics(plan, survey)
+    for topic in sorted(survey.image.topics):
+        if topic in reduced or original_replicas(survey.image, topic):
             yield ConfigRecord(
                 ResourceKind.TOPIC, topic, ORIGINAL_REPLICAS.name, str(reduced[topic]) if topic in reduced else None
             )
 
 
-def _partition(source: Source, count: int, nodes: Sequence[NodeId], place: int, keeps_places: bool) -> PartitionState:
+def _partition(source: Source, count: int, nodes: Sequence[NodeId], position: int, keeps_replicas: bool) -> PartitionState:
     """Return the state of a restored partition: no leader, all replicas eligible, and epochs above the old cluster's.
 
     It keeps its old replicas if that is allowed and they fit. Otherwise they are assigned round-robin over `nodes`.
     """
     old = source.state
-    replicas, count = old.target, min(count, len(nodes))
-    if not (keeps_places and set(replicas) <= set(nodes) and len(replicas) == count):
-        replicas = tuple(nodes[(place + at) % len(nodes)] for at in range(count))
+    replicas = old.target
+    count = min(count, len(nodes))
+    if not (keeps_replicas and set(replicas) <= set(nodes) and len(replicas) == count):
+        replicas = tuple(nodes[(position + replica_index) % len(nodes)] for replica_index in range(count))
     epochs = source.leader_epoch + 1, old.partition_epoch + source.leader_epoch - old.leader_epoch
     return PartitionState(old.topic_id, old.partition, replicas, (), tuple(sorted(replicas)), NO_LEADER, *epochs)
 
@@ -130,7 +134,7 @@ def setting_changes(plan: Plan, found: Survey) -> Iterator[tuple[ConfigRecord, s
 def _growth(image: Image, topic: str, sources: Sequence[Source]) -> Iterator[tuple[str, str, str]]:
     """Yield (setting, value, note) if a topic's steps of ordered growth must be limited to the restored ends."""
     steps = steps_of(image, topic)
-    restored = truncated_steps(steps, {one.state.partition: one.end_offset for one in sources})
+    restored = truncated_steps(steps, {source.state.partition: source.end_offset for source in sources})
     if restored != steps:
         yield GROWTH, steps_text(restored), "records from before its growth in order are lost, and groups do not wait for them"
 
@@ -146,7 +150,7 @@ def _changes_of_topic(plan: Plan, sources: Sequence[Source]) -> Iterator[tuple[s
         return
     if not config.is_deleting:
         return
-    logs = [(one.extent.first, one.extent.size) for one in sources if one.extent.first]
+    logs = [(source.extent.first, source.extent.size) for source in sources if source.extent.first]
     is_old = any(0 <= first.newest_ms < plan.wall_ms - config.retention_ms for first, _ in logs)
     is_large = any(size - first.size >= config.retention_bytes for first, size in logs)
     limits = (

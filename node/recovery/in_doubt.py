@@ -28,7 +28,7 @@ def unchecked_commits(found: Survey, partitions: Sequence[Copied]) -> InDoubtTra
 
     Such markers were written below level 4, or by another cluster. Returns None if no partition may lack a part.
     """
-    return _in_doubt({one.source.place: one.progress.trace.unchecked_ms for one in partitions}, _confirmed_ms(found))
+    return _in_doubt({copied.source.place: copied.progress.trace.unchecked_ms for copied in partitions}, _confirmed_ms(found))
 
 
 def expired_markers(found: Survey, partitions: Sequence[Copied]) -> InDoubtTransactions | None:
@@ -37,17 +37,25 @@ def expired_markers(found: Survey, partitions: Sequence[Copied]) -> InDoubtTrans
     Delayed records and deletions of keys can outlast the markers of this cluster's transactions. Returns None if no partition may
     lack a part.
     """
-    mirrored = {one.place for one in found.sources if one.topic in found.image.mirrored}
-    logs = [one.log for one in found.sources if one.log and one.place in found.forgotten_ms and one.place not in mirrored]
+    mirrored = {source.place for source in found.sources if source.topic in found.image.mirrored}
+    logs = [
+        source.log
+        for source in found.sources
+        if source.log and source.place in found.forgotten_ms and source.place not in mirrored
+    ]
     committed_ms = max((log.committed_ms or 0 for log in logs), default=0)
     if TRANSACTIONS_TOPIC not in found.image.topics and not committed_ms:
         return None
-    confirmed_ms = {place: time_ms for place, time_ms in _confirmed_ms(found).items() if place not in mirrored}
+    confirmed_ms = {partition: time_ms for partition, time_ms in _confirmed_ms(found).items() if partition not in mirrored}
     if found.reach is None:
         return _in_doubt(found.forgotten_ms | _compacted_ms(partitions), confirmed_ms)
     # If the watermarks themselves are out of date, only a marker or its recorded time shows that there were later decisions.
-    decided_ms = max({one.progress.doubted_ms for one in partitions} - {maxsize} | {committed_ms})
-    behind = {place: time_ms for place, time_ms in confirmed_ms.items() if found.reach.is_behind(place) or time_ms < decided_ms}
+    decided_ms = max({copied.progress.doubted_ms for copied in partitions} - {maxsize} | {committed_ms})
+    behind = {
+        partition: time_ms
+        for partition, time_ms in confirmed_ms.items()
+        if found.reach.is_behind(partition) or time_ms < decided_ms
+    }
     return _in_doubt(found.forgotten_ms, behind)
 
 
@@ -60,16 +68,24 @@ def _in_doubt(
     their marker. Returns None if no partition is late.
     """
     newest = nlargest(2, kept_ms, key=kept_ms.__getitem__)
-    late = [place for place, time_ms in confirmed_ms.items() if any(time_ms < kept_ms[one] for one in newest if one != place)]
+    late = [
+        partition
+        for partition, time_ms in confirmed_ms.items()
+        if any(time_ms < kept_ms[keeper] for keeper in newest if keeper != partition)
+    ]
     if not late:
         return None
-    since_ms = min(confirmed_ms[place] for place in late)
-    return InDoubtTransactions([place for place, time_ms in kept_ms.items() if time_ms > since_ms], late)
+    since_ms = min(confirmed_ms[partition] for partition in late)
+    return InDoubtTransactions([partition for partition, time_ms in kept_ms.items() if time_ms > since_ms], late)
 
 
-def _confirmed_ms(found: Survey) -> dict[TopicIdPartition, int]:
+def _confirmed_ms(survey: Survey) -> dict[TopicIdPartition, int]:
     """Return, for each uploaded partition, the time up to which its uploads are confirmed; 0 without upload watermarks."""
-    return {one.place: 0 for one in found.sources if one.is_uploaded} if found.reach is None else found.reach.confirmed_ms()
+    return (
+        {source.place: 0 for source in survey.sources if source.is_uploaded}
+        if survey.reach is None
+        else survey.reach.confirmed_ms()
+    )
 
 
 def _compacted_ms(partitions: Sequence[Copied]) -> dict[TopicIdPartition, int]:
@@ -79,8 +95,8 @@ def _compacted_ms(partitions: Sequence[Copied]) -> dict[TopicIdPartition, int]:
     offsets.
     """
     return {
-        one.source.place: backup.written_ms
-        for one in partitions
-        if (backup := one.source.backup) and one.source.topic != OFFSETS_TOPIC
-        if one.progress.trace.record_count < sum(piece.end_offset - piece.base_offset for piece in backup.pieces)
+        copied.source.place: backup.written_ms
+        for copied in partitions
+        if (backup := copied.source.backup) and copied.source.topic != OFFSETS_TOPIC
+        if copied.progress.trace.record_count < sum(piece.end_offset - piece.base_offset for piece in backup.pieces)
     }

@@ -20,12 +20,12 @@ async def inspect(old: ObjectStore, found: Survey) -> list[str]:
 
     It also sets the extent of each tiered source, and updates `Survey.forgotten_ms`.
     """
-    turns = asyncio.Semaphore(REQUESTS_AT_ONCE)
+    request_slots = asyncio.Semaphore(REQUESTS_AT_ONCE)
 
     async def check(source: Source) -> list[str]:
         if source.backup is not None:
             return await _inspect_backup(old, source, source.backup)
-        return await _inspect_tiered(old, source, OldLog(old, source, turns)) if source.manifest else []
+        return await _inspect_tiered(old, source, OldLog(old, source, request_slots)) if source.manifest else []
 
     damage = await each_partition(found.sources, check)
     found.find_forgotten()
@@ -34,7 +34,8 @@ async def inspect(old: ObjectStore, found: Survey) -> list[str]:
 
 async def _inspect_tiered(old: ObjectStore, source: Source, log: OldLog) -> list[str]:
     """Return a line for each lost object of a tiered partition, and set the source's extent."""
-    directory, lines = source.directory, list[str]()
+    directory = source.directory
+    lines = list[str]()
     listing = _Listing(old, directory + SEGMENTS)
 
     async def check(entry: RemoteSegment) -> None:
@@ -45,13 +46,14 @@ async def _inspect_tiered(old: ObjectStore, source: Source, log: OldLog) -> list
         await listing.move(directory + entries[0].name, directory + entries[-1].name)
         results = await log.read(entries, check)
         source.extent = source.extent.plus(entries[: len(results)])
-        lines += (one.line for one in results if isinstance(one, Lost))
+        lines += (result.line for result in results if isinstance(result, Lost))
     return lines
 
 
 async def _inspect_backup(old: ObjectStore, source: Source, backup: PartitionBackup) -> list[str]:
     """Return a line for each piece of a backup that is missing or has the wrong size, and that the newest list still names."""
-    listing, lost = _Listing(old, backup_folder(*source.place)), {}
+    listing = _Listing(old, backup_folder(*source.place))
+    lost = {}
     if backup.pieces:
         await listing.move(backup.pieces[0].key, backup.pieces[-1].key)
     for piece in backup.pieces:
@@ -61,7 +63,7 @@ async def _inspect_backup(old: ObjectStore, source: Source, backup: PartitionBac
             lost[piece] = source.loss(old.url, piece.key, cause_of(error), piece.base_offset, piece.end_offset)
     lists = (await newest_list(old, source.place)).sound if lost else {}  # a running cluster may have replaced the pieces
     newest = (decoded(old.url, key, data, decode_backup) for key, data in lists.items())
-    return [lost[piece] for one in newest for piece in one.pieces if piece in lost]
+    return [lost[piece] for newest_backup in newest for piece in newest_backup.pieces if piece in lost]
 
 
 class _Listing:
@@ -71,7 +73,8 @@ class _Listing:
     """
 
     def __init__(self, store: ObjectStore, folder: str) -> None:
-        self._store, self._pages = store, store.list_pages(folder)
+        self._store = store
+        self._pages = store.list_pages(folder)
         self._sizes: dict[str, int] = {}
         self._listed_to = ""
 
@@ -79,7 +82,7 @@ class _Listing:
         """Advance the window, so that it has the sizes of the keys from `first` to `last`."""
         self._sizes = {key: size for key, size in self._sizes.items() if key >= first}
         while self._listed_to < last and (page := await anext(self._pages, None)):
-            self._sizes.update((one.key, one.size) for one in page if one.key >= first)
+            self._sizes.update((listed.key, listed.size) for listed in page if listed.key >= first)
             self._listed_to = page[-1].key
 
     async def check(self, key: str, size: int) -> None:

@@ -11,10 +11,10 @@ from quorumlog.wire.wording import some_of
 
 # For each kind of state that is left behind: a function that returns the names of its instances in the metadata.
 FINDERS: Mapping[StateKind, Callable[[Image], Iterable[str]]] = {
-    MIRROR_STATE: lambda image: {one.mirror for one in image.mirrored.values()},
+    MIRROR_STATE: lambda image: {topic.mirror for topic in image.mirrored.values()},
     SUBSCRIPTION_SECRETS: lambda image: image.subscription_configs,
     SUBSCRIPTION_HEADERS: lambda image: (
-        name for name, one in image.subscription_configs.items() if AUTHORIZATION_REQUIRED in one
+        name for name, config in image.subscription_configs.items() if AUTHORIZATION_REQUIRED in config
     ),
 }
 

@@ -47,7 +47,9 @@ class OldLog:
 
     def __init__(self, old: ObjectStore, source: Source, turns: asyncio.Semaphore) -> None:
         assert source.manifest is not None
-        self._old, self._source, self._turns = old, source, turns
+        self._old = old
+        self._source = source
+        self._request_slots = turns
         self._planned = self._manifest = source.manifest  # `_planned` stays fixed; `_manifest` is the newest that was read
         self.start_offset = self.offset = source.manifest.start_offset  # invariant: start_offset <= offset <= end_offset
         self.end_offset = source.end_offset
@@ -62,7 +64,9 @@ class OldLog:
 
     def continue_after(self, copied: Manifest) -> None:
         """Move the cursor past the last object of `copied`, the manifest that an interrupted run has saved."""
-        self.start_offset, self.offset, self.end_offset = copied.start_offset, copied.segments[-1].end_offset, copied.end_offset
+        self.start_offset = copied.start_offset
+        self.offset = copied.segments[-1].end_offset
+        self.end_offset = copied.end_offset
 
     async def entries(self, bytes_max: int = maxsize) -> list[RemoteSegment]:
         """Return the manifest's next entries from the cursor on, for about `bytes_max` of objects. Empty at the end of the log.
@@ -75,12 +79,12 @@ class OldLog:
                 self.start_offset = self.offset = min(self._manifest.start_offset, self.end_offset)
             if self.offset >= self.end_offset:
                 break
-            for one in await self._loaded():
-                if chosen and one.base_offset < chosen[-1].end_offset:
+            for entry in await self._entries_at_cursor():
+                if chosen and entry.base_offset < chosen[-1].end_offset:
                     break
-                if one.end_offset > self.offset and one.base_offset < self.end_offset and bytes_max > 0:
-                    chosen.append(one)
-                    bytes_max -= one.object_size
+                if entry.end_offset > self.offset and entry.base_offset < self.end_offset and bytes_max > 0:
+                    chosen.append(entry)
+                    bytes_max -= entry.object_size
         return chosen
 
     async def read(self, entries: Sequence[RemoteSegment], fetch: Callable[[RemoteSegment], Awaitable[T]]) -> list[T | Lost]:
@@ -98,17 +102,20 @@ class OldLog:
                 if entry.stamp == NO_STAMP:
                     raise NoSuchObject
                 self._check_epoch(entry)
-                async with self._turns:
+                async with self._request_slots:
                     return await fetch(entry)
             except (NoSuchObject, CorruptObject) as error:
                 return self._lost(entry, failed.setdefault(entry, cause_of(error)))
 
         results = await in_parallel(entries, attempt, REQUESTS_AT_ONCE)
-        if failed and (await self._renew(failed) or await self._substitute([one for one in entries if one in failed])):
-            del results[next(at for at, one in enumerate(entries) if one in failed) :]
+        if failed and (await self._renew(failed) or await self._substitute([entry for entry in entries if entry in failed])):
+            del results[next(index for index, entry in enumerate(entries) if entry in failed) :]
         if results:
-            self.offset, self._attempts = self.span(entries[len(results) - 1])[1], 0
-            self._failed = {one: cause for one, cause in self._failed.items() if one.end_offset > self.offset}
+            self.offset = self.span(entries[len(results) - 1])[1]
+            self._attempts = 0
+            self._failed = {
+                page_or_entry: cause for page_or_entry, cause in self._failed.items() if page_or_entry.end_offset > self.offset
+            }
         return results
 
     def span(self, entry: RemoteSegment) -> tuple[Offset, Offset]:
@@ -132,7 +139,7 @@ class OldLog:
             line = f"{self._old.url}/{source.directory} has no sound object with offsets {start} to {end - 1} of {source.name}"
         return Lost(entry._replace(base_offset=start, end_offset=end), line)
 
-    async def _loaded(self) -> Sequence[RemoteSegment]:
+    async def _entries_at_cursor(self) -> Sequence[RemoteSegment]:
         """Load the manifest's entries around the cursor, with substitutes in place of gaps and lost objects.
 
         The result is empty if their page could not be read, and must be looked up again.
@@ -146,22 +153,22 @@ class OldLog:
         if pages and not loaded[0]:
             await self._renew({pages[0]: "is missing or damaged"})
         if len(pages) < PAGES_AT_ONCE:
-            loaded.append(list(manifest.segments[(at := manifest.position_of(self.offset)) : at + ENTRIES_AT_ONCE]))
-        listed = [one for entries in takewhile(bool, loaded) for one in entries]
-        await self._substitute([one for one in listed if one.is_gap or one in self._failed])
-        return [part for one in listed for part in self._substitutes.get(one) or (one,)]
+            loaded.append(list(manifest.segments[(position := manifest.position_of(self.offset)) : position + ENTRIES_AT_ONCE]))
+        listed = [entry for entries in takewhile(bool, loaded) for entry in entries]
+        await self._substitute([entry for entry in listed if entry.is_gap or entry in self._failed])
+        return [part for entry in listed for part in self._substitutes.get(entry) or (entry,)]
 
     async def _substitute(self, lost: Sequence[RemoteSegment]) -> bool:
         """Search for other objects with the records of these entries. Return whether new ones were found."""
 
         async def search(entry: RemoteSegment) -> bool:
-            found = await salvage_entry(self._old, self._source.directory, self._manifest, entry)
-            self.epochs += (epoch for one in found for epoch in one.epochs)
-            parts = with_holes((one.segment for one in found), entry.base_offset, entry.end_offset, entry.newest_ms)
-            self._substitutes[entry] = list(parts) if found or entry.is_gap else []
-            return bool(found)
+            substitutes = await salvage_entry(self._old, self._source.directory, self._manifest, entry)
+            self.epochs += (epoch for packed in substitutes for epoch in packed.epochs)
+            parts = with_holes((packed.segment for packed in substitutes), entry.base_offset, entry.end_offset, entry.newest_ms)
+            self._substitutes[entry] = list(parts) if substitutes or entry.is_gap else []
+            return bool(substitutes)
 
-        unknown = [one for one in lost if one.stamp != NO_STAMP and one not in self._substitutes]
+        unknown = [entry for entry in lost if entry.stamp != NO_STAMP and entry not in self._substitutes]
         return any(await in_parallel(unknown, search, SEARCHES_AT_ONCE))
 
     async def _page(self, page: Page) -> list[RemoteSegment]:
@@ -197,10 +204,11 @@ class OldLog:
         If the partition was deleted, the result is an empty log. It is None if all manifests have vanished, and the metadata does
         not say why.
         """
-        source, held = self._source, self._manifest
-        found = await newest_manifest(self._old, source.place)
-        if found.sound or found.damaged or source.lacks_head:
-            heads = (decoded(self._old.url, key, data, decode_head) for key, data in found.sound.items())
-            return next((head for head in heads if head.stamp > held.stamp), held)
+        source = self._source
+        current = self._manifest
+        manifests = await newest_manifest(self._old, source.place)
+        if manifests.sound or manifests.damaged or source.lacks_head:
+            heads = (decoded(self._old.url, key, data, decode_head) for key, data in manifests.sound.items())
+            return next((head for head in heads if head.stamp > current.stamp), current)
         is_deleted = load_image((await read_metadata(self._old))[0]).remote(*source.place) is None
-        return held.starting_at(self.end_offset) if is_deleted else None
+        return current.starting_at(self.end_offset) if is_deleted else None

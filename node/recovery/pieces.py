@@ -31,9 +31,12 @@ class Pieces:
     """
 
     def __init__(self, old: ObjectStore, new: ObjectStore, present: Iterable[str], advance: Callable[[int], None]) -> None:
-        self._old, self._new, self._present, self._advance = old, new, set(present), advance
+        self._old = old
+        self._new = new
+        self._present = set(present)
+        self._advance = advance
         self._pinned: set[str] = set()  # the old keys of the pieces that `pin` has copied or verified
-        self._turns = asyncio.Semaphore(ALL_PIECES_AT_ONCE)
+        self._request_slots = asyncio.Semaphore(ALL_PIECES_AT_ONCE)
         self.size = 0  # the total bytes of those pieces
 
     async def pin(self, backup: PartitionBackup) -> bool:
@@ -45,7 +48,7 @@ class Pieces:
         keys = [key for key in (*crcs, *backup.event_ids) if key not in self._pinned]
 
         async def pin(key: str) -> None:
-            async with self._turns:
+            async with self._request_slots:
                 with suppress(NoSuchObject, CorruptObject):
                     size = len(await (self.read if pinned_key(key) in self._present else self._copy)(key, crcs.get(key)))
                     self._pinned.add(key)

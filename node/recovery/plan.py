@@ -84,7 +84,8 @@ async def read_document(store: ObjectStore, key: str) -> Any:
 
 async def agree_on(store: ObjectStore, key: str, content: Any) -> Any:
     """Store a document unless another node has stored one at the key first. Return the stored one, which all nodes use."""
-    if (stored := await read_document(store, key)) is not None:  # some stores ignore the condition
+    stored = await read_document(store, key)
+    if stored is not None:  # some stores ignore the condition
         return stored
     try:
         await store.put(key, data := encode_document(content), create_only=True)

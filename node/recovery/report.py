@@ -59,8 +59,9 @@ class Report:
 
     def changes(self, before: "Report") -> Iterator[str]:
         """Yield the lines of this report that are new or differ from `before`, the report that was printed before the copy."""
-        rows, remarks = set(map(_row, before.topics)), set(before.remarks())
-        if topics := [one for one in self.topics if _row(one) not in rows]:
+        rows = set(map(_row, before.topics))
+        remarks = set(before.remarks())
+        if topics := [topic for topic in self.topics if _row(topic) not in rows]:
             yield "after the copy, these topics differ from the first table:"
             yield from _table(topics)
         yield from (line for line in self.remarks() if line not in remarks)
@@ -73,14 +74,15 @@ class Report:
 
 def report_of(plan: Plan, found: Survey) -> Report:
     """Build the report of a restore from its plan and the current state of its survey."""
-    image, access = found.image, found.image.access
+    image = found.image
+    access = found.image.access
     notes = [note for _, note in setting_changes(plan, found) if note] + [*_limits(found), *left_behind(image), *_offsets(found)]
     if set(image.brokers) != set(plan.nodes):
         notes.append(f"the old cluster had the nodes {sorted(image.brokers)}: replicas are placed again, without regard to racks")
     if fewer := [f"{topic} (it had {count})" for topic, count in reduced_topics(plan, found).items()]:
         unseen = f". At level {image.level}, `cluster health` does not warn about this" * (image.level < DISASTER_RECOVERY)
         notes.append(f"these topics get a replication factor of only {len(plan.nodes)}: {', '.join(fewer)}{unseen}")
-    by_topic = groupby((one for one in found.sources if one.topic != TRANSACTIONS_TOPIC), lambda source: source.topic)
+    by_topic = groupby((source for source in found.sources if source.topic != TRANSACTIONS_TOPIC), lambda source: source.topic)
     return Report(
         source=plan.source,
         source_cluster_id=image.cluster_id,
@@ -94,28 +96,29 @@ def report_of(plan: Plan, found: Survey) -> Report:
         notes=notes,
         left_out=[
             *found.left_out,
-            *(f"possibly delayed records that waited in {_deletion(one)}" for one in found.sources if one.lost_timers),
+            *(f"possibly delayed records that waited in {_deletion(source)}" for source in found.sources if source.lost_timers),
         ],
         damage=list(found.damage),
     )
 
 
-def _limits(found: Survey) -> Iterator[str]:
+def _limits(survey: Survey) -> Iterator[str]:
     """Yield notes on what a restore cannot have: transactions' records in topics without uploads, and old levels' event ids."""
-    has_transactions, level = TRANSACTIONS_TOPIC in found.image.topics, found.image.level
-    if has_transactions and any(not one.is_uploaded and one.topic != TRANSACTIONS_TOPIC for one in found.sources):
+    has_transactions = TRANSACTIONS_TOPIC in survey.image.topics
+    level = survey.image.level
+    if has_transactions and any(not source.is_uploaded and source.topic != TRANSACTIONS_TOPIC for source in survey.sources):
         yield "a transaction is restored without its records in topics that were not uploaded"
     if level < DISASTER_RECOVERY and (
-        topics := sorted({one.topic for one in found.sources if one.backup and one.config.quorumlog_dedup_window_ms})
+        topics := sorted({source.topic for source in survey.sources if source.backup and source.config.quorumlog_dedup_window_ms})
     ):
         yield f"at level {level}, the event ids of records that compaction has removed are lost: {some_of(topics)}"
 
 
-def _offsets(found: Survey) -> Iterator[str]:
+def _offsets(survey: Survey) -> Iterator[str]:
     """Yield notes on the topics that begin again at offset 0, and on offsets that the old cluster has deleted meanwhile."""
-    if empty := sorted({one.topic for one in found.sources if one.kind is Kind.NONE} - {TRANSACTIONS_TOPIC}):
+    if empty := sorted({source.topic for source in survey.sources if source.kind is Kind.NONE} - {TRANSACTIONS_TOPIC}):
         yield f"these topics begin again at offset 0: {some_of(empty)}"
-    yield from (f"the restore omits {_deletion(one)}" for one in found.sources if one.deleted)
+    yield from (f"the restore omits {_deletion(source)}" for source in survey.sources if source.deleted)
 
 
 def _deletion(source: Source) -> str:
@@ -126,10 +129,10 @@ def _deletion(source: Source) -> str:
 def possible_losses(found: Survey, partitions: Sequence[Copied]) -> Iterator[str]:
     """Yield the report's lines about in-doubt transactions, which the cut cannot check and which may be restored in part."""
     if in_doubt := unchecked_commits(found, partitions):
-        traces = {one.source.place: one.progress.trace for one in partitions}
+        traces = {copied.source.place: copied.progress.trace for copied in partitions}
         last = sorted(
-            f"{_names(found, [place])} (producer {traces[place].unchecked_producer_id} at {_time(traces[place].unchecked_ms)})"
-            for place in in_doubt.keeping
+            f"{_names(found, [tp])} (producer {traces[tp].unchecked_producer_id} at {_time(traces[tp].unchecked_ms)})"
+            for tp in in_doubt.keeping
         )
         yield (
             f"possibly parts of transactions from before level {DISASTER_RECOVERY} or from another cluster, "
@@ -143,12 +146,12 @@ def possible_losses(found: Survey, partitions: Sequence[Copied]) -> Iterator[str
         )
 
 
-def _unconfirmed(found: Survey, in_doubt: InDoubtTransactions) -> str:
+def _unconfirmed(survey: Survey, in_doubt: InDoubtTransactions) -> str:
     """Return the clause that names the partitions whose uploads are not confirmed, and says since when or why."""
-    uploads = f"the uploads of {_names(found, in_doubt.late)} are not confirmed"
-    if found.image.level < DISASTER_RECOVERY:
-        return f"{uploads}, because the old cluster was at level {found.image.level}"
-    since_ms = 0 if found.reach is None else min(map(found.reach.confirmed_ms().__getitem__, in_doubt.late))
+    uploads = f"the uploads of {_names(survey, in_doubt.late)} are not confirmed"
+    if survey.image.level < DISASTER_RECOVERY:
+        return f"{uploads}, because the old cluster was at level {survey.image.level}"
+    since_ms = 0 if survey.reach is None else min(map(survey.reach.confirmed_ms().__getitem__, in_doubt.late))
     return f"{uploads} after {_time(since_ms)}" if since_ms else uploads
 
 
@@ -164,7 +167,7 @@ def expected_cut(plan: Plan, found: Survey) -> Iterator[str]:
         return
     confirmed = found.reach.confirmed_ms()
     behind = sorted(filter(found.reach.is_behind, confirmed), key=confirmed.__getitem__)
-    if uploads := [f"{_names(found, [one])} ({_time(confirmed[one]) if confirmed[one] else 'never'})" for one in behind]:
+    if uploads := [f"{_names(found, [tp])} ({_time(confirmed[tp]) if confirmed[tp] else 'never'})" for tp in behind]:
         yield f"these partitions may lack transactions; their uploads were last confirmed: {some_of(uploads)}"
     since_ms = min(confirmed.values(), default=0)
     which = f"transactions from {_time(since_ms)} on" if since_ms else "transactions"
@@ -180,7 +183,7 @@ def losses_of(cut: Cut, found: Survey) -> Iterator[str]:
     names = partial(_names, found)
 
     def since(commits: Iterable[Commit]) -> str:
-        return _time(min(one.note.decided_ms for one in commits))
+        return _time(min(commit.note.decided_ms for commit in commits))
 
     if cut.ends:
         yield (
@@ -188,34 +191,35 @@ def losses_of(cut: Cut, found: Survey) -> Iterator[str]:
             f"{names(cut.behind)} were "
             "behind. A restore with --keep-partial-transactions keeps all that the bucket has"
         )
-    for one in found.sources:
-        if (end := cut.ends.get(one.place)) is not None:
-            yield f"offsets {end} to {one.end_offset - 1} of {names([one.place])}, which follow an incomplete transaction"
+    for source in found.sources:
+        end = cut.ends.get(source.place)
+        if end is not None:
+            yield f"offsets {end} to {source.end_offset - 1} of {names([source.place])}, which follow an incomplete transaction"
     if cut.partial:
         yield f"parts of {counted(len(cut.partial), 'transaction')}, because the uploads of {names(cut.behind)} were behind"
     for commit in sorted(cut.partial, key=lambda commit: commit.note.decided_ms)[:PARTIAL_NAMED_MAX]:
-        places = names(commit.note.places or commit.parts)
-        yield f"a part of the transaction of producer {commit.producer_id} at {since([commit])} in {places}"
+        partition_names = names(commit.note.places or commit.parts)
+        yield f"a part of the transaction of producer {commit.producer_id} at {since([commit])} in {partition_names}"
 
 
-def _names(found: Survey, places: Iterable[TopicIdPartition]) -> str:
+def _names(survey: Survey, partitions: Iterable[TopicIdPartition]) -> str:
     """Return a sorted, possibly abbreviated list of these partitions as text, each as TOPIC-NUMBER."""
-    return some_of(sorted(f"{found.image.topic_names.get(topic_id, topic_id)}-{number}" for topic_id, number in places))
+    return some_of(sorted(f"{survey.image.topic_names.get(topic_id, topic_id)}-{number}" for topic_id, number in partitions))
 
 
 def _topic(name: str, sources: Sequence[Source]) -> dict[str, Any]:
     """Return a topic's item of `Report.topics`: its origin, its bytes, and the offsets and times of each partition."""
     partitions = [
         {
-            "partition": one.state.partition,
-            "start_offset": one.log.start_offset if one.log else 0,
-            "end_offset": one.end_offset,
-            "saved_ms": one.log.written_ms if one.log else None,
-            "newest_ms": one.extent.newest_ms if one.extent.newest_ms >= 0 else None,
+            "partition": source.state.partition,
+            "start_offset": source.log.start_offset if source.log else 0,
+            "end_offset": source.end_offset,
+            "saved_ms": source.log.written_ms if source.log else None,
+            "newest_ms": source.extent.newest_ms if source.extent.newest_ms >= 0 else None,
         }
-        for one in sources
+        for source in sources
     ]
-    size = sum(one.extent.size for one in sources)
+    size = sum(source.extent.size for source in sources)
     return {"topic": name, "from": sources[0].kind.value, "bytes": size, "partitions": partitions}
 
 
@@ -228,17 +232,17 @@ def _table(topics: Iterable[dict[str, Any]]) -> Iterator[str]:
 
 def _row(topic: dict[str, Any]) -> tuple[str, ...]:
     """Return the cells of a topic's row in the report's table."""
-    offsets = sum(one["end_offset"] - one["start_offset"] for one in topic["partitions"])
+    offsets = sum(partition["end_offset"] - partition["start_offset"] for partition in topic["partitions"])
     counts = str(len(topic["partitions"])), str(offsets), f"{topic['bytes'] / 1e6:.1f}"
-    return topic["topic"], topic["from"], *counts, _reach(topic)
+    return topic["topic"], topic["from"], *counts, _newest_times(topic)
 
 
-def _reach(topic: dict[str, Any]) -> str:
+def _newest_times(topic: dict[str, Any]) -> str:
     """Format the range of the times of the newest record in each partition of a topic.
 
     A single time would hide a partition whose uploads had stopped.
     """
-    times = [one["newest_ms"] for one in topic["partitions"] if one["newest_ms"] is not None]
+    times = [partition["newest_ms"] for partition in topic["partitions"] if partition["newest_ms"] is not None]
     if not times:
         return "-"
     empty = len(topic["partitions"]) - len(times)

@@ -60,7 +60,10 @@ class Restoration:
     """
 
     def __init__(self, config: NodeConfig, choice: Choice, *, old: ObjectStore, new: ObjectStore) -> None:
-        self._config, self._choice, self._old, self._new = config, choice, old, new
+        self._config = config
+        self._choice = choice
+        self._old = old
+        self._new = new
         self._survey: Survey | None = None  # stays None if the copy was already complete
         self._result: dict[str, Any] | None = None  # the document restore/result, if an earlier run or another node has stored it
         self._headless: set[TopicIdPartition] = set()  # the partitions whose head was missing at the last reading
@@ -72,10 +75,10 @@ class Restoration:
         `store` is that of the data directory, if it has one.
         """
         stored = await read_document(self._new, PLAN)
-        begun = None if store is None else restore_id_of(store)
-        if store is not None and begun is None and read_identity(store) is not None:
+        begun_restore_id = None if store is None else restore_id_of(store)
+        if store is not None and begun_restore_id is None and read_identity(store) is not None:
             raise Refused(f"{self._config.data_dir} is formatted already: a restore needs an empty directory")
-        if begun is not None and begun != (stored or {}).get("restore_id"):
+        if begun_restore_id is not None and begun_restore_id != (stored or {}).get("restore_id"):
             raise Refused(f"{self._config.data_dir} belongs to a restore into another prefix: a restore needs an empty directory")
         await self._adopt(Plan(**stored) if stored else await self._new_plan(wall_ms))
         await check_first_directory(self._new, self._config.node_id, None if store is None else store.get(RESTORE_KEY))
@@ -92,11 +95,12 @@ class Restoration:
     async def run(self, disk: Disk, store: KVStore, progress: Progress) -> None:
         """Perform the restore: agree on the plan, copy the objects unless that is done, and write this node's data directory."""
         self._check_damage(self.report.damage)
-        present = [one.key for one in await self._new.list(PIECES)]
+        present = [listed.key for listed in await self._new.list(PIECES)]
         pieces = Pieces(self._old, self._new, present, progress("backups to the new prefix", None))
         if await read_document(self._new, PLAN) is None:
             await self._pin(pieces)
-        if (stored := Plan(**await agree_on(self._new, PLAN, asdict(self._plan)))).restore_id != self._plan.restore_id:
+        stored = Plan(**await agree_on(self._new, PLAN, asdict(self._plan)))
+        if stored.restore_id != self._plan.restore_id:
             await self._adopt(stored)  # another node was quicker
         directory = DataDirectory(self._config, disk, store, self._new, self._plan)
         directory.begin()
@@ -121,7 +125,9 @@ class Restoration:
                 return Plan(**stored)
             raise Refused(f"{self._new.url} is not empty: remote_storage_url must name a new prefix")
         defaults = dict(config.broker_defaults)
-        blank = Plan(str(uuid4()), **self._wanted(), broker_defaults=defaults, wall_ms=wall_ms, metadata=b"", metadata_ms=0)
+        blank = Plan(
+            str(uuid4()), **self._shared_options(), broker_defaults=defaults, wall_ms=wall_ms, metadata=b"", metadata_ms=0
+        )
         plan = await self._with_newest(replace(blank, object_bytes=config.remote_object_bytes), None)
         if load_image(plan.metadata).cluster_id == config.cluster_id:
             raise Refused(
@@ -133,7 +139,7 @@ class Restoration:
         """Return whether the new prefix has any objects, apart from pinned pieces, which are stored before the plan."""
         if any(not PIECES.startswith(f"{name}/") for name in await self._new.folders()):
             return True
-        return any(not one.key.startswith(PIECES) for one in await self._new.list())
+        return any(not listed.key.startswith(PIECES) for listed in await self._new.list())
 
     async def _with_newest(self, plan: Plan, pin: Pin | None) -> Plan:
         """Return the plan with the newest metadata and heads from the old prefix.
@@ -146,7 +152,7 @@ class Restoration:
             heads = await read_heads(self._old, pin)
             plan = replace(plan, metadata=metadata, metadata_ms=key.written_ms)
             plan = replace(plan, heads=heads.sound, damaged_heads=damaged + heads.damaged)
-            before, self._headless = self._headless, {one.place for one in survey(plan).sources if one.lacks_head}
+            before, self._headless = self._headless, {source.place for source in survey(plan).sources if source.lacks_head}
             if self._headless <= before:
                 break
             await sleep(SETTLING_S)
@@ -158,14 +164,15 @@ class Restoration:
         After a long copy the heads are far apart in time, so it reads them again and copies what is new.
         """
         for _ in range(READINGS_MAX):
-            size, plan = pieces.size, await self._with_newest(self._plan, pieces.pin)
+            size = pieces.size
+            plan = await self._with_newest(self._plan, pieces.pin)
             if pieces.size - size <= STEP_BYTES:
                 break
         if plan != self._plan:
             await self._adopt(plan)
             self._check_damage(self._survey.damage if self._survey else ())
 
-    def _wanted(self) -> dict[str, Any]:
+    def _shared_options(self) -> dict[str, Any]:
         """Return this command's values for the fields of the plan that must be the same on all nodes."""
         voters = sorted(self._config.voter_addresses)
         nodes = sorted(set(self._choice.nodes or voters))
@@ -180,7 +187,7 @@ class Restoration:
 
         Raises Refused if the plan was made with other options, or by a version that did not merge objects.
         """
-        for name, value in self._wanted().items():
+        for name, value in self._shared_options().items():
             if getattr(plan, name) != value:
                 raise Refused(f"the restore into {self._new.url} was begun with {name} {getattr(plan, name)}, not {value}")
         self._plan, self._result = plan, await read_document(self._new, RESULT)
@@ -199,18 +206,20 @@ class Restoration:
             advice = "Put these objects back, or restore the rest with --skip-damaged"
             raise Refused("\n".join([f"{counted(len(damage), 'object')} cannot be used. {advice}:", *damage]))
 
-    async def _transfer(self, found: Survey, pieces: Pieces, progress: Progress) -> list[Copied]:
+    async def _transfer(self, inventory: Survey, pieces: Pieces, progress: Progress) -> list[Copied]:
         """Copy the objects of all partitions to the new prefix, and add the damage that this finds to the survey."""
         advance = progress("objects to the new prefix", sum(topic["bytes"] for topic in self.report.topics))
-        transfer = Transfer(self._old, self._new, pieces, self._plan, found, advance)
+        transfer = Transfer(self._old, self._new, pieces, self._plan, inventory, advance)
         partitions = await transfer.run(accepts_damage=self._choice.skip_damaged)
-        found.measure()
-        found.damage += [line for one in partitions for line, _ in one.progress.lost.values()] + sorted(transfer.lost_event_ids)
-        if found.reach is not None and _lacks_watermarks(self._plan, partitions):
+        inventory.measure()
+        inventory.damage += [line for copied in partitions for line, _ in copied.progress.lost.values()] + sorted(
+            transfer.lost_event_ids
+        )
+        if inventory.reach is not None and _lacks_watermarks(self._plan, partitions):
             effect = "without it, the last transactions can be restored in part"
-            found.damage.append(f"{self._old.url}/{WATERMARKS_FOLDER} is empty or damaged; {effect}")
-            found.reach = None
-        self._check_damage(found.damage)
+            inventory.damage.append(f"{self._old.url}/{WATERMARKS_FOLDER} is empty or damaged; {effect}")
+            inventory.reach = None
+        self._check_damage(inventory.damage)
         return partitions
 
     async def _copy(self, pieces: Pieces, progress: Progress) -> dict[str, Any]:
@@ -218,34 +227,37 @@ class Restoration:
 
         Returns the result document that all nodes use, which is another node's if that one finished first.
         """
-        found, plan = self._survey, self._plan
-        assert found is not None
-        partitions = await self._transfer(found, pieces, progress)
-        found.left_out += possible_losses(found, partitions)
-        cutting = Cutting(self._new, found, partitions)
+        inventory = self._survey
+        plan = self._plan
+        assert inventory is not None
+        partitions = await self._transfer(inventory, pieces, progress)
+        inventory.left_out += possible_losses(inventory, partitions)
+        cutting = Cutting(self._new, inventory, partitions)
         cut = await cutting.find(keeps_all=plan.keep_partial_transactions)
-        found.left_out += losses_of(cut, found)
-        found.left_out += [
+        inventory.left_out += losses_of(cut, inventory)
+        inventory.left_out += [
             f"possibly complete transactions, because {self._old.url}/{key} is damaged; --keep-partial-transactions keeps them"
             for key in plan.damaged_heads
             if cut.removed and key.startswith(WATERMARKS_FOLDER)
         ]
         await cutting.apply(cut)
-        found.measure()
-        report, completion = report_of(plan, found), Completion(self._new, plan)
+        inventory.measure()
+        report = report_of(plan, inventory)
+        completion = Completion(self._new, plan)
         await completion.run(partitions)
         report.groups = len(completion.groups)
-        report.aborted_transactions = sum(len(one.progress.trace.open_ones) - len(one.committed) for one in partitions)
+        report.aborted_transactions = sum(len(copied.progress.trace.open_ones) - len(copied.committed) for copied in partitions)
         report.notes += [
             f"group {group} had read beyond what is restored: it continues at the end"
             for group in sorted(completion.groups_ahead)
         ]
         logs = [
-            LocalLog(one.source.topic, one.source.place[1], one.start_offset, one.pieces, one.event_ids) for one in partitions
+            LocalLog(copied.source.topic, copied.source.place[1], copied.start_offset, copied.pieces, copied.event_ids)
+            for copied in partitions
         ]
         result = {
             "restore_id": plan.restore_id,
-            "metadata": dump_image(restored_image(plan, found, partitions)),
+            "metadata": dump_image(restored_image(plan, inventory, partitions)),
             "logs": [log for log in logs if log.start_offset or log.pieces],
             "report": asdict(report),
         }
@@ -258,7 +270,8 @@ def check_prefixes(old_url: str, new_url: str) -> None:
     """Verify that the new cluster has a prefix which does not overlap the old one. Raises Refused or ObjectStoreError."""
     if not new_url:
         raise Refused("the new cluster needs a prefix of its own: set remote_storage_url")
-    old, new = parse_object_url(old_url), parse_object_url(new_url)
+    old = parse_object_url(old_url)
+    new = parse_object_url(new_url)
     if old.overlaps(new):
         raise Refused(f"remote_storage_url is {new}, which overlaps {old}: a restored cluster needs a prefix of its own")
 
@@ -268,6 +281,6 @@ def _lacks_watermarks(plan: Plan, partitions: Sequence[Copied]) -> bool:
 
     A copy of a live bucket can miss them, because their key changes. Each expired marker would then count as lost.
     """
-    newest_ms = max((one.progress.trace.newest_ms for one in partitions), default=0)
-    is_old = any(one.progress.doubted_ms < newest_ms - FIRST_WATERMARK_MS for one in partitions)
+    newest_ms = max((copied.progress.trace.newest_ms for copied in partitions), default=0)
+    is_old = any(copied.progress.doubted_ms < newest_ms - FIRST_WATERMARK_MS for copied in partitions)
     return is_old and not any(key.startswith(WATERMARKS_FOLDER) for key in plan.heads)

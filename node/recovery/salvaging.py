@@ -30,9 +30,13 @@ async def salvage_heads(old: ObjectStore, found: Survey, metadata_ms: int) -> No
 
     The possible losses are added to the survey. It handles one partition at a time, because each has all its entries in memory.
     """
-    unknown = [one for one in found.sources if one.kind is Kind.TIERED and (not one.manifest or one.manifest.stamp == NO_STAMP)]
+    unknown = [
+        source
+        for source in found.sources
+        if source.kind is Kind.TIERED and (not source.manifest or source.manifest.stamp == NO_STAMP)
+    ]
     have_objects = await in_parallel(unknown, partial(_has_objects, old), REQUESTS_AT_ONCE)
-    unlisted = {one.place for one in compress(unknown, have_objects)}
+    unlisted = {source.place for source in compress(unknown, have_objects)}
     for source in found.sources:
         if source.kind is Kind.BACKUP and source.lacks_head:
             found.damage.append(await _skip_backup(old, source, metadata_ms))
@@ -57,19 +61,19 @@ async def _has_objects(old: ObjectStore, source: Source) -> bool:
 
 async def salvage_page(old: ObjectStore, directory: str, manifest: Manifest, page: Page) -> list[RemoteSegment]:
     """Rebuild the entries of a lost page of a manifest from the objects. Offsets without an object get gap entries."""
-    lowest = max((one.end_offset for one in manifest.pages if one.end_offset < page.end_offset), default=0)
+    lowest = max((earlier.end_offset for earlier in manifest.pages if earlier.end_offset < page.end_offset), default=0)
     start, end = max(lowest, manifest.start_offset), page.end_offset
-    found = await salvage(
+    salvaged = await salvage(
         old,
         directory,
         start,
         end,
         bases=range(lowest, end),
-        is_candidate=lambda _, own: own < page.stamp,
+        is_candidate=lambda _, stamp: stamp < page.stamp,
         is_genuine=partial(fits, manifest),
         run=_run,
     )
-    return list(with_holes((one.segment for one in found), start, end, manifest.written_ms))
+    return list(with_holes((packed.segment for packed in salvaged), start, end, manifest.written_ms))
 
 
 async def salvage_entry(old: ObjectStore, directory: str, manifest: Manifest, lost: RemoteSegment) -> list[Packed]:
@@ -85,9 +89,11 @@ def hole(start: Offset, end: Offset, wall_ms: int) -> RemoteSegment:
 async def _replace_manifest(old: ObjectStore, source: Source, recorded: RemoteLog, metadata_ms: int) -> None:
     """Give the source a manifest that is rebuilt from its objects, because the one that the metadata records is lost."""
     blank = Manifest(source.topic, Stamp(*recorded.manifest), written_ms=metadata_ms).starting_at(recorded.start_offset)
-    found = await salvage(old, source.directory, blank.start_offset, maxsize, is_genuine=partial(fits_record, recorded), run=_run)
-    source.manifest = _continued(blank, found, recorded.end_offset)
-    source.follow(max((one.segment.leader_epoch for one in found), default=0))
+    salvaged = await salvage(
+        old, source.directory, blank.start_offset, maxsize, is_genuine=partial(fits_record, recorded), run=_run
+    )
+    source.manifest = _continued(blank, salvaged, recorded.end_offset)
+    source.follow(max((packed.segment.leader_epoch for packed in salvaged), default=0))
 
 
 async def _continue_manifest(old: ObjectStore, source: Source) -> None:
@@ -95,25 +101,34 @@ async def _continue_manifest(old: ObjectStore, source: Source) -> None:
 
     The manifest that lists them is damaged or lost, or was never written.
     """
-    sound = source.manifest or Manifest(source.topic)
-    end, stamp = sound.end_offset, sound.stamp
-    found = await salvage(
-        old, source.directory, end, maxsize, bases=range(end, maxsize), is_candidate=lambda _, own: own > stamp, run=_run
+    manifest = source.manifest or Manifest(source.topic)
+    end = manifest.end_offset
+    stamp = manifest.stamp
+    salvaged = await salvage(
+        old,
+        source.directory,
+        end,
+        maxsize,
+        bases=range(end, maxsize),
+        is_candidate=lambda _, object_stamp: object_stamp > stamp,
+        run=_run,
     )
-    source.follow(max((one.segment.leader_epoch for one in found), default=0))
-    if found and sound.start_offset == sound.end_offset:
-        sound = sound.starting_at(found[0].segment.base_offset)
-    ends = [sound.end_offset, *(one.segment.end_offset for one in found)]
-    count = next((at for at, one in enumerate(found) if one.segment.base_offset != ends[at]), len(found))
-    source.manifest = _continued(sound, found[:count], ends[count])  # failed uploads leave gaps, so these are no damage
+    source.follow(max((packed.segment.leader_epoch for packed in salvaged), default=0))
+    if salvaged and manifest.start_offset == manifest.end_offset:
+        manifest = manifest.starting_at(salvaged[0].segment.base_offset)
+    ends = [manifest.end_offset, *(packed.segment.end_offset for packed in salvaged)]
+    count = next((index for index, packed in enumerate(salvaged) if packed.segment.base_offset != ends[index]), len(salvaged))
+    source.manifest = _continued(manifest, salvaged[:count], ends[count])  # failed uploads leave gaps, so these are no damage
 
 
-def _continued(head: Manifest, found: Sequence[Packed], end_min: Offset) -> Manifest:
+def _continued(head: Manifest, salvaged: Sequence[Packed], end_min: Offset) -> Manifest:
     """Return the manifest `head` extended by these objects, to at least `end_min`. Missing offsets get gap entries."""
-    segments, new = [one.segment for one in found], head
-    for packed in found:
+    segments = [packed.segment for packed in salvaged]
+    new = head
+    for packed in salvaged:
         new = extended(replace(new, end_offset=packed.segment.base_offset, segments=()), packed)
-    end, written_ms = max(new.end_offset, end_min), max([head.written_ms, *(one.uploaded_ms for one in segments)])
+    end = max(new.end_offset, end_min)
+    written_ms = max([head.written_ms, *(segment.uploaded_ms for segment in segments)])
     entries = (*head.segments, *with_holes(segments, head.end_offset, end, written_ms))
     return replace(new, end_offset=end, written_ms=written_ms, segments=entries)
 
@@ -142,7 +157,7 @@ async def _skip_backup(old: ObjectStore, source: Source, metadata_ms: int) -> st
         return 0
 
     folder = backup_folder(*source.place)
-    keys = [one.key for one in await old.list(folder) if parse_backup_key(one.key)]
+    keys = [listed.key for listed in await old.list(folder) if parse_backup_key(listed.key)]
     if end := max(await in_parallel(keys, end_of, ALL_PIECES_AT_ONCE), default=0):
         source.backup = PartitionBackup(end, end, metadata_ms)
     key, cause = (source.damaged_head, "is damaged") if source.damaged_head else (folder, "has no list of a backup")

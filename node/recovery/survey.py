@@ -63,8 +63,8 @@ class Extent(NamedTuple):
 
     def plus(self, objects: Sequence[Stored | RemoteSegment]) -> "Extent":
         """Return the summary that also includes these later objects."""
-        newest_ms = max([self.newest_ms, *(one.newest_ms for one in objects)])
-        return Extent(self.size + sum(one.size for one in objects), newest_ms, self.first or next(iter(objects), None))
+        newest_ms = max([self.newest_ms, *(stored.newest_ms for stored in objects)])
+        return Extent(self.size + sum(stored.size for stored in objects), newest_ms, self.first or next(iter(objects), None))
 
 
 @dataclass(slots=True)
@@ -124,8 +124,15 @@ class Source:
     def object(self, number: int) -> Stored:
         """Return the description of the manifest's segment or the backup's piece at position `number`."""
         if self.manifest is not None:
-            one = self.manifest.segments[number]
-            return Stored(self.directory + one.name, one.size, one.base_offset, one.end_offset, one.newest_ms, one.uploaded_ms)
+            segment = self.manifest.segments[number]
+            return Stored(
+                self.directory + segment.name,
+                segment.size,
+                segment.base_offset,
+                segment.end_offset,
+                segment.newest_ms,
+                segment.uploaded_ms,
+            )
         assert self.backup is not None
         piece = self.backup.pieces[number]
         return Stored(piece.key, piece.size, piece.base_offset, piece.end_offset, piece.max_timestamp, self.backup.written_ms)
@@ -163,42 +170,47 @@ class Survey:
     def find_forgotten(self) -> None:
         """Recompute `forgotten_ms`: up to when each partition may have effects of transactions whose markers have expired."""
         times_ms = {source.place: list(_forgotten_ms(source)) for source in self.sources}
-        self.forgotten_ms = {place: max(some) + CLOCK_MARGIN_MS for place, some in times_ms.items() if some}
+        self.forgotten_ms = {partition: max(times) + CLOCK_MARGIN_MS for partition, times in times_ms.items() if times}
 
 
 def survey(plan: Plan) -> Survey:
     """Build the inventory of the old cluster's partitions from the metadata and the heads in the plan. Raises Refused."""
-    found = Survey(load_image(plan.metadata))
-    heads, damaged = _by_place(plan.heads), _by_place(plan.damaged_heads)
+    inventory = Survey(load_image(plan.metadata))
+    heads = _newest_keys(plan.heads)
+    damaged = _newest_keys(plan.damaged_heads)
     backed_up = {topic_id for topic_id, _ in heads[Kind.BACKUP] | damaged[Kind.BACKUP]}
     for key in filter(parse_metadata_key, plan.damaged_heads):
-        found.left_out.append(f"possibly the last changes of the metadata: {plan.source}/{key} is damaged")
-    for name, topic in sorted(found.image.topics.items()):
-        config = effective_topic_config(found.image, name, plan.broker_defaults)
-        was_by_default = topic.topic_id in backed_up and CLEANUP_POLICY not in found.image.topic_configs.get(name, {})
+        inventory.left_out.append(f"possibly the last changes of the metadata: {plan.source}/{key} is damaged")
+    for name, topic in sorted(inventory.image.topics.items()):
+        config = effective_topic_config(inventory.image, name, plan.broker_defaults)
+        was_by_default = topic.topic_id in backed_up and CLEANUP_POLICY not in inventory.image.topic_configs.get(name, {})
         is_backed_up = name != TRANSACTIONS_TOPIC and (config.is_compacted or was_by_default)  # the old nodes' default
         kind = Kind.TIERED if config.remote_storage_enable else Kind.BACKUP if is_backed_up else Kind.NONE
         if kind is Kind.NONE and name != TRANSACTIONS_TOPIC:
-            found.left_out.append(f"the records of topic {name}, which was neither tiered nor compacted")
+            inventory.left_out.append(f"the records of topic {name}, which was neither tiered nor compacted")
         if kind is Kind.TIERED and config.remote_log_copy_disable:
-            found.left_out.append(f"the records that topic {name} got while it had remote.log.copy.disable=true")
+            inventory.left_out.append(f"the records that topic {name} got while it had remote.log.copy.disable=true")
         for _, state in sorted(topic.partitions.items()):
             source = Source(name, state, config, kind, state.leader_epoch + EPOCH_MARGIN)
             source.is_uploaded = kind is Kind.BACKUP or (kind is Kind.TIERED and not config.remote_log_copy_disable)
-            found.sources.append(source)
+            inventory.sources.append(source)
             if kind is not Kind.NONE:
                 source.damaged_head = damaged[kind].get(source.place, "")
-                _read_head(plan, found.image, source, heads[kind].get(source.place, ""))
-    found.left_out += _later_partitions(plan, found.image, heads[Kind.TIERED])
-    found.reach = _reach(plan, found) if found.image.level >= DISASTER_RECOVERY else None
-    return found
+                _read_head(plan, inventory.image, source, heads[kind].get(source.place, ""))
+    inventory.left_out += _later_partitions(plan, inventory.image, heads[Kind.TIERED])
+    inventory.reach = _reach(plan, inventory) if inventory.image.level >= DISASTER_RECOVERY else None
+    return inventory
 
 
-def _by_place(keys: Collection[str]) -> dict[Kind, dict[TopicIdPartition, str]]:
+def _newest_keys(keys: Collection[str]) -> dict[Kind, dict[TopicIdPartition, str]]:
     """Return the greatest key of each partition among `keys`, separately for manifests (TIERED) and lists (BACKUP)."""
     return {
-        Kind.TIERED: {(one.topic_id, one.partition): key for key in sorted(keys) if (one := parse_key(key))},
-        Kind.BACKUP: {(its.topic_id, its.partition): key for key in sorted(keys) if (its := parse_backup_key(key))},
+        Kind.TIERED: {
+            (manifest_key.topic_id, manifest_key.partition): key for key in sorted(keys) if (manifest_key := parse_key(key))
+        },
+        Kind.BACKUP: {
+            (backup_key.topic_id, backup_key.partition): key for key in sorted(keys) if (backup_key := parse_backup_key(key))
+        },
     }
 
 
@@ -207,7 +219,9 @@ def _forgotten_ms(source: Source) -> Iterator[int]:
 
     A delayed record can outlast the marker of its transaction, and so can the deletion of a key.
     """
-    manifest, backup, config = source.manifest, source.backup, source.config
+    manifest = source.manifest
+    backup = source.backup
+    config = source.config
     if manifest and manifest.start_offset and (config.quorumlog_delay_enable or manifest.has_traces_of_delays):
         yield source.extent.first.uploaded_ms if source.extent.first else manifest.written_ms
     if backup and backup.start_offset and (config.quorumlog_delay_enable or backup.had_delays):
@@ -217,7 +231,7 @@ def _forgotten_ms(source: Source) -> Iterator[int]:
         yield backup.written_ms - config.delete_retention_ms
 
 
-def _reach(plan: Plan, found: Survey) -> Reach:
+def _reach(plan: Plan, inventory: Survey) -> Reach:
     """Merge the plan's upload watermarks into the Reach that says which transactions the bucket may lack.
 
     The plan omits damaged upload watermarks. With older ones the cut can only remove more, which it reports.
@@ -227,8 +241,8 @@ def _reach(plan: Plan, found: Survey) -> Reach:
         for key, data in plan.heads.items()
         if key.startswith(WATERMARKS_FOLDER)
     )
-    uploaded = [one.place for one in found.sources if one.is_uploaded]
-    return Reach(reduce(UploadWatermarks.merged, stored, UploadWatermarks()), uploaded, found.image.index)
+    uploaded = [source.place for source in inventory.sources if source.is_uploaded]
+    return Reach(reduce(UploadWatermarks.merged, stored, UploadWatermarks()), uploaded, inventory.image.index)
 
 
 def _read_head(plan: Plan, image: Image, source: Source, key: str) -> None:

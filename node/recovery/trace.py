@@ -67,24 +67,27 @@ class Trace:
 
         Raises BatchError.
         """
-        view, found, last_entry = memoryview(batches), [], -1
-        for at, header in iterate_headers(view):
+        view = memoryview(batches)
+        markers = []
+        last_entry = -1
+        for position, header in iterate_headers(view):
             self.leader_epoch = header.leader_epoch
             self.record_count += header.record_count
             if is_entry(header):
-                if (floor := floor_in(view[at : at + header.size])) is None:
+                floor = floor_in(view[position : position + header.size])
+                if floor is None:
                     last_entry = header.base_offset
                 else:
                     self._on_floor(floor, header.next_offset)
             elif header.is_control:
-                found.append(self._on_marker(view[at : at + header.size], header, bucket_id))
+                markers.append(self._on_marker(view[position : position + header.size], header, bucket_id))
             elif header.is_transactional:
                 first, epoch, _ = self.open_ones.get(header.producer_id, (header.base_offset, header.producer_epoch, 0))
                 self.open_ones[header.producer_id] = [first, epoch, header.next_offset]
         if last_entry >= self.start_offset:
             self.entries.append(last_entry)
         del self.entries[: bisect_left(self.entries, self.floor)]
-        return list(filter(None, found))
+        return list(filter(None, markers))
 
     def _on_floor(self, floor: Offset, end: Offset) -> None:
         """Set the floor of delayed records. If entries above the old floor may be gone, the log must keep this FLOOR entry."""
@@ -95,11 +98,14 @@ class Trace:
     def _on_marker(self, batch: Buffer, header: BatchHeader, bucket_id: UUID) -> Marked | None:
         """Close the producer's open transaction. Return the marker if it is a commit with a usable note, otherwise None."""
         first, _, end = self.open_ones.pop(header.producer_id, (header.base_offset, 0, 0))
-        if (marker := read_marker(batch, header)) is None or not marker.is_commit:
+        marker = read_marker(batch, header)
+        if marker is None or not marker.is_commit:
             return None
-        if (note := decode_note(marker.note, bucket_id)) is None or note.image_index < self.notes_from:
+        note = decode_note(marker.note, bucket_id)
+        if note is None or note.image_index < self.notes_from:
             if header.newest_timestamp >= self.unchecked_ms:
-                self.unchecked_ms, self.unchecked_producer_id = header.newest_timestamp, header.producer_id
+                self.unchecked_ms = header.newest_timestamp
+                self.unchecked_producer_id = header.producer_id
             return None
         self.newest_ms = max(self.newest_ms, note.decided_ms)
         part = Part(first, end if end > self.start_offset else 0, header.base_offset)

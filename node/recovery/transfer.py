@@ -51,8 +51,13 @@ class Transfer:
     def __init__(
         self, old: ObjectStore, new: ObjectStore, pieces: Pieces, plan: Plan, found: Survey, advance: Callable[[int], None]
     ) -> None:
-        self._old, self._new, self._pieces, self._plan, self._found, self._advance = old, new, pieces, plan, found, advance
-        self._turns = asyncio.Semaphore(REQUESTS_AT_ONCE)
+        self._old = old
+        self._new = new
+        self._pieces = pieces
+        self._plan = plan
+        self._survey = found
+        self._advance = advance
+        self._request_slots = asyncio.Semaphore(REQUESTS_AT_ONCE)
         self.lost_event_ids: list[str] = []  # lines for the report about unusable objects with event ids
 
     async def run(self, *, accepts_damage: bool) -> list[Copied]:
@@ -62,29 +67,29 @@ class Transfer:
         """
 
         async def transfer(source: Source) -> Copied:
-            copied = Copied(source, self._blank(source, source.log.start_offset if source.log else 0))
+            copied = Copied(source, self._new_progress(source, source.log.start_offset if source.log else 0))
             if source.backup is not None:
                 await self._transfer_backup(copied, source.backup)
             elif source.manifest is not None:
                 await self._transfer_tiered(copied, source.manifest, accepts_damage)
             return copied
 
-        return await each_partition(self._found.sources, transfer)
+        return await each_partition(self._survey.sources, transfer)
 
-    def _blank(self, source: Source, start: Offset) -> Progress:
+    def _new_progress(self, source: Source, start: Offset) -> Progress:
         """Return the progress of a partition whose log begins at `start`, before any object is copied."""
-        return Progress(Trace(start, source.backup.compacted_to if source.backup else 0, self._found.image.notes_from))
+        return Progress(Trace(start, source.backup.compacted_to if source.backup else 0, self._survey.image.notes_from))
 
-    def _learn(self, progress: Progress, batches: bytes | memoryview) -> None:
+    def _scan(self, progress: Progress, batches: bytes | memoryview) -> None:
         """Scan the batches of the partition's next object into its progress, and note commits that other partitions may lack."""
         progress.before_object()
-        reach = self._found.reach
-        for marked in progress.trace.read(batches, self._found.bucket_id):
-            if reach is not None and marked.note.decided_ms < progress.doubted_ms and reach.in_doubt(marked.note):
-                progress.doubted_ms = marked.note.decided_ms
+        reach = self._survey.reach
+        for marker in progress.trace.read(batches, self._survey.bucket_id):
+            if reach is not None and marker.note.decided_ms < progress.doubted_ms and reach.in_doubt(marker.note):
+                progress.doubted_ms = marker.note.decided_ms
         progress.done += 1
 
-    def _skip(
+    def _skip_lost(
         self, progress: Progress, line: str, lost: RemoteSegment | Piece, epoch: LeaderEpoch, aborts: Mapping[int, Offset]
     ) -> None:
         """Record a lost object in the progress, and scan a filler and transaction markers in its place.
@@ -93,22 +98,23 @@ class Transfer:
         of the abort markers by producer. A transaction that is aborted only after the lost object stays open. The transactions of
         producers that are not in `aborts` were committed.
         """
-        open_ones, start, end = progress.trace.open_ones, lost.base_offset, lost.end_offset
-        producers = sorted((one for one in open_ones if aborts.get(one, 0) < end), key=lambda one: one not in aborts)
-        ended = {one: open_ones[one] for one in producers[: end - start]}
+        pending = progress.trace.open_ones
+        start = lost.base_offset
+        end = lost.end_offset
+        producers = sorted((pid for pid in pending if aborts.get(pid, 0) < end), key=lambda pid: pid not in aborts)
+        ended = {pid: pending[pid] for pid in producers[: end - start]}
         markers, _ = endings(ended, ended.keys() - aborts.keys(), first := end - len(ended), epoch, self._plan.wall_ms)
         if producers:
-            line += (
-                f", and perhaps parts of the transactions from offset {some_of([str(open_ones[one][0]) for one in producers])}"
-            )
+            line += f", and perhaps parts of the transactions from offset {some_of([str(pending[pid][0]) for pid in producers])}"
         progress.lost[progress.done] = line, (batches := (gap(start, first, epoch) if start < first else b"") + markers)
-        self._learn(progress, batches)
+        self._scan(progress, batches)
 
     # --- compacted partitions
 
     async def _transfer_backup(self, copied: Copied, backup: PartitionBackup) -> None:
         """Scan the pieces of a compacted partition, and make sure that they and its event ids are under the new prefix."""
-        source, url = copied.source, self._old.url
+        source = copied.source
+        url = self._old.url
 
         async def read(piece: Piece) -> memoryview | str:
             self._advance(piece.size)
@@ -118,12 +124,15 @@ class Transfer:
                 return source.loss(url, piece.key, cause_of(error), piece.base_offset, piece.end_offset)
 
         for first in range(0, len(backup.pieces), PIECES_AT_ONCE):
-            pieces, progress = backup.pieces[first : first + PIECES_AT_ONCE], copied.progress
+            pieces = backup.pieces[first : first + PIECES_AT_ONCE]
+            progress = copied.progress
             for piece, batches in zip(pieces, await in_parallel(pieces, read, PIECES_AT_ONCE), strict=True):
                 if isinstance(batches, str):  # no piece knows how a transaction ends in another one
-                    self._skip(progress, batches, piece, progress.trace.leader_epoch, dict.fromkeys(progress.trace.open_ones, 0))
+                    self._skip_lost(
+                        progress, batches, piece, progress.trace.leader_epoch, dict.fromkeys(progress.trace.open_ones, 0)
+                    )
                 else:
-                    self._learn(progress, batches)
+                    self._scan(progress, batches)
         for key in backup.event_ids:
             try:
                 await self._pieces.read(key, None)
@@ -135,7 +144,8 @@ class Transfer:
 
     async def _transfer_tiered(self, copied: Copied, planned: Manifest, accepts_damage: bool) -> None:
         """Copy a tiered partition and store the outcome, or load the outcome that another run has stored."""
-        source, key = copied.source, COPIED + copied.folder
+        source = copied.source
+        key = COPIED + copied.folder
         if stored := await self._outcome(key):
             self._advance(copied.load(stored).size)
             if copied.progress.lost and not accepts_damage:
@@ -145,7 +155,8 @@ class Transfer:
             await self._copy_log(copied, planned)
             if accepts_damage or not copied.progress.lost:  # or the next run tries the lost objects again
                 copied.load(await agree_on(self._new, key, copied.stored()))
-        if (start := copied.progress.trace.start_offset) > planned.start_offset:
+        start = copied.progress.trace.start_offset
+        if start > planned.start_offset:
             source.deleted = range(planned.start_offset, start)
             source.lost_timers = planned.has_delays and planned.waiting_from < min(start, planned.delays_end)
 
@@ -159,8 +170,11 @@ class Transfer:
 
     async def _copy_log(self, copied: Copied, planned: Manifest) -> None:
         """Copy the objects of a tiered partition in steps, from its saved progress on, and build its new manifest."""
-        source, key, steps = copied.source, PROGRESS + copied.folder, 0
-        log, new = OldLog(self._old, source, self._turns), replace(planned, pages=(), segments=())
+        source = copied.source
+        key = PROGRESS + copied.folder
+        steps = 0
+        log = OldLog(self._old, source, self._request_slots)
+        new = replace(planned, pages=(), segments=())
         with suppress(Refused):  # a failed put has damaged the progress
             if stored := await read_document(self._new, key):
                 new = copied.load(stored)
@@ -169,43 +183,53 @@ class Transfer:
         while True:
             entries = await log.entries(STEP_BYTES)
             if log.start_offset > new.start_offset:
-                new, copied.progress = new.starting_at(log.start_offset), self._blank(source, log.start_offset)
+                new = new.starting_at(log.start_offset)
+                copied.progress = self._new_progress(source, log.start_offset)
             source.manifest = new = new.with_epochs(log.epochs)
             if not entries:
                 return
             if new.segments and steps * ENTRIES_PER_STEP >= len(new.segments) and not copied.progress.lost:
                 await self._new.put_verified(key, encode_document(copied.stored()))
                 steps = 0
-            new, steps = replace(new, segments=(*new.segments, *await self._step(copied, log, entries))), steps + 1
+            new = replace(new, segments=(*new.segments, *await self._step(copied, log, entries)))
+            steps = steps + 1
 
     async def _step(self, copied: Copied, log: OldLog, entries: Sequence[RemoteSegment]) -> list[RemoteSegment]:
         """Copy the objects of these entries, merge the small ones, and scan them. Return their entries for the new manifest."""
-        source, limits = copied.source, Limits.of(copied.source.config, self._plan.object_bytes)
+        source = copied.source
+        limits = Limits.of(copied.source.config, self._plan.object_bytes)
         results = await log.read(entries, partial(self._fetch, source, log, limits))
         self._advance(size_of(entries[: len(results)]))
         outputs: list[Read | Lost] = []
-        for _, neighbours in groupby(results, partial(self._role, source)):
+        for _, neighbours in groupby(results, partial(self._merge_key, source)):
             run = list(neighbours)
-            sound = [one for one in run if isinstance(one, Read)]
-            outputs += _merged(source, sound, limits) if sound else run
-        await in_parallel([one for one in outputs if isinstance(one, Read)], partial(self._put, source), REQUESTS_AT_ONCE)
-        for one in outputs:
-            self._learn_object(copied, one)
-        return [one.segment if isinstance(one, Lost) else one.part.segment for one in outputs]
+            readable = [result for result in run if isinstance(result, Read)]
+            outputs += _merged(source, readable, limits) if readable else run
+        await in_parallel(
+            [output for output in outputs if isinstance(output, Read)], partial(self._put, source), REQUESTS_AT_ONCE
+        )
+        for output in outputs:
+            self._scan_object(copied, output)
+        return [output.segment if isinstance(output, Lost) else output.part.segment for output in outputs]
 
-    def _learn_object(self, copied: Copied, result: Read | Lost) -> None:
+    def _scan_object(self, copied: Copied, result: Read | Lost) -> None:
         """Scan the next object of a tiered partition into its progress, or record it as lost."""
-        progress, manifest = copied.progress, copied.source.manifest
+        progress = copied.progress
+        manifest = copied.source.manifest
         assert manifest is not None
         if isinstance(result, Lost):
             epoch = max(0, manifest.epoch_at(result.segment.end_offset - 1))
-            self._skip(progress, result.line, result.segment, epoch, progress.aborts)
+            self._skip_lost(progress, result.line, result.segment, epoch, progress.aborts)
         else:
             segment, batches, aborted = result.part
-            self._learn(progress, batches)
-            progress.aborts = {one.producer_id: one.last_offset for one in aborted if one.last_offset >= segment.end_offset}
+            self._scan(progress, batches)
+            progress.aborts = {
+                transaction.producer_id: transaction.last_offset
+                for transaction in aborted
+                if transaction.last_offset >= segment.end_offset
+            }
 
-    def _role(self, source: Source, result: Read | Lost) -> tuple[bool, ...]:
+    def _merge_key(self, source: Source, result: Read | Lost) -> tuple[bool, ...]:
         """Return the key that neighbouring objects must share to be merged. A lost object has an empty key.
 
         The first object stays apart, because it determines the age of the log. So do the objects that go to the disks: those with
@@ -213,7 +237,9 @@ class Transfer:
         """
         if isinstance(result, Lost):
             return ()
-        segment, manifest, window_ms = result.part.segment, source.manifest, source.config.quorumlog_dedup_window_ms
+        segment = result.part.segment
+        manifest = source.manifest
+        window_ms = source.config.quorumlog_dedup_window_ms
         assert manifest is not None
         return (
             segment.base_offset <= manifest.start_offset,
@@ -229,19 +255,19 @@ class Transfer:
         """
         key, (start, end) = source.directory + entry.name, log.span(entry)
         if (start, end) != (entry.base_offset, entry.end_offset):
-            return _named(source, sliced(entry, await self._old.get(key), start, end))
+            return _stamped(source, sliced(entry, await self._old.get(key), start, end))
         is_large = SMALL * entry.size >= limits.size
-        if is_large and (copy := await self._sound_copy(key, entry)):  # another node's copy is not replaced
+        if is_large and (copy := await self._valid_copy(key, entry)):  # another node's copy is not replaced
             return copy
         is_copied = is_large and entry.size >= COPIED_BYTES_MIN and await self._new.copy_from(self._old, key, key)
-        if is_copied and (copy := await self._sound_copy(key, entry)):
+        if is_copied and (copy := await self._valid_copy(key, entry)):
             return copy
         part = Part.of(entry, data := await self._old.get(key))
         if is_large:
             await self._new.put_verified(key, data)
         return Read(part, None if is_large else data)
 
-    async def _sound_copy(self, key: str, entry: RemoteSegment) -> Read | None:
+    async def _valid_copy(self, key: str, entry: RemoteSegment) -> Read | None:
         """Read an object from the new prefix. Return None if it is missing or damaged there."""
         with suppress(NoSuchObject, CorruptObject):
             return Read(Part.of(entry, await self._new.get(key)), None)
@@ -250,19 +276,21 @@ class Transfer:
     async def _put(self, source: Source, read: Read) -> None:
         """Store an object under the new prefix, unless it is there already."""
         if read.data is not None:
-            async with self._turns:
+            async with self._request_slots:
                 await self._new.put_verified(source.directory + read.part.segment.name, read.data)
 
 
 def _merged(source: Source, neighbours: Sequence[Read], limits: Limits) -> Iterator[Read]:
     """Yield the objects that result from merging runs of small neighbours. The other objects are yielded unchanged."""
-    reads = {one.part.segment: one for one in neighbours}
+    reads = {read.part.segment: read for read in neighbours}
     borders = {after.part.segment.base_offset for before, after in pairwise(neighbours) if not after.part.continues(before.part)}
     for group in groups(reads, limits, borders.__contains__):
-        yield reads[group[0]] if len(group) == 1 else _named(source, merged([reads[one].part for one in group], NO_STAMP))
+        yield (
+            reads[group[0]] if len(group) == 1 else _stamped(source, merged([reads[segment].part for segment in group], NO_STAMP))
+        )
 
 
-def _named(source: Source, packed: Packed) -> Read:
+def _stamped(source: Source, packed: Packed) -> Read:
     """Give a merged or sliced object its stamp, and so its key: the sequence number is its CRC.
 
     The epoch is two below the source's, because the cut and the completion use the next two epochs.
