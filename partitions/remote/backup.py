@@ -23,7 +23,9 @@ from .layout import Stamp
 from .sealed import CorruptObject, opened, sealed
 
 METADATA, BACKUPS = "metadata/", "backups/"
-METADATA_MAGIC, PIECE_MAGIC, LIST_MAGIC = b"QLI1", b"QLB1", b"QLL1"
+METADATA_MAGIC = b"QLI1"
+PIECE_MAGIC = b"QLB1"
+LIST_MAGIC = b"QLL1"
 EVENT_IDS_MAGIC = b"QLE1"
 PIECE, LIST = "piece", "list"
 _METADATA_KEY = re.compile(r"metadata/([0-9]{20})-([0-9]{15})")
@@ -86,16 +88,18 @@ class PartitionBackup:
         return sum(piece.size for piece in self.pieces)
 
     def encode(self) -> bytes:
-        more = [] if self.committed_ms is None else [self.compacted_to, self.committed_ms, self.had_delays, *self.event_ids]
-        fields = [self.start_offset, self.end_offset, self.written_ms, self.pieces, *more]
+        level_4_fields = (
+            [] if self.committed_ms is None else [self.compacted_to, self.committed_ms, self.had_delays, *self.event_ids]
+        )
+        fields = [self.start_offset, self.end_offset, self.written_ms, self.pieces, *level_4_fields]
         return sealed([json.dumps(fields).encode()], LIST_MAGIC)
 
 
 def decode_backup(data: Buffer) -> PartitionBackup:
     """Parse the list object of a partition's backup. Raises CorruptObject."""
     try:
-        start_offset, end_offset, written_ms, pieces, *more = json.loads(bytes(opened(data, LIST_MAGIC)))
-        compacted_to, committed_ms, had_delays, *event_ids = more or [0, None, False]
+        start_offset, end_offset, written_ms, pieces, *level_4_fields = json.loads(bytes(opened(data, LIST_MAGIC)))
+        compacted_to, committed_ms, had_delays, *event_ids = level_4_fields or [0, None, False]
         pieces = tuple(map(Piece._make, pieces))
         return PartitionBackup(
             start_offset, end_offset, written_ms, pieces, compacted_to, (*event_ids,), committed_ms, had_delays

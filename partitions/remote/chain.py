@@ -20,9 +20,10 @@ def fits(manifest: Manifest, found: Packed, *, gap_end: Offset | None = None) ->
 
     Within a gap that ends at `gap_end`, the manifest knows only a lower and an upper bound for that epoch.
     """
-    last, epoch = found.segment.end_offset - 1, found.epochs[-1][0]
-    upper = last if gap_end is None else max(last, min(gap_end, manifest.end_offset - 1))
-    return manifest.epoch_at(last) <= epoch <= manifest.epoch_at(upper)
+    last_offset = found.segment.end_offset - 1
+    epoch = found.epochs[-1][0]
+    upper_offset = last_offset if gap_end is None else max(last_offset, min(gap_end, manifest.end_offset - 1))
+    return manifest.epoch_at(last_offset) <= epoch <= manifest.epoch_at(upper_offset)
 
 
 def fits_record(recorded: RemoteLog, found: Packed) -> bool:
@@ -30,7 +31,8 @@ def fits_record(recorded: RemoteLog, found: Packed) -> bool:
 
     The metadata knows only the leader epoch of the log's last record.
     """
-    end, epoch = found.segment.end_offset, found.epochs[-1][0]
+    end = found.segment.end_offset
+    epoch = found.epochs[-1][0]
     return (
         epoch == recorded.last_epoch if end == recorded.end_offset else epoch <= recorded.last_epoch or end > recorded.end_offset
     )
@@ -43,7 +45,7 @@ def prefix(found: Packed, end: Offset) -> Packed:
     """
     if found.segment.end_offset <= end:
         return found
-    epochs = tuple(one for one in found.epochs if one[1] < end) or found.epochs[:1]
+    epochs = tuple(epoch_start for epoch_start in found.epochs if epoch_start[1] < end) or found.epochs[:1]
     return Packed(b"", found.segment._replace(end_offset=end), epochs, found.delays_end, found.committed_ms)
 
 
@@ -56,7 +58,8 @@ class Chain:
     def __init__(self, end: Offset = maxsize) -> None:
         self._chosen: list[Packed] = []
         self._overlapping: list[Packed] = []  # added objects that overlap each other, and among which no choice is made yet
-        self._overlapping_to, self._end = 0, end
+        self._overlapping_to = 0
+        self._end = end
 
     def add(self, found: Packed) -> None:
         """Add a candidate object. It must not begin before an object that was added earlier."""
@@ -76,16 +79,22 @@ class Chain:
     def _choose(self) -> None:
         """Select from the current group of overlapping objects, preferring greater stamps, and begin a new group."""
         winners: list[Packed] = []
-        candidates = sorted(self._overlapping, key=lambda one: one.segment.stamp, reverse=True)
-        for found in (one for one in candidates if one.segment.end_offset <= self._end):
-            own = found.segment
-            if all(one.segment.end_offset <= own.base_offset or own.end_offset <= one.segment.base_offset for one in winners):
-                winners.append(found)
-        for found in sorted(winners, key=lambda one: one.segment.base_offset):
-            epoch, first = found.epochs[0]  # two logs with the same epoch at an offset are equal below it
-            self._fill_to(found.segment.base_offset, (one for one in candidates if prefix(one, first + 1).epochs[-1][0] == epoch))
-            if _can_follow(self._chosen, found):
-                self._chosen.append(found)
+        candidates = sorted(self._overlapping, key=lambda candidate: candidate.segment.stamp, reverse=True)
+        for packed in (candidate for candidate in candidates if candidate.segment.end_offset <= self._end):
+            segment = packed.segment
+            if all(
+                winner.segment.end_offset <= segment.base_offset or segment.end_offset <= winner.segment.base_offset
+                for winner in winners
+            ):
+                winners.append(packed)
+        for packed in sorted(winners, key=lambda winner: winner.segment.base_offset):
+            epoch, first_offset = packed.epochs[0]  # two logs with the same epoch at an offset are equal below it
+            self._fill_to(
+                packed.segment.base_offset,
+                (candidate for candidate in candidates if prefix(candidate, first_offset + 1).epochs[-1][0] == epoch),
+            )
+            if _can_follow(self._chosen, packed):
+                self._chosen.append(packed)
         self._fill_to(self._end, candidates)
         self._overlapping.clear()
 
@@ -96,20 +105,25 @@ class Chain:
         """
         if self._chosen and self._chosen[-1].segment.end_offset >= end:
             return
-        crossing = [one for one in candidates if one.segment.base_offset < end < one.segment.end_offset]
-        for found in sorted(crossing, key=lambda one: one.segment.base_offset):
-            own = found.segment
-            kept = [one for one in self._chosen if one.segment.base_offset < own.base_offset or one.segment.stamp > own.stamp]
-            if _can_follow(kept, found):
-                self._chosen = [*kept, prefix(found, end)]
+        crossing = [candidate for candidate in candidates if candidate.segment.base_offset < end < candidate.segment.end_offset]
+        for packed in sorted(crossing, key=lambda candidate: candidate.segment.base_offset):
+            segment = packed.segment
+            kept = [
+                chosen
+                for chosen in self._chosen
+                if chosen.segment.base_offset < segment.base_offset or chosen.segment.stamp > segment.stamp
+            ]
+            if _can_follow(kept, packed):
+                self._chosen = [*kept, prefix(packed, end)]
                 return
 
 
-def _can_follow(chosen: list[Packed], found: Packed) -> bool:
+def _can_follow(chosen: list[Packed], candidate: Packed) -> bool:
     """Return whether an object can be appended to `chosen`: it does not overlap the last one, and its epoch is not lower.
 
     An object with a lower leader epoch has records that an election has dropped.
     """
     return all(
-        last.segment.end_offset <= found.segment.base_offset and last.epochs[-1][0] <= found.epochs[0][0] for last in chosen[-1:]
+        last.segment.end_offset <= candidate.segment.base_offset and last.epochs[-1][0] <= candidate.epochs[0][0]
+        for last in chosen[-1:]
     )

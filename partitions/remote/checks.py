@@ -17,7 +17,8 @@ from .sealed import CorruptObject, opened, sealed
 
 MAGIC = b"QLC1"
 RANGES_MAX = 64
-_REQUEST, _RANGE = struct.Struct(">q"), struct.Struct(">qq")
+_REQUEST = struct.Struct(">q")
+_RANGE = struct.Struct(">qq")
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +42,7 @@ class Ranges:
     def plus(self, *more: tuple[Offset, Offset]) -> "Ranges":
         """Return the union of this set and the given (start, end) ranges."""
         joined: list[tuple[Offset, Offset]] = []
-        for start, end in sorted(one for one in (*self.bounds, *more) if one[0] < one[1]):
+        for start, end in sorted(pair for pair in (*self.bounds, *more) if pair[0] < pair[1]):
             if joined and (start <= joined[-1][1] or len(joined) == RANGES_MAX):
                 joined[-1] = joined[-1][0], max(end, joined[-1][1])
             else:
@@ -61,7 +62,7 @@ class Findings:
     lost: Ranges = field(default_factory=Ranges)  # offsets without an intact copy
 
     def encode(self) -> bytes:
-        return sealed([_REQUEST.pack(self.request_met), *(_RANGE.pack(*one) for one in self.lost)], MAGIC)
+        return sealed([_REQUEST.pack(self.request_met), *(_RANGE.pack(*bounds) for bounds in self.lost)], MAGIC)
 
 
 def decode_findings(data: Buffer) -> Findings:

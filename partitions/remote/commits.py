@@ -17,7 +17,8 @@ from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.markers import NOTE_BYTES_MAX, read_marker
 
 TopicIdPartition = tuple[UUID, int]  # topic id, partition
-_HEAD, _TOPIC = struct.Struct(">9sqqqiq"), struct.Struct(">16sH")
+_HEAD = struct.Struct(">9sqqqiq")
+_TOPIC = struct.Struct(">16sH")
 
 
 class CommitNote(NamedTuple):

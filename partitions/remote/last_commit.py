@@ -23,9 +23,11 @@ class LastCommit:
     def __init__(self, previous: PartitionBackup | None, *, has_delays: bool) -> None:
         if previous is None or previous.committed_ms is None:
             previous = PartitionBackup(0, 0, 0)
-        self._previous, self._read_to = previous, previous.end_offset
+        self._previous = previous
+        self._read_to = previous.end_offset
         self._has_gap = False  # batches were removed before any backup had read them
-        self.seen_ms, self.had_delays = previous.committed_ms or 0, previous.had_delays or has_delays
+        self.seen_ms = previous.committed_ms or 0
+        self.had_delays = previous.had_delays or has_delays
 
     def read(self, buffers: Sequence[Buffer]) -> None:
         """Scan the next batches of the backup for commit markers, entries of delayed records, and missing offsets."""

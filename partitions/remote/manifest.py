@@ -30,7 +30,8 @@ from quorumlog.wire.ids import LeaderEpoch, Offset
 from .layout import Stamp, page_name, segment_name
 from .sealed import SEAL, CorruptObject, opened, sealed
 
-MANIFEST_MAGIC, PAGE_MAGIC = b"QLM1", b"QLP1"
+MANIFEST_MAGIC = b"QLM1"
+PAGE_MAGIC = b"QLP1"
 DELAYS_MAGIC = b"QLM2"
 PAGE_ENTRIES = 512
 NO_STAMP = Stamp(-1, -1)
@@ -156,8 +157,8 @@ class Manifest:
 
     def epoch_at(self, offset: Offset) -> LeaderEpoch:
         """Return the leader epoch of the record at `offset`, or -1 if the manifest does not cover it."""
-        at = bisect_right(self.epochs, offset, key=itemgetter(1)) - 1
-        return self.epochs[at][0] if at >= 0 and offset < self.end_offset else -1
+        index = bisect_right(self.epochs, offset, key=itemgetter(1)) - 1
+        return self.epochs[index][0] if index >= 0 and offset < self.end_offset else -1
 
     # --- changes
 
@@ -182,8 +183,10 @@ class Manifest:
     def with_segment(self, segment: RemoteSegment, epochs: Iterable[EpochStart]) -> "Manifest":
         """Return a copy with `segment` appended, and with those of its leader epochs that are new."""
         assert self.end_offset == segment.base_offset < segment.end_offset, (self.end_offset, segment)
-        later = (one for one in epochs if one[0] > self.last_epoch)
-        return replace(self, end_offset=segment.end_offset, epochs=(*self.epochs, *later), segments=(*self.segments, segment))
+        new_epochs = (epoch_start for epoch_start in epochs if epoch_start[0] > self.last_epoch)
+        return replace(
+            self, end_offset=segment.end_offset, epochs=(*self.epochs, *new_epochs), segments=(*self.segments, segment)
+        )
 
     def with_epochs(self, epochs: Iterable[EpochStart]) -> "Manifest":
         """Return a copy with these leader epochs merged in, for objects that fill a gap. The lower first offset counts."""
@@ -225,14 +228,23 @@ def decode_head(data: Buffer) -> Manifest:
 def _decode_head(view: memoryview) -> Manifest:
     try:
         epoch, sequence, start, end, written_ms, name_size, *counts = _HEAD.unpack_from(view)
-        at = _HEAD.size + name_size
-        topic = str(view[_HEAD.size : at], "utf-8")
-        epochs, pages, entries = tables(view[at:], (EPOCH, _PAGE, _ENTRY), counts)
+        name_end = _HEAD.size + name_size
+        topic = str(view[_HEAD.size : name_end], "utf-8")
+        epochs, pages, entries = tables(view[name_end:], (EPOCH, _PAGE, _ENTRY), counts)
     except (struct.error, UnicodeDecodeError) as error:
         raise CorruptObject(str(error)) from error
     paged = tuple(Page(Stamp(page[0], page[1]), page[2]) for page in pages)
     segments = tuple(map(RemoteSegment._make, entries))
-    return Manifest(topic, Stamp(epoch, sequence), start, end, written_ms, tuple((e, o) for e, o in epochs), paged, segments)
+    return Manifest(
+        topic,
+        Stamp(epoch, sequence),
+        start,
+        end,
+        written_ms,
+        tuple((leader_epoch, offset) for leader_epoch, offset in epochs),
+        paged,
+        segments,
+    )
 
 
 def completed(head: Manifest, pages: Sequence[Buffer]) -> Manifest:
@@ -240,7 +252,7 @@ def completed(head: Manifest, pages: Sequence[Buffer]) -> Manifest:
 
     `pages` has the objects of `head.pages` in their order. Raises CorruptObject, also if the entries are not contiguous.
     """
-    paged = (one for page, data in zip(head.pages, pages, strict=False) for one in PageEntries(page, data).after(0))
+    paged = (segment for page, data in zip(head.pages, pages, strict=False) for segment in PageEntries(page, data).after(0))
     segments = tuple(segment for segment in (*paged, *head.segments) if segment.end_offset > head.start_offset)
     expected = min(head.start_offset, segments[0].base_offset) if segments else head.start_offset
     for segment in segments:
@@ -287,10 +299,11 @@ def tables(view: memoryview, layouts: Sequence[struct.Struct], counts: Sequence[
 
     Raises struct.error unless they fill `view` exactly.
     """
-    found, at = [], 0
+    unpacked = []
+    position = 0
     for layout, count in zip(layouts, counts, strict=True):
-        found.append(list(layout.iter_unpack(view[at : at + count * layout.size])))
-        at += count * layout.size
-    if at != len(view):
-        raise struct.error(f"tables of {at} bytes in {len(view)} bytes")
-    return found
+        unpacked.append(list(layout.iter_unpack(view[position : position + count * layout.size])))
+        position += count * layout.size
+    if position != len(view):
+        raise struct.error(f"tables of {position} bytes in {len(view)} bytes")
+    return unpacked

@@ -41,8 +41,8 @@ class Limits(NamedTuple):
     def of(cls, config: TopicConfig, object_bytes: int) -> Self:
         """Derive the limits for a topic: the full object size and a week, or a tenth of its retention if that is less."""
 
-        def within(most: int, retention: int) -> int:
-            return min(most, max(1, retention // PARTS_OF_RETENTION)) if config.is_deleting and retention >= 0 else most
+        def within(maximum: int, retention: int) -> int:
+            return min(maximum, max(1, retention // PARTS_OF_RETENTION)) if config.is_deleting and retention >= 0 else maximum
 
         return cls(within(object_bytes, config.retention_bytes), within(PERIOD_MS_MAX, config.retention_ms))
 
@@ -62,7 +62,8 @@ def groups(
 
     A large segment is alone in its group. A new group begins at each offset for which `is_border` is true.
     """
-    group, room = list[RemoteSegment](), 0
+    group = list[RemoteSegment]()
+    room = 0
     for segment in segments:
         is_small = SMALL * segment.size < limits.size and not segment.is_gap
         may_join = is_small and segment.size <= room and not is_border(segment.base_offset)
@@ -116,7 +117,11 @@ class Part(NamedTuple):
 
     def _aborted_at(self, border: Offset) -> set[tuple[int, Offset]]:
         """Return the producer id and the marker's offset of each aborted transaction that is open at `border`."""
-        return {(one.producer_id, one.last_offset) for one in self.aborted if one.first_offset < border <= one.last_offset}
+        return {
+            (transaction.producer_id, transaction.last_offset)
+            for transaction in self.aborted
+            if transaction.first_offset < border <= transaction.last_offset
+        }
 
 
 def merged(parts: Sequence[Part], stamp: Stamp) -> Packed:
@@ -124,7 +129,7 @@ def merged(parts: Sequence[Part], stamp: Stamp) -> Packed:
 
     Each part must continue the previous one (`Part.continues`). Safe to call from any thread.
     """
-    aborted = {one.last_offset: one for part in reversed(parts) for one in part.aborted}
+    aborted = {transaction.last_offset: transaction for part in reversed(parts) for transaction in part.aborted}
     packed = pack(
         parts[0].segment.base_offset,
         [part.batches for part in parts],

@@ -18,7 +18,7 @@ def unlisted(keys: Iterable[ObjectKey], recorded: Manifest, names: Container[str
     Each later manifest adds only objects with greater stamps, so this is also right for a former leader. The exception is
     the objects that fill a gap, which the caller counts among the names.
     """
-    return _in_order(key for key in keys if key.stamp < recorded.stamp and key.name not in names)
+    return _in_deletion_order(key for key in keys if key.stamp < recorded.stamp and key.name not in names)
 
 
 def abandoned(keys: Iterable[str], image: Image) -> list[str]:
@@ -26,7 +26,7 @@ def abandoned(keys: Iterable[str], image: Image) -> list[str]:
 
     The image must contain each topic that was created before the keys were written, or before their topics were listed.
     """
-    return _in_order(key for key in map(parse_key, keys) if key and _is_abandoned(key, image))
+    return _in_deletion_order(key for key in map(parse_key, keys) if key and _is_abandoned(key, image))
 
 
 def _is_abandoned(key: ObjectKey, image: Image) -> bool:
@@ -43,7 +43,7 @@ def has_manifest(image: Image, topic_id: UUID, partition: int) -> bool:
     return remote is not None and remote.manifest_epoch >= 0
 
 
-def _in_order(keys: Iterable[ObjectKey]) -> list[str]:
+def _in_deletion_order(keys: Iterable[ObjectKey]) -> list[str]:
     """Return the full keys in a safe order for deletion: manifests before other objects, and the oldest first.
 
     The newest manifest that is left then always has its objects.

@@ -21,7 +21,8 @@ class Pages:
     def on_manifest(self, manifest: Manifest) -> None:
         """Forget the pages that the new manifest does not list."""
         if manifest.pages is not self._listed:
-            self._listed, listed = manifest.pages, set(manifest.pages)
+            self._listed = manifest.pages
+            listed = set(manifest.pages)
             self._held = {page: entries for page, entries in self._held.items() if page in listed}
             self._max_timestamps = {page: time_ms for page, time_ms in self._max_timestamps.items() if page in listed}
 
@@ -37,10 +38,10 @@ class Pages:
 
     def note(self, page: Page, entries: PageEntries) -> None:
         """Remember the greatest timestamp of a loaded page, without caching its entries."""
-        self._max_timestamps[page] = max(one.max_timestamp for one in entries.after(0))
+        self._max_timestamps[page] = max(segment.max_timestamp for segment in entries.after(0))
 
     def hold(self, page: Page, entries: PageEntries) -> None:
         """Cache the entries of a page. If the cache is full, evict the least recently used page other than the first."""
         self._held[page] = entries
         if len(self._held) > HELD_MAX:
-            del self._held[next(one for one in self._held if one not in self._listed[:1])]
+            del self._held[next(cached_page for cached_page in self._held if cached_page not in self._listed[:1])]

@@ -37,16 +37,16 @@ def read_remote(
     while True:
         cached = source.find(segment, segments)
         try:
-            found = cached if isinstance(cached, CacheMiss) else _read(cached, log, offset, limit, max_bytes, prefetched)
+            batches = cached if isinstance(cached, CacheMiss) else _read(cached, log, offset, limit, max_bytes, prefetched)
         except DamagedBatch:  # the object was intact when it arrived, so the fault is in the copy
             source.release(segment, is_damaged=True)
             continue
-        if isinstance(found, CacheMiss):
-            return Batches([], 0, offset, found), ()
+        if isinstance(batches, CacheMiss):
+            return Batches([], 0, offset, batches), ()
         assert isinstance(cached, Cached)
-        if found.next_offset >= segment.end_offset:
+        if batches.next_offset >= segment.end_offset:
             source.release(segment)
-        return found, cached.contents.aborted_between(offset, found.next_offset)
+        return batches, cached.contents.aborted_between(offset, batches.next_offset)
 
 
 def epoch_end(tier: Tier, log: Log, epoch: LeaderEpoch) -> EpochEnd:
@@ -54,7 +54,9 @@ def epoch_end(tier: Tier, log: Log, epoch: LeaderEpoch) -> EpochEnd:
 
     Raises a retriable ClusterError while the manifest loads.
     """
-    local, recorded, manifest = log.epochs.end_of(epoch, log.end_offset), tier.recorded, tier.manifest
+    local = log.epochs.end_of(epoch, log.end_offset)
+    recorded = tier.recorded
+    manifest = tier.manifest
     if recorded is None or tier.start_offset >= log.start_offset or 0 <= log.epochs.epoch_at(log.start_offset) <= epoch:
         return local
     if epoch >= recorded.last_epoch:
@@ -69,7 +71,8 @@ def _read(
     cached: Cached, log: Log, offset: Offset, limit: Offset, room: int, prefetched: Prefetched | None
 ) -> Batches | CacheMiss:
     """Read at most about `room` bytes of batches, from `offset` to below `limit`, from the cached copy of an object."""
-    file, entry = cached.file, cached.contents.floor(offset)
+    file = cached.file
+    entry = cached.contents.floor(offset)
     epochs = LeaderEpochs(log.keys, cached.contents.epochs)
     read = read_from(log.disk, file, epochs, entry, prefetched, offset=offset, limit=limit, room=room, slack=INDEX_INTERVAL_BYTES)
     if isinstance(read, CacheMiss):
@@ -82,8 +85,8 @@ def _segments_after(tier: Tier, source: Source, offset: Offset) -> Iterator[Remo
     """Return the segments from the one that contains `offset` on, or begin to load the manifest or page that lists it."""
     if tier.manifest is None or offset >= tier.manifest.end_offset:
         return source.manifest()
-    found = tier.segments_after(tier.manifest, offset)
-    return source.pages([found]) if isinstance(found, Page) else found
+    segments_or_page = tier.segments_after(tier.manifest, offset)
+    return source.pages([segments_or_page]) if isinstance(segments_or_page, Page) else segments_or_page
 
 
 def _source(tier: Tier, log: Log) -> Source:
@@ -102,8 +105,10 @@ class TieredTimeSearch(TimeSearch):
 
     def __init__(self, tier: Tier, log: Log, *, limit: int, decompressed_bytes_max: int, check: Callable[[], None]) -> None:
         super().__init__(log, limit=limit, decompressed_bytes_max=decompressed_bytes_max, check=check)
-        self._tier, self._source = tier, _source(tier, log)
-        self._local_start, self._start = log.start_offset, tier.start_offset
+        self._tier = tier
+        self._source = _source(tier, log)
+        self._local_start = log.start_offset
+        self._start = tier.start_offset
 
     def first_at(self, timestamp_ms: int) -> Steps[TimedOffset | None]:
         """Find the first record whose timestamp is at least `timestamp_ms`."""
@@ -111,22 +116,24 @@ class TieredTimeSearch(TimeSearch):
         while offset < self._local_start:
             greatest, end = yield from self._page(offset)
             segments = (yield from self._listed(offset, end)) if greatest >= timestamp_ms else ()
-            for segment in (one for one in segments if one.max_timestamp >= timestamp_ms):
-                if found := (yield from self._in_object(segment, self._first_in_object, timestamp_ms)):
-                    return found
+            for segment in (candidate for candidate in segments if candidate.max_timestamp >= timestamp_ms):
+                if record := (yield from self._in_object(segment, self._first_in_object, timestamp_ms)):
+                    return record
             offset = end
         return (yield from self._local().first_at(timestamp_ms))
 
     def greatest(self) -> Steps[TimedOffset]:
         """Find the record with the greatest timestamp."""
-        offset, pages, best = self._start, [], NOTHING
+        offset = self._start
+        pages = []
+        best = NOTHING
         while offset < self._local_start:
             greatest, end = yield from self._page(offset)
             pages.append((greatest, offset, end))
             offset = end
         for greatest, start, end in sorted(pages, key=lambda page: -page[0]):
             segments = (yield from self._listed(start, end)) if greatest > best.timestamp else []
-            for segment in sorted(segments, key=lambda one: -one.max_timestamp):
+            for segment in sorted(segments, key=lambda candidate: -candidate.max_timestamp):
                 if segment.max_timestamp > best.timestamp:
                     best = max(best, (yield from self._in_object(segment, self._newest_in_object)), key=_rank)
         return max(best, (yield from self._local().greatest()), key=_rank)
@@ -153,24 +160,25 @@ class TieredTimeSearch(TimeSearch):
                 return greatest, page.end_offset
             number = manifest.page_number(offset)
             yield from self._wait(self._source.pages(manifest.pages[number : number + PAGES_AT_ONCE]))
-        return max((one.max_timestamp for one in manifest.segments), default=-1), manifest.end_offset
+        return max((segment.max_timestamp for segment in manifest.segments), default=-1), manifest.end_offset
 
     def _listed(self, start: Offset, end: Offset) -> Steps[list[RemoteSegment]]:
         """Return the manifest's entries for the offsets from `start` to below `end`, as far as they are below the local start."""
-        segments, end = list[RemoteSegment](), min(end, self._local_start)
+        segments = list[RemoteSegment]()
+        end = min(end, self._local_start)
         while start < end:
             if self._tier.start_offset != self._start:
                 raise SegmentsChanged
-            if isinstance(found := _segments_after(self._tier, self._source, start), CacheMiss):
-                yield from self._wait(found)
+            if isinstance(listed := _segments_after(self._tier, self._source, start), CacheMiss):
+                yield from self._wait(listed)
             else:
-                segments += (one for one in found if one.base_offset < end)
+                segments += (segment for segment in listed if segment.base_offset < end)
                 start = segments[-1].end_offset
         return segments
 
-    def _wait(self, place: CacheMiss) -> Steps[None]:
+    def _wait(self, miss: CacheMiss) -> Steps[None]:
         """Suspend the search until a download has ended. Raises SegmentsChanged if the log start has moved meanwhile."""
-        yield place
+        yield miss
         self._check()
         if self._tier.start_offset != self._start:  # the object may have been deleted
             raise SegmentsChanged
@@ -183,7 +191,8 @@ class TieredTimeSearch(TimeSearch):
             if not isinstance(cached := self._source.find(segment), CacheMiss):
                 break
             yield from self._wait(cached)
-        copy, contents = cached.file.opened_copy(), cached.contents
+        copy = cached.file.opened_copy()
+        contents = cached.contents
         try:
             with closing(copy.file):
                 return (yield from self._step(lambda: scan(copy, contents, *arguments)))
@@ -201,9 +210,9 @@ class TieredTimeSearch(TimeSearch):
     def _newest_in_object(self, file: Segment, contents: Contents) -> TimedOffset:
         """Return the retained record of an object that has the greatest timestamp."""
         newest = NOTHING
-        for found in sorted(self._batches(file, contents.index[0]), key=lambda found: -found.header.newest_timestamp):
-            if found.header.newest_timestamp > newest.timestamp or found.header.hides_timestamps:
-                records = [record for record in self._records(file, found) if record.offset >= self._start]
+        for batch in sorted(self._batches(file, contents.index[0]), key=lambda batch: -batch.header.newest_timestamp):
+            if batch.header.newest_timestamp > newest.timestamp or batch.header.hides_timestamps:
+                records = [record for record in self._records(file, batch) if record.offset >= self._start]
                 newest = max([newest, *records], key=_rank)
         return newest
 

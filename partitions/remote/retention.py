@@ -69,8 +69,10 @@ def next_total_expiry_ms(
     """
     if not config.is_deleting or config.retention_ms < 0:
         return NEVER
-    newest = [one.newest_ms for one in islice(oldest, 1)] + [one.newest_ms for one in segments]
-    return min((one + config.retention_ms for one in newest if one + config.retention_ms >= wall_ms), default=NEVER)
+    newest_times_ms = [remote.newest_ms for remote in islice(oldest, 1)] + [local.newest_ms for local in segments]
+    return min(
+        (time_ms + config.retention_ms for time_ms in newest_times_ms if time_ms + config.retention_ms >= wall_ms), default=NEVER
+    )
 
 
 def local_start(segments: Sequence[Segment], config: TopicConfig, *, uploaded_to: Offset, wall_ms: int) -> Offset:
@@ -116,17 +118,18 @@ def total_start(
     offset = manifest.start_offset
     if not has_limit(config):
         return offset
-    remote = ((one.end_offset, one.size, one.newest_ms) for one in oldest)
+    remote = ((segment.end_offset, segment.size, segment.newest_ms) for segment in oldest)
     local = [
-        (one.next_offset, one.size if one.base_offset >= manifest.end_offset else 0, one.newest_ms)
-        for one in segments
-        if one.next_offset > manifest.end_offset
+        (segment.next_offset, segment.size if segment.base_offset >= manifest.end_offset else 0, segment.newest_ms)
+        for segment in segments
+        if segment.next_offset > manifest.end_offset
     ]
-    left = manifest.size + sum(size for _, size, _ in local)
+    remaining_bytes = manifest.size + sum(size for _, size, _ in local)
     for end_offset, size, newest_ms in remote if manifest.pages else chain(remote, local):
         is_active = end_offset > max(manifest.end_offset, segments[-1].base_offset)
         is_expired = 0 <= config.retention_ms < wall_ms - newest_ms
-        if is_active or end_offset > limit or not (is_expired or 0 <= config.retention_bytes <= left - size):
+        if is_active or end_offset > limit or not (is_expired or 0 <= config.retention_bytes <= remaining_bytes - size):
             break
-        offset, left = end_offset, left - size
+        offset = end_offset
+        remaining_bytes = remaining_bytes - size
     return offset

@@ -16,7 +16,8 @@ class CorruptObject(Exception):
 
 def sealed(parts: Iterable[Buffer], magic: bytes) -> bytes:
     """Join the parts into one object, and append the seal: `magic` and a CRC-32C."""
-    parts, crc = list(parts), 0
+    parts = list(parts)
+    crc = 0
     for part in parts:
         crc = crc32c(part, crc)
     return b"".join([*parts, SEAL.pack(magic, crc32c(magic, crc))])
@@ -37,6 +38,6 @@ def opened(data: Buffer, magic: bytes) -> memoryview:
     """Verify the CRC and the format `magic` of an object, and return its contents without the seal. Raises CorruptObject."""
     view = memoryview(data)
     check_seal(view)
-    if (found := bytes(view[-SEAL.size : -4])) != magic:
-        raise CorruptObject(f"its format is {found!r}, expected {magic!r}")
+    if (stored_magic := bytes(view[-SEAL.size : -4])) != magic:
+        raise CorruptObject(f"its format is {stored_magic!r}, expected {magic!r}")
     return view[: -SEAL.size]

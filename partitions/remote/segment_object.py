@@ -50,7 +50,9 @@ class Contents(Value, frozen=True):
 
     def aborted_between(self, start: Offset, end: Offset) -> tuple[AbortedTransaction, ...]:
         """Return the aborted transactions that overlap the offsets from `start` to below `end`."""
-        return tuple(one for one in self.aborted if one.last_offset >= start and one.first_offset < end)
+        return tuple(
+            transaction for transaction in self.aborted if transaction.last_offset >= start and transaction.first_offset < end
+        )
 
 
 class Packed(Value, frozen=True):
@@ -77,7 +79,12 @@ def pack(
     """
     index: list[IndexEntry] = []
     epochs: list[EpochStart] = []
-    size, end_offset, newest, has_gaps, epoch, indexed_to = 0, base_offset, NO_TIMESTAMP, False, -1, 0
+    size = 0
+    end_offset = base_offset
+    newest = NO_TIMESTAMP
+    has_gaps = False
+    epoch = -1
+    indexed_to = 0
     delays_end = committed_ms = 0
     for buffer in buffers:
         for position, header in iterate_headers(buffer):
@@ -92,9 +99,14 @@ def pack(
             elif header.is_control:
                 committed_ms = max(committed_ms, commit_time_ms(buffer, position, header))
             has_gaps |= header.base_offset > end_offset
-            end_offset, newest = header.next_offset, max(newest, header.newest_timestamp)
+            end_offset = header.next_offset
+            newest = max(newest, header.newest_timestamp)
         size += len(buffer)
-    rows = [_INDEX.pack(*one) for one in index] + [EPOCH.pack(*one) for one in epochs] + [_ABORTED.pack(*one) for one in aborted]
+    rows = (
+        [_INDEX.pack(*entry) for entry in index]
+        + [EPOCH.pack(*epoch_start) for epoch_start in epochs]
+        + [_ABORTED.pack(*transaction) for transaction in aborted]
+    )
     trailer = _TRAILER.pack(size, 0, len(index), len(epochs), len(aborted), has_gaps)
     data = sealed([*buffers, b"".join(rows), trailer], MAGIC)
     segment = RemoteSegment(base_offset, end_offset, *stamp, size, len(data), crc_of(data), newest, wall_ms)
@@ -103,7 +115,8 @@ def pack(
 
 def batches_between(batches: Buffer, start: Offset, end: Offset) -> memoryview:
     """Return the slice with those batches that contain an offset from `start` to below `end`."""
-    view, first = memoryview(batches), 0
+    view = memoryview(batches)
+    first = 0
     for position, header in iterate_headers(view):
         if header.base_offset >= end:
             return view[first:position]
@@ -123,9 +136,9 @@ def describe(data: Buffer, base_offset: Offset, stamp: Stamp, uploaded_ms: int, 
     With `end`, only the batches below that offset count. The result has no `data`. Raises CorruptObject.
     """
     view = opened(data, MAGIC)[: batches_size(data)]
-    again = pack(base_offset, [view if end is None else batches_between(view, 0, end)], (), stamp=stamp, wall_ms=uploaded_ms)
-    segment = again.segment._replace(object_size=len(data), crc=crc_of(data))
-    return Packed(b"", segment, again.epochs, again.delays_end, again.committed_ms)
+    repacked = pack(base_offset, [view if end is None else batches_between(view, 0, end)], (), stamp=stamp, wall_ms=uploaded_ms)
+    segment = repacked.segment._replace(object_size=len(data), crc=crc_of(data))
+    return Packed(b"", segment, repacked.epochs, repacked.delays_end, repacked.committed_ms)
 
 
 def entry_only(segment: RemoteSegment) -> Packed:
@@ -163,7 +176,7 @@ def unpack(data: Buffer, segment: RemoteSegment) -> Contents:
     except struct.error as error:
         raise CorruptObject(str(error)) from error
     return Contents(
-        tuple(IndexEntry._make(one) for one in index if one[1] < segment.size),  # a repair may have replaced its last batches
+        tuple(IndexEntry._make(row) for row in index if row[1] < segment.size),  # a repair may have replaced its last batches
         tuple((epoch, offset) for epoch, offset in epochs),
         tuple(map(AbortedTransaction._make, aborted)),
         bool(has_gaps),

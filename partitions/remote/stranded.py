@@ -29,7 +29,9 @@ class Stranded:
     """
 
     def __init__(self, partition: Partition, start: Offset) -> None:
-        self._partition, self._offset, self._local_from = partition, start, partition.tier.local_from
+        self._partition = partition
+        self._offset = start
+        self._local_from = partition.tier.local_from
         self._table = Table(partition.log.store, partition.log.keys.prefix + b"r")
         self._unpaired: tuple[BatchHeader, Entry] | None = None  # a paired entry whose following batch is not read yet
         self._aborted: set[AbortedTransaction] = set()  # of the objects, which have no transaction without an outcome
@@ -44,7 +46,8 @@ class Stranded:
 
         Return True after progress, False if nothing is left to replay, or the `CacheMiss` to wait for.
         """
-        partition, reader = self._partition, self._partition.reader
+        partition = self._partition
+        reader = self._partition.reader
         if (offset := max(self._offset, partition.log_start_offset)) >= partition.log_end_offset:
             return self._settle_next()
         if offset < partition.tier.local_from:
@@ -57,8 +60,8 @@ class Stranded:
             raise ClusterError(ErrorCode.offset_not_available, f"{partition.tp}: offset {offset} cannot be read yet")
         self._aborted.update(read.aborted)
         for buffer in read.buffers:
-            for at, header in iterate_headers(buffer):
-                self._on_batch(memoryview(buffer)[at : at + header.size], header)
+            for position, header in iterate_headers(buffer):
+                self._on_batch(memoryview(buffer)[position : position + header.size], header)
         self._offset = read.next_offset
         return True
 
@@ -67,9 +70,11 @@ class Stranded:
 
         Call it directly after the replay.
         """
-        items, size = list[Item](), 0
+        items = list[Item]()
+        size = 0
         for item in islice(self._table.by_location(self._local_from), STEP_RECORDS_MAX):
-            if (size := size + len(item.id) + len(item.body)) > STEP_BYTES_MAX and items:
+            size = size + len(item.id) + len(item.body)
+            if size > STEP_BYTES_MAX and items:
                 break
             items.append(item)
         return items
@@ -80,9 +85,9 @@ class Stranded:
 
     def _on_batch(self, batch: Buffer, header: BatchHeader) -> None:
         """Replay one batch. A paired entry is applied only when the next batch turns out to have the same leader epoch."""
-        before, self._unpaired = self._unpaired, None
-        if before is not None and before[0].leader_epoch == header.leader_epoch:
-            self._apply(before[0].base_offset, before[1])
+        unpaired, self._unpaired = self._unpaired, None
+        if unpaired is not None and unpaired[0].leader_epoch == header.leader_epoch:
+            self._apply(unpaired[0].base_offset, unpaired[1])
         if is_entry(header):
             if (entry := read_entry(batch)).kind in PAIRED:
                 self._unpaired = header, entry
@@ -94,8 +99,10 @@ class Stranded:
         location, producer_id = next(self._table.held(), (self._local_from, -1))
         if location >= self._local_from:
             return False
-        own = (one for one in self._aborted if one.producer_id == producer_id)
-        is_aborted = any(one.first_offset <= location + 1 <= one.last_offset for one in own)
+        aborted_of_producer = (transaction for transaction in self._aborted if transaction.producer_id == producer_id)
+        is_aborted = any(
+            transaction.first_offset <= location + 1 <= transaction.last_offset for transaction in aborted_of_producer
+        )
         self._apply(location, Entry(Kind.SETTLED, outcomes=[(location, not is_aborted)]))
         return True
 
@@ -105,7 +112,8 @@ class Stranded:
         For a committed transaction, first remove the records that it cancels. A leader that did not know these records has not
         logged their cancellation.
         """
-        table, after = self._table, Position(self._table.position.offset + 1, -1, -1)
+        table = self._table
+        after = Position(self._table.position.offset + 1, -1, -1)
         for location, is_commit in entry.outcomes:
             while is_commit and (victims := table.victims_of(location)):
                 table.apply(offset, Entry(Kind.CANCELLED, offsets=victims), table.position)

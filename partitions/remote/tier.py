@@ -80,7 +80,8 @@ class Tier:
 
     def attach(self, source: Source | None) -> None:
         """Set the access to the object store when a leader epoch begins, or None when it ends. Forget manifest and pages."""
-        self.source, self.manifest = source, None
+        self.source = source
+        self.manifest = None
         self.pages = Pages()
 
     def on_manifest(self, manifest: Manifest) -> None:
@@ -100,7 +101,8 @@ class Tier:
     @property
     def start_offset(self) -> Offset:
         """The first offset that can be read, from the local log or from the store."""
-        recorded, local = self.recorded, self._log.start_offset
+        recorded = self.recorded
+        local = self._log.start_offset
         # After a gap the remote records do not count: retention had deleted later ones before they were uploaded.
         return local if recorded is None or recorded.end_offset < local else recorded.start_offset
 
@@ -131,7 +133,8 @@ class Tier:
 
         This is always true on a replica that has all committed records.
         """
-        recorded, log = self.recorded, self._log
+        recorded = self.recorded
+        log = self._log
         if recorded is None or recorded.end_offset <= log.start_offset:
             return True
         if log.end_offset < recorded.end_offset:
@@ -143,7 +146,8 @@ class Tier:
 
         In a tiered log, a FLOOR entry counts only when it is uploaded. Otherwise the store would lose moved records.
         """
-        entries, config = self._log.derived.entries, self._log.config
+        entries = self._log.derived.entries
+        config = self._log.config
         if not config.remote_storage_enable or config.remote_log_copy_disable:
             return entries.kept_from(high_watermark)
         if (stranded_from := self.stranded_from) is not None:
@@ -170,7 +174,8 @@ class Tier:
 
     def agrees_with(self, manifest: Manifest) -> bool:
         """Return whether the local log reaches the end of an unrecorded manifest, and has the same leader epoch there."""
-        end, log = manifest.end_offset, self._log
+        end = manifest.end_offset
+        log = self._log
         return end <= log.end_offset and (end <= log.start_offset or log.epochs.epoch_at(end - 1) == manifest.last_epoch)
 
     def retained_from(self, manifest: Manifest | None, *, limit: Offset, wall_ms: int) -> Offset:
@@ -178,9 +183,12 @@ class Tier:
 
         Without the oldest entries the age of the remote records is unknown, but the local ones alone may exceed the size.
         """
-        config, start = self._log.config, self.start_offset
+        config = self._log.config
+        start = self.start_offset
         if manifest is None or (oldest := self._oldest(manifest)) is None:
-            manifest, oldest, config = Manifest(""), iter(()), replace(config, retention_ms=-1)
+            manifest = Manifest("")
+            oldest = iter(())
+            config = replace(config, retention_ms=-1)
         return total_start(manifest.starting_at(start), oldest, self._log.segments, config, limit=limit, wall_ms=wall_ms)
 
     def next_expiry_ms(self, manifest: Manifest, wall_ms: int) -> float:
@@ -192,12 +200,13 @@ class Tier:
 
         The result is also None while the size of the pages still includes deleted records.
         """
-        found = self.segments_after(manifest, self.start_offset)
-        return None if isinstance(found, Page) or manifest.start_offset < self.start_offset < manifest.paged_to else found
+        segments = self.segments_after(manifest, self.start_offset)
+        return None if isinstance(segments, Page) or manifest.start_offset < self.start_offset < manifest.paged_to else segments
 
     def local_bytes_from(self, offset: Offset) -> int:
         """Return the bytes of the local batches from `offset` on, as exactly as the index knows them."""
-        log, size = self._log, 0
+        log = self._log
+        size = 0
         for segment in reversed(log.segments):
             if segment.next_offset <= offset:
                 break

@@ -29,7 +29,8 @@ from quorumlog.wire.ids import Offset
 from .commits import TopicIdPartition
 from .sealed import CorruptObject, opened, sealed
 
-WATERMARKS_FOLDER, MAGIC = "horizons/", b"QLH1"
+WATERMARKS_FOLDER = "horizons/"
+MAGIC = b"QLH1"
 Decisions = tuple[Offset, ...]  # for each partition (shard) of `__transaction_state`, an offset: the decisions below it
 
 
@@ -51,16 +52,16 @@ class UploadWatermarks:
 
     def merged(self, other: "UploadWatermarks") -> "UploadWatermarks":
         """Return the combination of both sets of watermarks, with the maximum of each offset and time."""
-        pairs = {place: (self.reached.get(place, ()), watermark) for place, watermark in other.reached.items()}
+        pairs = {partition: (self.reached.get(partition, ()), watermark) for partition, watermark in other.reached.items()}
         latest = {pair: _latest(*pair) for pair in set(pairs.values())}  # most partitions have the same
-        reached = {place: latest[pair] for place, pair in pairs.items()}
-        times_ms = {place: max(self.times_ms.get(place, 0), other.times_ms.get(place, 0)) for place in reached}
+        reached = {partition: latest[pair] for partition, pair in pairs.items()}
+        times_ms = {partition: max(self.times_ms.get(partition, 0), other.times_ms.get(partition, 0)) for partition in reached}
         return UploadWatermarks(_latest(self.decided, other.decided), {**self.reached, **reached}, {**self.times_ms, **times_ms})
 
     def within(self, topic_ids: Container[UUID]) -> "UploadWatermarks":
         """Return a copy with only the partitions of the given topics."""
-        reached = {place: watermark for place, watermark in self.reached.items() if place[0] in topic_ids}
-        return UploadWatermarks(self.decided, reached, {place: self.times_ms.get(place, 0) for place in reached})
+        reached = {partition: watermark for partition, watermark in self.reached.items() if partition[0] in topic_ids}
+        return UploadWatermarks(self.decided, reached, {partition: self.times_ms.get(partition, 0) for partition in reached})
 
     def encode(self) -> bytes:
         groups: dict[tuple[Decisions, int], dict[str, list[int]]] = {}
@@ -74,16 +75,17 @@ def decode_watermarks(data: Buffer) -> UploadWatermarks:
     """Parse a stored object with upload watermarks. Raises CorruptObject."""
     try:
         decided, groups = json.loads(bytes(opened(data, MAGIC)))
-        reached, times_ms = dict[TopicIdPartition, Decisions](), dict[TopicIdPartition, int]()
+        reached = dict[TopicIdPartition, Decisions]()
+        times_ms = dict[TopicIdPartition, int]()
         for (watermark, time_ms), topics in groups:
-            places = [(UUID(topic), number) for topic, numbers in topics.items() for number in numbers]
-            reached |= dict.fromkeys(places, tuple(watermark))
-            times_ms |= dict.fromkeys(places, time_ms)
+            partitions = [(UUID(topic), number) for topic, numbers in topics.items() for number in numbers]
+            reached |= dict.fromkeys(partitions, tuple(watermark))
+            times_ms |= dict.fromkeys(partitions, time_ms)
         return UploadWatermarks(tuple(decided), reached, times_ms)
     except (ValueError, TypeError) as error:
         raise CorruptObject(str(error)) from error
 
 
-def _latest(one: Decisions, other: Decisions) -> Decisions:
+def _latest(first: Decisions, second: Decisions) -> Decisions:
     """Return the greater offset for each shard."""
-    return tuple(max(pair) for pair in zip_longest(one, other, fillvalue=0))
+    return tuple(max(pair) for pair in zip_longest(first, second, fillvalue=0))
