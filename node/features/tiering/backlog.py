@@ -10,22 +10,22 @@ class Backlog:
     """A short history of when the records that wait for upload were first seen. It is falsy if no record waits."""
 
     def __init__(self) -> None:
-        self._marks: list[tuple[Offset, float]] = []  # an end offset, and when the first of its records was seen
+        self._arrivals: list[tuple[Offset, float]] = []  # an end offset, and when the first of its records was seen
 
     def __bool__(self) -> bool:
-        return bool(self._marks)
+        return bool(self._arrivals)
 
     def note(self, *, saved_to: Offset, end: Offset, now: float) -> None:
         """Record that the log reaches `end` at time `now`, and forget the uploaded offsets below `saved_to`."""
-        marks = self._marks
-        while marks and (marks[0][0] <= saved_to or end <= saved_to):
-            del marks[0]
-        if end > (marks[-1][0] if marks else saved_to):
-            marks.append((end, marks.pop()[1] if len(marks) >= MARKS_MAX else now))
+        arrivals = self._arrivals
+        while arrivals and (arrivals[0][0] <= saved_to or end <= saved_to):
+            del arrivals[0]
+        if end > (arrivals[-1][0] if arrivals else saved_to):
+            arrivals.append((end, arrivals.pop()[1] if len(arrivals) >= MARKS_MAX else now))
 
     def since(self, offset: Offset) -> float | None:
         """Return when the record at `offset` was first seen waiting, or None if it was not seen yet."""
-        return next((since for end, since in self._marks if end > offset), None)
+        return next((since for end, since in self._arrivals if end > offset), None)
 
     def age_s(self, saved_to: Offset, now: float) -> float:
         """Return for how long the oldest record that is not uploaded has waited; 0 if there is none."""

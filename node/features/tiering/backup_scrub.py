@@ -30,9 +30,12 @@ class BackupScrub(MaintenanceJob, PartitionTask):
 
     def __init__(self, led: LedBackup, shared: Shared, on_end: Callable[[MaintenanceJob], None]) -> None:
         super().__init__(led.partition, shared)
-        self.led, self._store, self._on_end = led, shared.bucket.store, on_end
+        self.led = led
+        self._store = shared.bucket.store
+        self._on_end = on_end
         self._round_s = shared.config.remote_orphan_check_interval_ms / 1000
-        self._next_at, self._turns_from_ms = self._clock.now() + self._round_s, self._clock.wall_ms()
+        self._next_at = self._clock.now() + self._round_s
+        self._turns_from_ms = self._clock.wall_ms()
         self._request = led.partition.config.quorumlog_scrub_request  # the last request that it has begun or need not run
         self._left: dict[str, int] = {}  # the keys to read, with their sizes
         self.damaged = 0  # objects, since the last request
@@ -76,11 +79,18 @@ class BackupScrub(MaintenanceJob, PartitionTask):
 
     async def _choose(self) -> None:
         """Select the objects for a round: all after an operator's request, otherwise those that are due or not in the listing."""
-        partition, keys, to_ms = self.partition, self.led.keys, self._clock.wall_ms()
-        sizes = {one.key: one.size for one in await self._store.list(backup_folder(partition.topic_id, partition.tp.partition))}
+        partition = self.partition
+        keys = self.led.keys
+        to_ms = self._clock.wall_ms()
+        sizes = {
+            listed.key: listed.size
+            for listed in await self._store.list(backup_folder(partition.topic_id, partition.tp.partition))
+        }
         if is_requested := self._has_work:
-            self._request, self.damaged = partition.config.quorumlog_scrub_request, 0
+            self._request = partition.config.quorumlog_scrub_request
+            self.damaged = 0
         interval_ms = 1000 * self._shared.config.remote_scrub_interval_s
         is_due = partial(has_its_turn, from_ms=self._turns_from_ms, to_ms=to_ms, interval_ms=interval_ms)
         self._left = {key: sizes.get(key, 0) for key in keys if is_requested or key not in sizes or is_due(crc32c(key.encode()))}
-        self._next_at, self._turns_from_ms = self._clock.now() + self._round_s, to_ms
+        self._next_at = self._clock.now() + self._round_s
+        self._turns_from_ms = to_ms

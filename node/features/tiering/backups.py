@@ -62,7 +62,9 @@ PIECE_BYTES = 8 << 20
 SMALL_PIECE_BYTES = 256 << 10  # a smaller last piece is written again with the new batches, so that pieces stay few
 SLACK_BYTES = 64 << 10
 REWRITE_MS = 24 * 3600 * 1000  # the bucket keeps a compacted record for at most so long
-CHECK_S, RETRY_S, INTERVAL_MIN_S = 1.0, 5.0, 0.1
+CHECK_S = 1.0
+RETRY_S = 5.0
+INTERVAL_MIN_S = 0.1
 FLUSHED_AT_ONCE = 8  # partitions of a queue
 OTHERS = ""  # the queue of all other topics
 
@@ -75,8 +77,11 @@ class Backups:
 
     def __init__(self, bucket: Bucket, parts: Parts, health: Health) -> None:
         leading = parts.leading
-        self._bucket, self._scans = bucket, leading.scans
-        self._cluster, self._replicas, self._clock = leading.cluster, leading.replicas, leading.clock
+        self._bucket = bucket
+        self._scans = leading.scans
+        self._cluster = leading.cluster
+        self._replicas = leading.replicas
+        self._clock = leading.clock
         self._is_controller = parts.is_controller
         self._interval_s = max(parts.config.remote_upload_interval_ms / 1000, INTERVAL_MIN_S)
         self._sequences = count()
@@ -87,16 +92,17 @@ class Backups:
         self._health = health
         self._is_tidy = True  # what the last snapshot has made obsolete is deleted
         self._queues = {SCHEMAS_TOPIC: BackupQueue(min(CHECK_S, self._interval_s)), OFFSETS_TOPIC: BackupQueue(self._interval_s)}
-        self._queues[OTHERS] = others = BackupQueue(self._interval_s)
+        self._queues[OTHERS] = default_queue = BackupQueue(self._interval_s)
         self.led = leading.partition_tasks.register(
-            lambda one: LedBackup(one, self._queues.get(one.tp.topic, others)), _needs_backup
+            lambda partition: LedBackup(partition, self._queues.get(partition.tp.topic, default_queue)), _needs_backup
         )
 
     @property
     def lag_s(self) -> float:
         """The time for which the oldest round of backups, or the upload of the metadata, has been running or failing."""
-        now, begun = self._clock.now(), [self._image_begun_at, *(queue.begun_at for queue in self._queues.values())]
-        return max((now - at for at in begun if at is not None), default=0.0)
+        now = self._clock.now()
+        begin_times = [self._image_begun_at, *(queue.begun_at for queue in self._queues.values())]
+        return max((now - begun_at for begun_at in begin_times if begun_at is not None), default=0.0)
 
     async def save_metadata(self) -> None:
         """Keep a current snapshot of the metadata in the bucket while this node is the active controller.
@@ -108,17 +114,18 @@ class Backups:
         while True:
             await sleep(min(CHECK_S, self._interval_s))
             is_old = self._clock.wall_ms() - self._saved_key.written_ms >= self._renewal_ms  # a new copy is cheaper than a check
-            image, before = self._cluster.image, None if is_old else self._saved_image
-            if not (self._bucket.is_ours and self._is_controller()) or (image is before and self._is_tidy):
+            image = self._cluster.image
+            saved_image = None if is_old else self._saved_image
+            if not (self._bucket.is_ours and self._is_controller()) or (image is saved_image and self._is_tidy):
                 self._image_begun_at = None
                 self._health.on_end(METADATA)
-            elif before is None or self._clock.now() >= due_at or _configured(image) != _configured(before):
+            elif saved_image is None or self._clock.now() >= due_at or _fingerprint(image) != _fingerprint(saved_image):
                 try:
-                    if image is not before:
+                    if image is not saved_image:
                         self._image_begun_at = self._image_begun_at or self._clock.now()
                         await self._save_image(image)
                         self._image_begun_at = None
-                    await self._tidy(image)
+                    await self._delete_obsolete(image)
                     self._health.on_end(METADATA)
                 except ObjectStoreError as error:
                     self._health.on_failure(METADATA, error)
@@ -135,7 +142,8 @@ class Backups:
 
         Any node may do this, because a restore takes the newest. Raises ObjectStoreError.
         """
-        image, keys = self._cluster.image, [parse_metadata_key(one.key) for one in await self._bucket.store.list(METADATA)]
+        image = self._cluster.image
+        keys = [parse_metadata_key(listed.key) for listed in await self._bucket.store.list(METADATA)]
         if all(key is None or key.image_index < image.index for key in keys):
             await self._save_image(image)
 
@@ -146,7 +154,8 @@ class Backups:
         """
 
         async def read(led: LedBackup) -> None:
-            partition, newest = led.partition, await self._newest_list(led.partition)
+            partition = led.partition
+            newest = await self._newest_list(led.partition)
             last_epoch = partition.reader.epoch_at(partition.log_end_offset - 1) if partition.size else -1
             if newest is not None and last_epoch <= newest.stamp.leader_epoch < led.leader_epoch:
                 led.former = await self._read_list(newest)
@@ -169,9 +178,9 @@ class Backups:
             queue.has_urgent = False
             queue.begun_at = now if queue.begun_at is None else queue.begun_at
             due_at = now + queue.interval_s if is_due else due_at
-            others = [led for led in queue.leaders if not led.is_wanted and (is_due or led.saved is None or led.is_damaged)]
+            not_flushed = [led for led in queue.leaders if not led.is_wanted and (is_due or led.saved is None or led.is_damaged)]
             await each(self._attempt, [led for led in queue.leaders if led.is_wanted], FLUSHED_AT_ONCE)
-            for led in others:
+            for led in not_flushed:
                 if not self._bucket.is_stopping:
                     await self._attempt(led)
             if any(led.error for led in queue.leaders):
@@ -188,14 +197,19 @@ class Backups:
         without_secrets = with_paused_subscriptions(with_ended_mirrors(image))
         data = await self._replicas.cold_reads.run(lambda: sealed([dump_image(without_secrets)], METADATA_MAGIC))
         await self._bucket.store.put_verified(str(key), data)
-        self._saved_image, self._saved_key, self._is_tidy = image, key, False
+        self._saved_image = image
+        self._saved_key = key
+        self._is_tidy = False
 
-    async def _tidy(self, image: Image) -> None:
+    async def _delete_obsolete(self, image: Image) -> None:
         """Delete older snapshots of the metadata, and the backups of topics that are deleted or no longer compacted."""
         store = self._bucket.store
         async for page in store.list_pages(METADATA):
-            await self._bucket.delete([one.key for one in page if (key := parse_metadata_key(one.key)) and key < self._saved_key])
-        names, defaults = {topic_id.hex: name for topic_id, name in image.topic_names.items()}, self._replicas.broker_defaults
+            await self._bucket.delete(
+                [listed.key for listed in page if (key := parse_metadata_key(listed.key)) and key < self._saved_key]
+            )
+        names = {topic_id.hex: name for topic_id, name in image.topic_names.items()}
+        defaults = self._replicas.broker_defaults
         for folder in await store.folders(BACKUPS):
             if folder not in names or "compact" not in str(
                 topic_value(TOPIC_SETTINGS[CLEANUP_POLICY], image, names[folder], defaults)
@@ -219,26 +233,28 @@ class Backups:
 
     async def _save_partition(self, led: LedBackup) -> None:
         """Bring the backup of a partition up to date: upload new pieces, then their list, and delete the replaced objects."""
-        partition, saved = led.partition, led.saved
+        partition = led.partition
+        saved = led.saved
         if partition.damage is not None or not partition.replica.knows_committed:  # its backup would replace a longer one
             led.saved = None
             led.queue.has_urgent |= partition.damage is None
             return
         last_commit = LastCommit(await self._previous(led), has_delays=partition.config.quorumlog_delay_enable)
         if saved is None or led.is_damaged or self._is_outdated(saved, partition):
-            saved = self._blank(partition)
+            saved = self._empty_backup(partition)
         elif (saved.backup.start_offset, saved.backup.end_offset) == (partition.log_start_offset, partition.high_watermark):
             led.saved = replace(saved, backup=replace(saved.backup, written_ms=self._clock.wall_ms()))
             return
         backup = await self._extended(saved, led, last_commit)
         key = self._key(led, LIST)
         await self._bucket.store.put_verified(str(key), backup.encode())
-        kept, folder = {*backup.event_ids, *(one.key for one in backup.pieces)}, backup_folder(key.topic_id, key.partition)
+        kept = {*backup.event_ids, *(saved_piece.key for saved_piece in backup.pieces)}
+        folder = backup_folder(key.topic_id, key.partition)
         led.saved = replace(saved, backup=backup, list_key=str(key))
         listed = await self._delete(folder, lambda old: old.stamp < key.stamp and str(old) not in kept)
         try:
-            for piece in sorted(kept - listed):  # the listing may be out of date
-                await self._bucket.store.size(piece)
+            for kept_key in sorted(kept - listed):  # the listing may be out of date
+                await self._bucket.store.size(kept_key)
         except NoSuchObject:
             led.saved = None
             raise
@@ -262,7 +278,7 @@ class Backups:
     async def _newest_list(self, partition: Partition) -> BackupKey | None:
         """Return the key of the partition's newest backup list in the bucket, or None."""
         listed = await self._bucket.store.list(backup_folder(partition.topic_id, partition.tp.partition))
-        return max((key for one in listed if (key := parse_backup_key(one.key)) and key.kind == LIST), default=None)
+        return max((key for info in listed if (key := parse_backup_key(info.key)) and key.kind == LIST), default=None)
 
     async def _read_list(self, key: BackupKey) -> PartitionBackup | None:
         """Download and parse a backup list. Return None if it is missing or damaged."""
@@ -271,10 +287,12 @@ class Backups:
         except (NoSuchObject, CorruptObject):
             return None
 
-    def _blank(self, partition: Partition) -> Saved:
+    def _empty_backup(self, partition: Partition) -> Saved:
         """Return an empty backup at the start of the log, from which a full backup begins."""
-        start, wall_ms = partition.log_start_offset, self._clock.wall_ms()
-        backup, compaction = PartitionBackup(start, start, wall_ms), partition.compaction
+        start = partition.log_start_offset
+        wall_ms = self._clock.wall_ms()
+        backup = PartitionBackup(start, start, wall_ms)
+        compaction = partition.compaction
         return Saved(backup, wall_ms, compaction.last_run_ms, compaction.request_met, self._cluster.image.level)
 
     def _is_outdated(self, saved: Saved, partition: Partition) -> bool:
@@ -303,8 +321,12 @@ class Backups:
         is_uncompacted = bool(pieces) and pieces[-1].base_offset >= partition.compaction.cleaned_to
         if is_uncompacted and pieces[-1].size < SMALL_PIECE_BYTES:
             offset = max(pieces.pop().base_offset, partition.log_start_offset)
-        end, wall_ms, compacted_ms = partition.high_watermark, self._clock.wall_ms(), partition.compaction.last_run_ms
-        first, compacted_to, dropped = offset, saved.backup.compacted_to, _dropped(partition)
+        end = partition.high_watermark
+        wall_ms = self._clock.wall_ms()
+        compacted_ms = partition.compaction.last_run_ms
+        first_offset = offset
+        compacted_to = saved.backup.compacted_to
+        dropped = _removal_bounds(partition)
         # A compaction meanwhile may remove a record because of a later one: the backup must then reach that one, too.
         while offset < end:
             buffers, end_offset = await self._read(led, offset)
@@ -314,30 +336,36 @@ class Backups:
             if is_compacted_since and self._may_miss_deletions(PartitionBackup(0, offset, wall_ms, tuple(pieces)), partition):
                 raise ObjectStoreError(f"the backup of {partition.tp} takes longer than half of its delete.retention.ms")
             if offset < (touched_to := min(partition.compaction.touched_to, partition.high_watermark)):
-                end, compacted_to = max(end, touched_to), max(compacted_to, touched_to)
+                end = max(end, touched_to)
+                compacted_to = max(compacted_to, touched_to)
             last_commit.read(buffers)
-            data, key = sealed(buffers, PIECE_MAGIC), str(self._key(led, PIECE))
+            data = sealed(buffers, PIECE_MAGIC)
+            key = str(self._key(led, PIECE))
             newest = max(header.newest_timestamp for buffer in buffers for _, header in iterate_headers(buffer))
             await self._bucket.store.put_verified(key, data)
             pieces.append(Piece(key, offset, end_offset, sum(map(len, buffers)), crc_of(data), newest))
             offset = end_offset
-            if partition.has_delayed_records and dropped != _dropped(partition):  # waiting records were moved to the end
-                end, dropped = partition.high_watermark, _dropped(partition)
+            if partition.has_delayed_records and dropped != _removal_bounds(partition):  # waiting records were moved to the end
+                end = partition.high_watermark
+                dropped = _removal_bounds(partition)
         backup = PartitionBackup(min(partition.log_start_offset, offset), offset, wall_ms, tuple(pieces))
         if saved.level < DISASTER_RECOVERY:
             return backup
         if saved.backup.pieces and saved.backup.start_offset == backup.start_offset:
-            event_ids = saved.backup.event_ids + await self._save_event_ids(led, first, compacted_to)
+            event_ids = saved.backup.event_ids + await self._save_event_ids(led, first_offset, compacted_to)
         else:  # all of them: a log that was restored or copied does not know how far it is compacted
             event_ids = await self._save_event_ids(led, 0, backup.end_offset)
         return self._with_last_commit(replace(backup, compacted_to=compacted_to, event_ids=event_ids), partition, last_commit)
 
-    def _with_last_commit(self, backup: PartitionBackup, partition: Partition, last: LastCommit) -> PartitionBackup:
+    def _with_last_commit(self, backup: PartitionBackup, partition: Partition, last_commit: LastCommit) -> PartitionBackup:
         """Return the backup with the latest time at which the partition can have had a commit marker."""
-        time_ms, retention_ms = last.seen_ms, partition.config.delete_retention_ms
+        time_ms = last_commit.seen_ms
+        retention_ms = partition.config.delete_retention_ms
         if self._may_lose_markers(partition):
-            time_ms = last.possible_ms(backup.start_offset, delete_retention_ms=retention_ms, wall_ms=self._clock.wall_ms())
-        return replace(backup, committed_ms=time_ms, had_delays=last.had_delays)
+            time_ms = last_commit.possible_ms(
+                backup.start_offset, delete_retention_ms=retention_ms, wall_ms=self._clock.wall_ms()
+            )
+        return replace(backup, committed_ms=time_ms, had_delays=last_commit.had_delays)
 
     async def _save_event_ids(self, led: LedBackup, start: Offset, end: Offset) -> tuple[str, ...]:
         """Upload the event ids of the offsets from `start` to below `end`, and return the object's key, if there are any.
@@ -360,7 +388,8 @@ class Backups:
 
     def _key(self, led: LedBackup, kind: str) -> BackupKey:
         """Return a key with a new stamp for a piece or a list of this partition."""
-        partition, stamp = led.partition, Stamp(led.leader_epoch, next(self._sequences))
+        partition = led.partition
+        stamp = Stamp(led.leader_epoch, next(self._sequences))
         return BackupKey(partition.topic_id, partition.tp.partition, stamp, self._cluster.image.index, kind)
 
     async def _delete(self, folder: str, is_obsolete: Callable[[BackupKey], bool]) -> set[str]:
@@ -368,14 +397,14 @@ class Backups:
 
         Backup lists are deleted first, so that none is left that names a deleted piece.
         """
-        listed = [one.key for one in await self._bucket.store.list(folder)]
+        listed = [info.key for info in await self._bucket.store.list(folder)]
         keys = list(filter(is_obsolete, filter(None, map(parse_backup_key, listed))))
         await self._bucket.delete([str(key) for key in keys if key.kind == LIST])
         await self._bucket.delete([str(key) for key in keys if key.kind != LIST])
         return set(listed)
 
 
-def _dropped(partition: Partition) -> tuple[Offset, Offset]:
+def _removal_bounds(partition: Partition) -> tuple[Offset, Offset]:
     """Return the offsets up to which retention and compaction may have removed records from the log."""
     return partition.log_start_offset, partition.compaction.touched_to
 
@@ -388,7 +417,7 @@ def _needs_backup(partition: Partition) -> bool:
     return partition.is_compacted and partition.tp.topic != TRANSACTIONS_TOPIC
 
 
-def _configured(image: Image) -> tuple[int, ...]:
+def _fingerprint(image: Image) -> tuple[int, ...]:
     """Return a fingerprint of those parts of the metadata whose changes are saved at once.
 
     It uses object identities, because a part that has not changed is the same object. A partition's first upload counts: a

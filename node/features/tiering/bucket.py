@@ -46,10 +46,13 @@ class Bucket:
 
     def __init__(self, store: ObjectStore, parts: Parts, health: Health) -> None:
         self.store = store
-        self._cluster, self._controller, self._health = parts.leading.cluster, parts.controller, health
-        self._is_controller, self._new_uuid = parts.is_controller, parts.host.new_uuid
+        self._cluster = parts.leading.cluster
+        self._controller = parts.controller
+        self._health = health
+        self._is_controller = parts.is_controller
+        self._new_uuid = parts.host.new_uuid
         self._seen: Claim | None = None  # the claim that was last verified in the store; None before that, and after a refusal
-        self._loop_turn = asyncio.Lock()
+        self._loop_lock = asyncio.Lock()
         self.is_refused = False
         self.is_stopping = False
 
@@ -73,7 +76,8 @@ class Bucket:
                 self.is_refused = False
                 self._health.on_end(self)
             except Refused as error:
-                self._seen, self.is_refused = None, True
+                self._seen = None
+                self.is_refused = True
                 self._health.on_failure(self, error)
             except ObjectStoreError as error:
                 self._health.on_failure(self, error)
@@ -87,7 +91,7 @@ class Bucket:
 
         Only one caller continues in each iteration of the loop.
         """
-        async with self._loop_turn:
+        async with self._loop_lock:
             await sleep(0)
 
     async def delete(self, keys: Sequence[str]) -> None:
@@ -95,11 +99,11 @@ class Bucket:
 
         A locked object stays until a later search for orphans finds it. Raises ObjectStoreError.
         """
-        for some in ([key for key in keys if MANIFESTS in key], [key for key in keys if MANIFESTS not in key]):
-            for at in range(0, len(some), PAGE_KEYS_MAX):
+        for group in ([key for key in keys if MANIFESTS in key], [key for key in keys if MANIFESTS not in key]):
+            for start in range(0, len(group), PAGE_KEYS_MAX):
                 await self.share_loop()
                 with suppress(ObjectLocked):
-                    await self.store.delete_many(some[at : at + PAGE_KEYS_MAX])
+                    await self.store.delete_many(group[start : start + PAGE_KEYS_MAX])
 
     async def _check(self) -> None:
         """Verify once that the prefix is this cluster's; on the controller, claim it if it is unused. Raises Refused."""
@@ -109,16 +113,17 @@ class Bucket:
             await self._record(Claim(self._new_uuid(), is_claimed=False))
         if (claim := self._cluster.image.bucket) is None:
             return
-        own, url = owner_key(claim.bucket_id), self.store.url
-        if others := [found.key for found in await self.store.list(OWNERS) if found.key != own]:
-            raise Refused(f"another cluster uses {url}, as {others[0]} shows: give each cluster a prefix of its own")
+        own_key = owner_key(claim.bucket_id)
+        url = self.store.url
+        if other_owners := [listed.key for listed in await self.store.list(OWNERS) if listed.key != own_key]:
+            raise Refused(f"another cluster uses {url}, as {other_owners[0]} shows: give each cluster a prefix of its own")
         if not claim.is_claimed:
             await self._claim(claim)
             return
         try:
-            await self.store.size(own)
+            await self.store.size(own_key)
         except NoSuchObject:
-            raise Refused(f"{url} lacks {own}, so it is not this cluster's store: check remote_storage_url") from None
+            raise Refused(f"{url} lacks {own_key}, so it is not this cluster's store: check remote_storage_url") from None
         if claim.is_behind or self._seen != claim:
             await self._check_not_behind(claim)
         self._seen = replace(claim, is_behind=False)
@@ -141,8 +146,8 @@ class Bucket:
         The refusal is recorded, because the cluster's index catches up. It lasts until an operator has removed the newer
         metadata.
         """
-        saved = [key.image_index for found in await self.store.list(METADATA) if (key := parse_metadata_key(found.key))]
-        is_behind = bool(saved) and (claim.is_behind or max(saved) > await self.barrier())
+        saved_indexes = [key.image_index for listed in await self.store.list(METADATA) if (key := parse_metadata_key(listed.key))]
+        is_behind = bool(saved_indexes) and (claim.is_behind or max(saved_indexes) > await self.barrier())
         if is_behind != claim.is_behind:
             await self._record(replace(claim, is_behind=is_behind))
         if is_behind:
@@ -170,9 +175,10 @@ async def each(call: Callable[..., Awaitable[T]], items: Iterable[object], at_on
 
     If a call fails, its error is raised when the others of its group have ended.
     """
-    waiting, results = list(items), list[T]()
-    for at in range(0, len(waiting), at_once):
-        for result in await asyncio.gather(*map(call, waiting[at : at + at_once]), return_exceptions=True):
+    waiting = list(items)
+    results = list[T]()
+    for start in range(0, len(waiting), at_once):
+        for result in await asyncio.gather(*map(call, waiting[start : start + at_once]), return_exceptions=True):
             if isinstance(result, BaseException):
                 raise result
             results.append(result)

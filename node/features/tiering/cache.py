@@ -39,7 +39,7 @@ OBJECTS_MAX = 256  # each keeps a file open
 DOWNLOAD_BYTES_MAX = 96 << 20  # in memory at once
 IN_USE_S = 1.0  # after its last use, an object is not evicted for so long
 KEPT_FROM_PREFETCH_S = 10.0  # the same, if the room is only for a prefetch
-UNREAD_S = 10.0  # the same, until the reader that wanted it has returned. Also the longest wait for room of `_first`
+UNREAD_S = 10.0  # the same, until the reader that wanted it has returned. Also the longest wait for room of `_first_in_line`
 PAUSE_S = 0.25  # after a failure, or if there is no room
 PAUSE_MAX_S, DAMAGE_PAUSE_MAX_S = 2.0, 60.0  # after requests that failed; after downloads that were in vain
 FAILURE_KEPT_S = 60.0  # after its pause
@@ -81,17 +81,22 @@ class Cache:
         *,
         bytes_max: int,
     ) -> None:
-        self._store, self._disk, self._thread, self._tasks, self._health = store, disk, thread, tasks, health
-        self._space, self._configured_max = space, bytes_max
+        self._store = store
+        self._disk = disk
+        self._thread = thread
+        self._tasks = tasks
+        self._health = health
+        self._space = space
+        self._configured_max = bytes_max
         self.bytes_max = bytes_max  # also limited by the disk
-        self._single_max = maxsize  # the greatest size of an object that is alone in the cache
+        self._single_object_max = maxsize  # the greatest size of an object that is alone in the cache
         self.on_checked: Callable[[str, RemoteSegment, bool], None] = lambda _key, _segment, _is_sound: None
         self._now = asyncio.get_running_loop().time
         self._entries: dict[str, _Entry] = {}  # by key
         self._numbers = count()
-        self._without_room: dict[Callable[[], None], None] = {}  # callbacks of the readers that must try again; an ordered set
+        self._waiting_readers: dict[Callable[[], None], None] = {}  # callbacks of the readers that must try again; an ordered set
         self._waker: asyncio.TimerHandle | None = None
-        self._first: _Wanted | None = None  # gets the next room; otherwise small objects and prefetches would take it all
+        self._first_in_line: _Wanted | None = None  # gets the next room; otherwise small objects and prefetches would take it all
         self._failed: dict[str, tuple[int, float]] = {}  # by key: failures in a row, and the end of the pause
         self._downloading_bytes = 0
         self.size = self.downloaded_bytes = 0
@@ -100,7 +105,7 @@ class Cache:
         """Empty the cache's directory, and begin to follow the free disk space."""
         self._disk.delete(DIRECTORY)
         self._disk.make_directory(DIRECTORY)
-        self._space.lend(self._give_way)
+        self._space.lend(self._fit_to_disk)
 
     def find(self, key: str, segment: RemoteSegment, on_change: Callable[[], None]) -> Cached | CacheMiss:
         """Return the cached copy of an object, or a `CacheMiss` after beginning its download if there is room.
@@ -110,15 +115,16 @@ class Cache:
         if key in self._failed and self._now() < self._failed[key][1]:
             self._wake_later(on_change)
             return CacheMiss.arriving(key, partial(sleep, PAUSE_S))
-        if segment.size > self._single_max and key not in self._entries:
+        if segment.size > self._single_object_max and key not in self._entries:
             self._health.on_passing_failure(self, "the disk has no room for an object that a consumer needs")
             self._wake_later(on_change)
             return CacheMiss.arriving(key, partial(sleep, PAUSE_S))
-        entry = self._entries.get(key) or (self._begin(key, segment, IN_USE_S) if self._first is None else None)
+        entry = self._entries.get(key) or (self._begin(key, segment, IN_USE_S) if self._first_in_line is None else None)
         if entry is None:
             self._wait_for_room(key, segment, on_change)
             return CacheMiss.arriving(key, partial(sleep, PAUSE_S))
-        entry.used_at, entry.on_end = self._now(), on_change
+        entry.used_at = self._now()
+        entry.on_end = on_change
         return entry.cached or CacheMiss.arriving(key, entry.ended.wait)
 
     def prefetch(self, key: str, segment: RemoteSegment) -> bool:
@@ -129,19 +135,23 @@ class Cache:
         """
         if key in self._entries:
             return True
-        may_begin = self._first is None and 2 * self._downloading_bytes < DOWNLOAD_BYTES_MAX and key not in self._failed
+        may_begin = self._first_in_line is None and 2 * self._downloading_bytes < DOWNLOAD_BYTES_MAX and key not in self._failed
         return may_begin and self._begin(key, segment, KEPT_FROM_PREFETCH_S) is not None
 
     async def copy_of(self, key: str) -> Packed | None:
         """Rebuild an object from its cached copy, for a repair. Return None if it is not cached, or its CRC differs."""
-        if (entry := self._entries.get(key)) is None or entry.cached is None:
+        entry = self._entries.get(key)
+        if entry is None or entry.cached is None:
             return None
-        own, aborted = entry.segment, entry.cached.contents.aborted
+        segment = entry.segment
+        aborted = entry.cached.contents.aborted
         with suppress(StorageError, BatchError), closing(self._disk.open(entry.path)) as file:  # it may be evicted meanwhile
             packed = await self._thread.run(
-                lambda: pack(own.base_offset, [file.read(0, own.size)], aborted, stamp=own.stamp, wall_ms=own.uploaded_ms)
+                lambda: pack(
+                    segment.base_offset, [file.read(0, segment.size)], aborted, stamp=segment.stamp, wall_ms=segment.uploaded_ms
+                )
             )
-            if packed.segment.crc == own.crc:
+            if packed.segment.crc == segment.crc:
                 return packed
         return None
 
@@ -160,7 +170,7 @@ class Cache:
             del self._failed[key]
 
     def close(self) -> None:
-        self._first = None
+        self._first_in_line = None
         self._space.take_back()
         if self._waker is not None:
             self._waker.cancel()
@@ -170,35 +180,35 @@ class Cache:
 
     # --- inside
 
-    def _give_way(self, free: int, least_free: int) -> int:
+    def _fit_to_disk(self, free: int, least_free: int) -> int:
         """Adapt the cache's limit to the free disk space, and evict what exceeds it. Return the bytes on the disk before that."""
-        here = {key: entry for key, entry in self._entries.items() if entry.is_written}
-        held = sum(entry.segment.size for entry in here.values())
-        self.bytes_max = min(self._configured_max, max(0, free + held - least_free) // 2)
-        self._single_max = free + held - least_free // 2
-        if self._first is not None and self._first.segment.size > self._single_max:
-            self._first = None
+        on_disk = {key: entry for key, entry in self._entries.items() if entry.is_written}
+        disk_bytes = sum(entry.segment.size for entry in on_disk.values())
+        self.bytes_max = min(self._configured_max, max(0, free + disk_bytes - least_free) // 2)
+        self._single_object_max = free + disk_bytes - least_free // 2
+        if self._first_in_line is not None and self._first_in_line.segment.size > self._single_object_max:
+            self._first_in_line = None
         if self.size > self.bytes_max:
-            for key in sorted((key for key in here if here[key].cached), key=lambda key: here[key].used_at):
-                if self.size > (self.bytes_max if len(self._entries) > 1 else self._single_max):
+            for key in sorted((key for key in on_disk if on_disk[key].cached), key=lambda key: on_disk[key].used_at):
+                if self.size > (self.bytes_max if len(self._entries) > 1 else self._single_object_max):
                     self._remove(key)
-        return held
+        return disk_bytes
 
     def _wait_for_room(self, key: str, segment: RemoteSegment, on_change: Callable[[], None]) -> None:
         """Queue a reader for which there is no room. If no other one is first in line, it gets the next room."""
-        if self._first is None:
-            self._first = _Wanted(key, segment, self._now(), on_change)
+        if self._first_in_line is None:
+            self._first_in_line = _Wanted(key, segment, self._now(), on_change)
         self._wake_later(on_change)
 
     def _wake_later(self, on_change: Callable[[], None]) -> None:
         """Call `on_change` after a pause, so that its reader tries again."""
-        self._without_room[on_change] = None
+        self._waiting_readers[on_change] = None
         if self._waker is None:
             self._wake_in(PAUSE_S)
 
     def _wake_in(self, delay_s: float) -> None:
         """Set the timer for `_wake`, if any reader waits."""
-        if self._without_room or self._first is not None:
+        if self._waiting_readers or self._first_in_line is not None:
             if self._waker is not None:
                 self._waker.cancel()
             self._waker = asyncio.get_running_loop().call_later(delay_s, self._wake)
@@ -208,11 +218,14 @@ class Cache:
 
         The download begins even if its reader has no fetch pending: a client may send one fetch after another on a connection.
         """
-        waiting, self._without_room, self._waker = self._without_room, {}, None
-        if (first := self._first) is not None:
+        waiting = self._waiting_readers
+        self._waiting_readers = {}
+        self._waker = None
+        if (first := self._first_in_line) is not None:
             idle_s = IN_USE_S if self._now() - first.since < UNREAD_S else -UNREAD_S
             if (entry := self._begin(first.key, first.segment, idle_s)) is not None:
-                self._first, entry.on_end = None, first.on_change
+                self._first_in_line = None
+                entry.on_end = first.on_change
         self._wake_in(PAUSE_S)
         for on_change in waiting:
             on_change()
@@ -233,13 +246,13 @@ class Cache:
 
         Return whether they do. An object that is larger than the cache is accepted if it is the only one.
         """
-        if size > self._single_max:
+        if size > self._single_object_max:
             return False
         while self._entries and (self.size + size > self.bytes_max or len(self._entries) >= OBJECTS_MAX):
-            here = [(entry.used_at, key) for key, entry in self._entries.items() if entry.cached is not None]
-            if not here or min(here)[0] > self._now() - idle_s:
+            evictable = [(entry.used_at, key) for key, entry in self._entries.items() if entry.cached is not None]
+            if not evictable or min(evictable)[0] > self._now() - idle_s:
                 return False
-            self._remove(min(here)[1])
+            self._remove(min(evictable)[1])
         return True
 
     def _remove(self, key: str) -> None:
@@ -294,6 +307,8 @@ class Cache:
         """Open the file of a cached object as a log segment."""
         remote = entry.segment
         file = Segment(self._disk, DIRECTORY, remote.base_offset, created_ms=remote.uploaded_ms, has_gaps=contents.has_gaps)
-        file.path, file.size, file.next_offset = entry.path, remote.size, remote.end_offset
+        file.path = entry.path
+        file.size = remote.size
+        file.next_offset = remote.end_offset
         file.open()
         return file

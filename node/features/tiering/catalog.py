@@ -52,7 +52,10 @@ class Catalog:
     """
 
     def __init__(self, partition: Partition, shared: Shared) -> None:
-        self.partition, self._tier, self._shared, self._store = partition, partition.tier, shared, shared.bucket.store
+        self.partition = partition
+        self._tier = partition.tier
+        self._shared = shared
+        self._store = shared.bucket.store
         self.leader_epoch = partition.leader_epoch
         self.directory = partition_directory(partition.topic_id, partition.tp.partition)
         self.turn = asyncio.Lock()
@@ -71,10 +74,11 @@ class Catalog:
     @property
     def current(self) -> Manifest | None:
         """The manifest that the metadata names, or None if it is not loaded. It is empty before the first upload."""
-        stamp, held = self.recorded.manifest, self._tier.manifest
+        stamp = self.recorded.manifest
+        loaded = self._tier.manifest
         if stamp == NO_STAMP:
             return Manifest(self.partition.tp.topic)
-        return held if held is not None and held.stamp == stamp else None
+        return loaded if loaded is not None and loaded.stamp == stamp else None
 
     def required(self) -> Manifest:
         """Return the manifest that the metadata names. Raises Outdated if it is not loaded."""
@@ -152,27 +156,33 @@ class Catalog:
         """
         async with self.change():
             old = self.required()
-            first, last = max(0, old.page_number(gone[0].base_offset) - 1), old.page_number(gone[-1].base_offset)
-            parts = [list(one.after(old.start_offset)) for one in await each(self.read_page, old.pages[first : last + 1])]
-            parts += [list(old.segments)] * (has_end := last == len(old.pages))
+            first = max(0, old.page_number(gone[0].base_offset) - 1)
+            last = old.page_number(gone[-1].base_offset)
+            parts = [
+                list(page_entries.after(old.start_offset))
+                for page_entries in await each(self.read_page, old.pages[first : last + 1])
+            ]
+            parts += [list(old.segments)] * (includes_tail := last == len(old.pages))
             if gone[0] not in parts[0] and len(parts[0]) >= self._shared.config.remote_page_objects:  # a short page is filled up
                 first, parts = first + 1, parts[1:]
             entries = [segment for part in parts for segment in part]
-            if gone[0] not in entries or entries[(at := entries.index(gone[0])) : at + len(gone)] != list(gone):
+            if gone[0] not in entries or entries[(index := entries.index(gone[0])) : index + len(gone)] != list(gone):
                 raise Outdated
-            others_size = old.size - size_of(entries) - (0 if has_end else size_of(old.segments))
-            entries[at : at + len(gone)] = [await self.put_again(one) if one.data else one.segment for one in objects]
+            others_size = old.size - size_of(entries) - (0 if includes_tail else size_of(old.segments))
+            entries[index : index + len(gone)] = [
+                await self.put_again(packed) if packed.data else packed.segment for packed in objects
+            ]
             new = replace(old, pages=old.pages[:first], segments=tuple(entries), paged_size=others_size)
-            if not has_end:
+            if not includes_tail:
                 new = await self.paged(new, count_min=1)
                 new = replace(new, pages=new.pages + old.pages[last + 1 :], segments=old.segments)
-            names = [page.name for page in old.pages[first : last + 1]] + [
-                one.name for one in gone if one.stamp != entries[at].stamp and not one.is_gap
+            obsolete_names = [page.name for page in old.pages[first : last + 1]] + [
+                segment.name for segment in gone if segment.stamp != entries[index].stamp and not segment.is_gap
             ]
             if gone[0].is_gap:
-                new = new.with_epochs(epoch for one in objects for epoch in one.epochs)
-                new = replace(new, delays_end=max(new.delays_end, *(one.delays_end for one in objects)))
-            await self.commit(old, new, names)
+                new = new.with_epochs(epoch for packed in objects for epoch in packed.epochs)
+                new = replace(new, delays_end=max(new.delays_end, *(packed.delays_end for packed in objects)))
+            await self.commit(old, new, obsolete_names)
 
     # --- steps of a change
 
@@ -217,15 +227,18 @@ class Catalog:
         start = self._tier.start_offset
         if start <= old.start_offset or (self.is_unreadable and start < old.paged_to):
             return old, []
-        new, count = old.starting_at(start), old.page_number(start)
-        names = [page.name for page in old.pages[:count]] + [one.name for one in old.segments[: old.position_of(start)]]
-        needed = old.pages[: count + 1] if new.pages else ()
-        for at in range(0, len(needed), REQUESTS_AT_ONCE // 2):
-            for entries in await each(self.read_page, needed[at : at + REQUESTS_AT_ONCE // 2]):
-                gone = [one for one in entries.after(old.start_offset) if one.end_offset <= start]
-                new = replace(new, paged_size=new.paged_size - size_of(gone))
-                names += (one.name for one in gone if len(names) < PAGE_KEYS_MAX)
-        if len(names) >= PAGE_KEYS_MAX or (count and not needed):
+        new = old.starting_at(start)
+        expired_pages = old.page_number(start)
+        names = [page.name for page in old.pages[:expired_pages]] + [
+            segment.name for segment in old.segments[: old.position_of(start)]
+        ]
+        pages_to_read = old.pages[: expired_pages + 1] if new.pages else ()
+        for index in range(0, len(pages_to_read), REQUESTS_AT_ONCE // 2):
+            for entries in await each(self.read_page, pages_to_read[index : index + REQUESTS_AT_ONCE // 2]):
+                expired = [segment for segment in entries.after(old.start_offset) if segment.end_offset <= start]
+                new = replace(new, paged_size=new.paged_size - size_of(expired))
+                names += (segment.name for segment in expired if len(names) < PAGE_KEYS_MAX)
+        if len(names) >= PAGE_KEYS_MAX or (expired_pages and not pages_to_read):
             self.orphans_after = old.stamp
         return new, names
 

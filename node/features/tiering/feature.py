@@ -52,7 +52,8 @@ class TieredStorage(Feature):
     )
 
     def __init__(self, parts: Parts) -> None:
-        self._leading, store = parts.leading, parts.host.object_store
+        self._leading = parts.leading
+        store = parts.host.object_store
         self.tiering = None if store is None else Tiering(parts, store)
 
     def start(self) -> None:
@@ -114,11 +115,14 @@ class TieredStorage(Feature):
 
     def _tiers(self, question: Question) -> list[ReplicaTier]:
         """Report the local and remote offsets and sizes of this node's replicas of a topic."""
-        return [self._tier(one) for one in self._leading.replicas.of_topic(question.resource, self._leading.cluster.image)]
+        return [
+            self._tier(partition) for partition in self._leading.replicas.of_topic(question.resource, self._leading.cluster.image)
+        ]
 
     def _tier(self, partition: Partition) -> ReplicaTier:
         """Describe the local and remote offsets, the sizes and the upload lag of one replica."""
-        tier, tiering = partition.tier, self.tiering
+        tier = partition.tier
+        tiering = self.tiering
         led = None if tiering is None else tiering.led.get(partition)
         error = None if tiering is None or led is None else led.store_error or led.loss or tiering.health.error_of(tiering.bucket)
         if tiering is None and partition.config.remote_storage_enable:
@@ -139,13 +143,18 @@ class TieredStorage(Feature):
     def _checks(self, question: Question) -> list[BucketCheck]:
         """Report the progress of the scrubber for the partitions of a topic that this node leads."""
         partitions = self._leading.replicas.of_topic(question.resource, self._leading.cluster.image)
-        return [] if self.tiering is None else [check for one in partitions if (check := _check_of(self.tiering, one))]
+        return (
+            [] if self.tiering is None else [check for partition in partitions if (check := _check_of(self.tiering, partition))]
+        )
 
     def _store(self, _question: Question) -> Store:
         """Report the state of this node's use of the object store: errors, lag, cache size and losses."""
-        image, tiering = self._leading.cluster.image, self.tiering
+        image = self._leading.cluster.image
+        tiering = self.tiering
         if tiering is None:
-            is_needed = image.bucket is not None and any(own.get(REMOTE_ENABLE) == "true" for own in image.topic_configs.values())
+            is_needed = image.bucket is not None and any(
+                settings.get(REMOTE_ENABLE) == "true" for settings in image.topic_configs.values()
+            )
             error = "it has no remote_storage_url, so it neither uploads nor deletes the records of tiered topics"
             return Store(
                 state="off", error=error if is_needed else None, failing_ms=0, lag_bytes=0, lag_ms=0, cache_bytes=0, losses=[]
@@ -164,7 +173,8 @@ class TieredStorage(Feature):
 def _check_of(tiering: Tiering, partition: Partition) -> BucketCheck | None:
     """Describe the scrubbing of a partition's remote log or backup. Return None if this node does not scrub it."""
     log = tiering.led.get(partition)
-    if (scrub := log.scrub if log else tiering.backup_scrubs.get(partition)) is None or not (log or tiering.bucket.is_ours):
+    scrub = log.scrub if log else tiering.backup_scrubs.get(partition)
+    if scrub is None or not (log or tiering.bucket.is_ours):
         return None
     return BucketCheck(
         partition=partition.tp.partition,

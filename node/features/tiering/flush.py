@@ -56,7 +56,8 @@ class Flushes:
 
     async def step(self, flush_id: str) -> FlushState:
         """Begin or advance the flush with this id, and return its state. A failure is reported in the state."""
-        flush, error = self._by_id.setdefault(flush_id, Flush()), None
+        flush = self._by_id.setdefault(flush_id, Flush())
+        error = None
         if len(self._by_id) > FLUSHES_MAX:
             del self._by_id[next(iter(self._by_id))]
         try:
@@ -71,15 +72,16 @@ class Flushes:
 
         A failure is only logged: the records are on the disks, and the next leader uploads them.
         """
-        flush, cause = Flush(), "its uploads cannot end now"
+        flush = Flush()
+        cause = "its uploads cannot end now"
         try:
             async with asyncio.timeout(min(timeout_s, PATIENCE_S) if self.health.error_of(self.bucket) else timeout_s):
                 await self._before_stop(flush)
         except (ObjectStoreError, TimeoutError) as error:
             cause = str(error) or "the time is over"
-        lacks = [f"{name} ({why})" for name, why in self._state(flush, None)["waiting"].items()]
-        if lacks := lacks if flush.has_metadata else ["the metadata", *lacks]:
-            logger.warning("the node stops, and %s. The bucket may be behind in: %s", cause, some_of(lacks))
+        unsaved = [f"{name} ({reason})" for name, reason in self._state(flush, None)["waiting"].items()]
+        if unsaved := unsaved if flush.has_metadata else ["the metadata", *unsaved]:
+            logger.warning("the node stops, and %s. The bucket may be behind in: %s", cause, some_of(unsaved))
 
     async def _step(self, flush: Flush) -> None:
         """Hurry the uploads of a flush. When all have ended, save the upload watermarks and the metadata."""
@@ -111,17 +113,18 @@ class Flushes:
 
     def _pursue(self, flush: Flush) -> list[Goal]:
         """Give each led partition a goal, begin the uploads at once, and return the goals that are still to be waited for."""
-        flush.goals = {one: flush.goals.get(one) or Goal(one) for one in self.uploads()}
-        left = [goal for one, goal in flush.goals.items() if not goal.pursue() and not _is_switched_off(one)]
+        flush.goals = {upload: flush.goals.get(upload) or Goal(upload) for upload in self.uploads()}
+        pending = [goal for upload, goal in flush.goals.items() if not goal.pursue() and not _is_switched_off(upload)]
         self.begin_work()
-        return left
+        return pending
 
     def _state(self, flush: Flush, error: str | None) -> FlushState:
         """Describe a flush for its client: which partitions are saved, switched off or still waiting, and why."""
-        image, defaults = self.leading.cluster.image, self.leading.replicas.broker_defaults
-        topics = {name: len(one.partitions) for name, one in image.topics.items() if is_in_bucket(image, name, defaults)}
-        others = sorted(set(image.topics) - {*topics, TRANSACTIONS_TOPIC})
-        state = FlushState(topics=topics, other_topics=others, saved=[], switched_off=[], waiting={}, error=error)
+        image = self.leading.cluster.image
+        defaults = self.leading.replicas.broker_defaults
+        topics = {name: len(topic.partitions) for name, topic in image.topics.items() if is_in_bucket(image, name, defaults)}
+        other_topics = sorted(set(image.topics) - {*topics, TRANSACTIONS_TOPIC})
+        state = FlushState(topics=topics, other_topics=other_topics, saved=[], switched_off=[], waiting={}, error=error)
         for upload, goal in flush.goals.items():
             name = str(upload.partition.tp)
             if goal.is_reached():

@@ -43,18 +43,20 @@ class Goal:
 
     def pursue(self) -> bool:
         """Return whether the goal is reached. If it is not, let the upload begin without waiting for its interval."""
-        if not (is_reached := self.is_reached()) and self._committed is not None:
+        is_reached = self.is_reached()
+        if not is_reached and self._committed is not None:
             self._upload.hurry(self.end or self._committed)
         return is_reached
 
     @property
     def obstacle(self) -> str | None:
         """The reason why the goal may not be reached soon, such as an error or an open transaction; otherwise None."""
-        upload, partition = self._upload, self._upload.partition
+        upload = self._upload
+        partition = self._upload.partition
         if partition.damage is not None:
             return "its log is damaged"
         if self._committed is None:
             return "its leader does not know yet what is committed"
         stable = partition.last_stable_offset
-        is_held = upload.saved_to >= stable and (self.end is None or stable < self.end)
-        return upload.error or ("a transaction is open" if is_held else None)
+        is_blocked = upload.saved_to >= stable and (self.end is None or stable < self.end)
+        return upload.error or ("a transaction is open" if is_blocked else None)

@@ -25,30 +25,30 @@ class Health:
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
         self._failures: dict[Hashable, Failure] = {}  # the oldest first
-        self._passing: dict[Hashable, float] = {}  # when these failures are forgotten
+        self._expires_at: dict[Hashable, float] = {}  # when these failures are forgotten
         self.failure_count = 0
 
     def on_failure(self, work: Hashable, error: Exception | str) -> None:
         """Record that `work` has failed. The failure lasts until `on_end` is called for it."""
         if not self._failures:
             logger.warning("tiered storage: %s. Records stay on the disk until they are uploaded", error)
-        held = self._failures.get(work)
-        self._failures[work] = Failure(self._now() if held is None else held.since, str(error))
+        ongoing = self._failures.get(work)
+        self._failures[work] = Failure(self._now() if ongoing is None else ongoing.since, str(error))
         self.failure_count += 1
 
     def on_passing_failure(self, work: Hashable, error: Exception | str) -> None:
         """Record a failure that also ends by itself after `PASSING_S`. This is for reads, whose reader may never return."""
         self.on_failure(work, error)
-        self._passing[work] = self._now() + PASSING_S
+        self._expires_at[work] = self._now() + PASSING_S
 
     def forget_passing(self) -> None:
         """End the temporary failures whose time has expired."""
-        for work in [work for work, until in self._passing.items() if until < self._now()]:
+        for work in [work for work, until in self._expires_at.items() if until < self._now()]:
             self.on_end(work)
 
     def on_end(self, work: Hashable) -> None:
         """Clear the failure of `work`, because it has succeeded or is not needed any more."""
-        self._passing.pop(work, None)
+        self._expires_at.pop(work, None)
         if self._failures.pop(work, None) is not None and not self._failures:
             logger.info("tiered storage has no failures any more")
 

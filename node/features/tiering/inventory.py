@@ -35,69 +35,76 @@ class Inventory(MaintenanceJob):
 
     def __init__(self, catalog: Catalog, scrub: Scrub, shared: Shared) -> None:
         super().__init__(catalog.partition, shared)
-        self._catalog, self._scrub = catalog, scrub
+        self._catalog = catalog
+        self._scrub = scrub
         self._next_at = 0.0
 
     def due_at(self) -> float:
         catalog = self._catalog
-        if (
-            (manifest := catalog.current) is None
-            or manifest.stamp == NO_STAMP
-            or catalog.is_unreadable
-            or not self._scrub.has_begun
-        ):
+        manifest = catalog.current
+        if manifest is None or manifest.stamp == NO_STAMP or catalog.is_unreadable or not self._scrub.has_begun:
             return NEVER
         return 0.0 if catalog.orphans_after is not None and manifest.stamp > catalog.orphans_after else self._next_at
 
     async def step(self) -> None:
         """List all objects of the partition, delete the orphans, and report missing objects to the scrubber."""
-        catalog, first, offset = self._catalog, self._catalog.required(), 0
-        if catalog.orphans_after is not None and catalog.orphans_after < first.stamp:
-            self._next_at, catalog.orphans_after = 0.0, None
+        catalog = self._catalog
+        initial = self._catalog.required()
+        offset = 0
+        if catalog.orphans_after is not None and catalog.orphans_after < initial.stamp:
+            self._next_at = 0.0
+            catalog.orphans_after = None
         async for listed in self._shared.bucket.store.list_pages(catalog.directory):
             sizes = await _sizes(listed)
             end = max([offset, *(base + 1 for key in sizes if (base := key.base_offset) is not None)])
-            await self._settle(sizes, first, offset, end)
+            await self._settle(sizes, initial, offset, end)
             offset = end
-        await self._settle({}, first, offset, maxsize)
+        await self._settle({}, initial, offset, maxsize)
         self._next_at = self._clock.now() + self._shared.config.remote_orphan_check_interval_ms / 1000
 
-    async def _settle(self, sizes: dict[ObjectKey, int], first: Manifest, start: Offset, end: Offset) -> None:
+    async def _settle(self, sizes: dict[ObjectKey, int], initial: Manifest, start: Offset, end: Offset) -> None:
         """Compare one page of the listing with the manifest, and delete the orphans in it.
 
         `sizes` has the objects that begin from `start` to below `end`, and perhaps others.
         """
         catalog = self._catalog
-        for attempt in reversed(range(ATTEMPTS)):
+        for attempts_left in reversed(range(ATTEMPTS)):
             try:
-                orphans = await self._compare(catalog.required(), sizes, first, start, end)
+                orphans = await self._compare(catalog.required(), sizes, initial, start, end)
                 break
             except Outdated:
-                if not attempt:
+                if not attempts_left:
                     raise
                 await sleep(self._shared.backoff_s(1))
-        if any(first.stamp < key.stamp < (catalog.leader_epoch, 0) for key in sizes):
-            catalog.orphans_after = first.stamp
+        if any(initial.stamp < key.stamp < (catalog.leader_epoch, 0) for key in sizes):
+            catalog.orphans_after = initial.stamp
         if orphans and not catalog.is_newest:  # a manifest that was not recorded may list them, and a restore would take it
             await catalog.rewrite()
         await self._shared.bucket.delete(orphans)
 
     async def _compare(
-        self, manifest: Manifest, sizes: dict[ObjectKey, int], first: Manifest, start: Offset, end: Offset
+        self, manifest: Manifest, sizes: dict[ObjectKey, int], initial: Manifest, start: Offset, end: Offset
     ) -> list[str]:
         """Return the keys of the orphans in `sizes`, and report absent objects, or those of another size, to the scrubber.
 
-        An object that is newer than `first`, the manifest from before the listing, need not be in the listing.
+        An object that is newer than `initial`, the manifest from before the listing, need not be in the listing.
         """
-        by_name, names = {key.name: size for key, size in sizes.items()}, {page.name for page in manifest.pages}
+        by_name = {key.name: size for key, size in sizes.items()}
+        names = {page.name for page in manifest.pages}
         offset = min([start, *(base for key in sizes if (base := key.base_offset) is not None)])
         suspect_ranges = self._scrub.suspect_ranges
         while offset < end and (segments := await self._catalog.segments_after(manifest, offset)):
-            named = {one.name: one for one in segments}
+            named = {segment.name: segment for segment in segments}
             names |= named.keys() & by_name.keys()
-            expected = ((name, one) for name, one in named.items() if start <= one.base_offset < end and one.stamp < first.stamp)
-            self._scrub.suspect(*(absent := [span(one) for name, one in expected if by_name.get(name) != one.object_size]))
-            suspect_ranges = suspect_ranges.plus(*absent, *(span(one) for one in segments if one.is_gap))
+            expected = (
+                (name, segment)
+                for name, segment in named.items()
+                if start <= segment.base_offset < end and segment.stamp < initial.stamp
+            )
+            self._scrub.suspect(
+                *(absent := [span(segment) for name, segment in expected if by_name.get(name) != segment.object_size])
+            )
+            suspect_ranges = suspect_ranges.plus(*absent, *(span(segment) for segment in segments if segment.is_gap))
             offset = segments[-1].end_offset
             await sleep(PAUSE_S)
         if suspect_ranges:  # a repair may need any object that begins before the end of a loss
@@ -107,4 +114,4 @@ class Inventory(MaintenanceJob):
 
 async def _sizes(listed: Sequence[ObjectInfo]) -> dict[ObjectKey, int]:
     """Return the size of each listed object by its parsed key. Other tasks can run meanwhile."""
-    return {key: one.size async for part in InParts(listed, PARSED_AT_ONCE) for one in part if (key := parse_key(one.key))}
+    return {key: info.size async for part in InParts(listed, PARSED_AT_ONCE) for info in part if (key := parse_key(info.key))}

@@ -45,7 +45,9 @@ class LedBackup(PartitionTask):
     """
 
     def __init__(self, partition: Partition, queue: BackupQueue) -> None:
-        self.partition, self.leader_epoch, self.queue = partition, partition.leader_epoch, queue
+        self.partition = partition
+        self.leader_epoch = partition.leader_epoch
+        self.queue = queue
         self.saved: Saved | None = None
         self.former: PartitionBackup | None = None  # of an earlier leader; it is read only at a stop
         self.error: str | None = None
@@ -92,7 +94,7 @@ class LedBackup(PartitionTask):
         """The keys of all objects of this leader's last backup: its list, its event ids and its pieces."""
         if (saved := self.saved) is None:
             return []
-        return [saved.list_key, *saved.backup.event_ids, *(one.key for one in saved.backup.pieces)]
+        return [saved.list_key, *saved.backup.event_ids, *(piece.key for piece in saved.backup.pieces)]
 
     @property
     def is_damaged(self) -> bool:
@@ -101,7 +103,8 @@ class LedBackup(PartitionTask):
 
     def on_damaged(self, key: str) -> None:
         """Note that an object of the backup is missing or damaged, so that the backup is written again soon."""
-        self._damaged_key, self.queue.has_urgent = key, True
+        self._damaged_key = key
+        self.queue.has_urgent = True
 
     def hurry(self, end: Offset) -> None:
         """Request a backup of the records below `end` without waiting for the interval."""

@@ -42,12 +42,17 @@ class LedLog(PartitionTask):
     """
 
     def __init__(self, partition: Partition, shared: Shared, on_end: Callable[["LedLog"], None]) -> None:
-        self.partition, self._tier, self._shared, self._on_end = partition, partition.tier, shared, on_end
-        self._clock, self._replicas = shared.leading.clock, shared.leading.replicas
+        self.partition = partition
+        self._tier = partition.tier
+        self._shared = shared
+        self._on_end = on_end
+        self._clock = shared.leading.clock
+        self._replicas = shared.leading.replicas
         self.leader_epoch = partition.leader_epoch
         self._catalog = catalog = Catalog(partition, shared)
         self.scrub = scrub = Scrub(catalog, shared)
-        self._source, self._rebuild = RemoteSource(catalog, scrub, shared), Rebuild(catalog, scrub, shared)
+        self._source = RemoteSource(catalog, scrub, shared)
+        self._rebuild = Rebuild(catalog, scrub, shared)
         self.maintenance_jobs = scrub, self._rebuild, Inventory(catalog, scrub, shared), Merger(catalog, scrub, shared)
         self._stable, self._committed = Backlog(), Backlog()  # what can be uploaded; what a disaster would lose
         self.lost_since = NEVER  # when the present `loss` was first seen
@@ -134,7 +139,8 @@ class LedLog(PartitionTask):
             return False
         if self.partition.has_delayed_records and self._tier.lacks_floor(self.partition.high_watermark):
             self.hurry(self.partition.high_watermark)  # a deletion may wait for it
-        manifest, is_loaded = self._catalog.current, self._load()
+        manifest = self._catalog.current
+        is_loaded = self._load()
         if is_loaded and now >= self._trim_at and self._retained_from(manifest) <= self._tier.start_offset:
             self._trim_at = now + self._shared.config.retention_check_interval_ms / 1000
         if now >= self._trim_at and self._retained_from(manifest) > self._tier.start_offset:
@@ -150,7 +156,8 @@ class LedLog(PartitionTask):
 
         Return None if it must be checked at each interval.
         """
-        manifest, wall_ms = self._catalog.current, self._clock.wall_ms()
+        manifest = self._catalog.current
+        wall_ms = self._clock.wall_ms()
         if manifest is None or self._stable or self._is_working or now < self._paused_until or self.partition.damage is not None:
             return None
         if not self._shared.bucket.is_ours or self._retained_from(manifest) > self._tier.start_offset:
@@ -181,7 +188,8 @@ class LedLog(PartitionTask):
 
     def _note_waiting(self, now: float) -> None:
         """Record in the backlogs how far the stable and the committed records reach now."""
-        partition, saved_to = self.partition, self._tier.upload_offset
+        partition = self.partition
+        saved_to = self._tier.upload_offset
         is_off = partition.config.remote_log_copy_disable
         self._stable.note(saved_to=saved_to, end=saved_to if is_off else partition.last_stable_offset, now=now)
         self._committed.note(saved_to=saved_to, end=saved_to if is_off else partition.high_watermark, now=now)
@@ -206,7 +214,8 @@ class LedLog(PartitionTask):
 
     async def work(self) -> None:
         """Apply retention, and upload the records that are due. After a failure, the partition pauses with a backoff."""
-        shared, self._is_working = self._shared, True
+        shared = self._shared
+        self._is_working = True
         try:
             await shared.bucket.share_loop()
             await self._trim()
@@ -229,7 +238,9 @@ class LedLog(PartitionTask):
 
         One call advances by at most one page of the manifest. After a whole page, the next call does not wait for the interval.
         """
-        now, manifest, partition = self._clock.now(), self._catalog.current, self.partition
+        now = self._clock.now()
+        manifest = self._catalog.current
+        partition = self.partition
         if now >= self._trim_at and (offset := self._retained_from(manifest)) > self._tier.start_offset:
             await self._shared.request(TrimRemote(partition.topic_id, partition.tp.partition, self.leader_epoch, offset))
             if manifest is None or not manifest.page_number(offset):
@@ -271,7 +282,8 @@ class LedLog(PartitionTask):
         is_careful = self._failures and not self._shared.bucket.is_stopping  # on a slow link, several could all time out
         count = 1 if is_careful else OBJECTS_AT_ONCE
         while len(objects) < count and self._should_upload(offset, self._clock.now()):
-            end, stamp = self.partition.last_stable_offset, self._catalog.new_stamp()
+            end = self.partition.last_stable_offset
+            stamp = self._catalog.new_stamp()
             packed = await pack_local(
                 self._shared, self.partition, offset, end, stamp=stamp, bytes_max=self._shared.config.remote_object_bytes
             )

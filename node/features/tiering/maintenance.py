@@ -24,8 +24,11 @@ class MaintenanceJob(ABC):
     AT_ONCE: ClassVar[int]  # a node runs this kind of job for at most so many partitions at a time
 
     def __init__(self, partition: Partition, shared: Shared) -> None:
-        self.partition, self._shared, self._clock = partition, shared, shared.leading.clock
-        self.failures, self.paused_until = 0, 0.0
+        self.partition = partition
+        self._shared = shared
+        self._clock = shared.leading.clock
+        self.failures = 0
+        self.paused_until = 0.0
 
     @abstractmethod
     def due_at(self) -> float:
@@ -43,7 +46,8 @@ class MaintenanceScheduler:
     """
 
     def __init__(self, shared: Shared) -> None:
-        self._shared, self._now = shared, shared.leading.clock.now
+        self._shared = shared
+        self._now = shared.leading.clock.now
         self._waiting: dict[type[MaintenanceJob], dict[MaintenanceJob, None]] = defaultdict(dict)
         self._running: dict[type[MaintenanceJob], dict[MaintenanceJob, asyncio.Task[None]]] = defaultdict(dict)
 
@@ -52,12 +56,14 @@ class MaintenanceScheduler:
 
         The result is NEVER for a queued or running job, because the end of a step counts as a change of its partition.
         """
-        kind, bucket = type(job), self._shared.bucket
+        kind = type(job)
+        bucket = self._shared.bucket
         if job in self._waiting[kind] or job in self._running[kind]:
             return NEVER
         if (due_at := job.due_at()) > self._now():
             self._shared.health.on_end(job)
-        if (due_at := max(due_at, job.paused_until)) > self._now() or not bucket.is_ours or bucket.is_stopping:
+        due_at = max(due_at, job.paused_until)
+        if due_at > self._now() or not bucket.is_ours or bucket.is_stopping:
             return due_at
         self._waiting[kind][job] = None
         self._begin(kind)

@@ -34,7 +34,8 @@ class Merger(MaintenanceJob):
 
     def __init__(self, catalog: Catalog, scrub: Scrub, shared: Shared) -> None:
         super().__init__(catalog.partition, shared)
-        self._catalog, self._scrub = catalog, scrub
+        self._catalog = catalog
+        self._scrub = scrub
         self._count_min = shared.config.remote_merge_objects
         self._merged_to = 0  # the groups below are complete, and merged
         self._finished = NO_STAMP  # a manifest that has nothing to merge
@@ -48,7 +49,8 @@ class Merger(MaintenanceJob):
 
     async def step(self) -> None:
         """Examine the next entries of the manifest, and perform one merge if they need one."""
-        catalog, manifest = self._catalog, self._catalog.required()
+        catalog = self._catalog
+        manifest = self._catalog.required()
         segments = await catalog.segments_after(manifest, self._merged_to)
         while segments and len(segments) < self._count_min + SPARE and segments[-1].end_offset < manifest.end_offset:
             segments += await catalog.segments_after(manifest, segments[-1].end_offset)
@@ -56,7 +58,8 @@ class Merger(MaintenanceJob):
         if chosen := next_merge(grouped, count_min=self._count_min):
             await self._merge(chosen)
         elif not segments or segments[-1].end_offset == manifest.end_offset:
-            self._finished, self._merged_to = manifest.stamp, grouped[-1][0].base_offset if grouped else self._merged_to
+            self._finished = manifest.stamp
+            self._merged_to = grouped[-1][0].base_offset if grouped else self._merged_to
         else:
             self._merged_to = grouped[-1][0].base_offset if len(grouped) > 1 else segments[-1].end_offset
 
@@ -66,10 +69,17 @@ class Merger(MaintenanceJob):
         No group includes lost offsets or crosses a border. An object with deleted records is left out, because a merge would keep
         them for longer.
         """
-        start, lost = max(manifest.start_offset, self.partition.log_start_offset), self._scrub.lost
+        start = max(manifest.start_offset, self.partition.log_start_offset)
+        lost = self._scrub.lost
         limits = Limits.of(self.partition.config, self._shared.config.remote_object_bytes)
-        retained = (one for one in segments if one.base_offset >= start)
-        return list(groups(retained, limits, lambda at: at in self._borders or (bool(lost) and (at in lost or at - 1 in lost))))
+        retained = (segment for segment in segments if segment.base_offset >= start)
+        return list(
+            groups(
+                retained,
+                limits,
+                lambda offset: offset in self._borders or (bool(lost) and (offset in lost or offset - 1 in lost)),
+            )
+        )
 
     async def _merge(self, segments: Sequence[RemoteSegment]) -> None:
         """Download these objects and replace them with one. If neighbours disagree about a transaction, note a border instead."""

@@ -34,7 +34,10 @@ async def pack_local(
             aborted |= dict.fromkeys(read.aborted)
     if not any(map(len, buffers)):
         return None
-    ended = sorted((one for one in aborted if one.first_offset < end), key=lambda one: one.last_offset)
+    ended = sorted(
+        (transaction for transaction in aborted if transaction.first_offset < end),
+        key=lambda transaction: transaction.last_offset,
+    )
     return await shared.thread.run(partial(pack, start, buffers, ended, stamp=stamp, wall_ms=shared.leading.clock.wall_ms()))
 
 

@@ -40,9 +40,12 @@ class Rebuild(MaintenanceJob):
 
     def __init__(self, catalog: Catalog, scrub: Scrub, shared: Shared) -> None:
         super().__init__(catalog.partition, shared)
-        self._catalog, self._scrub, self._store = catalog, scrub, shared.bucket.store
+        self._catalog = catalog
+        self._scrub = scrub
+        self._store = shared.bucket.store
         self._known: dict[str, Packed] = {}  # the objects that earlier attempts have read, by name
-        self._patient_until, self._begun_at = NEVER, 0.0
+        self._gaps_allowed_at = NEVER
+        self._begun_at = 0.0
 
     def due_at(self) -> float:
         return 0.0 if self._catalog.is_unreadable else NEVER
@@ -51,7 +54,9 @@ class Rebuild(MaintenanceJob):
         async with self._catalog.change():
             self._begun_at = self._clock.now()
             await self._rebuild()
-        self._catalog.is_unreadable, self._known, self._patient_until = False, {}, NEVER
+        self._catalog.is_unreadable = False
+        self._known = {}
+        self._gaps_allowed_at = NEVER
 
     async def _rebuild(self) -> None:
         """Replace the lost pages, or adopt a successor of the lost manifest, or else write a new one from the objects."""
@@ -59,17 +64,18 @@ class Rebuild(MaintenanceJob):
         with suppress(Unreadable):
             await catalog.load()
         await self._shared.bucket.catch_up()  # a former leader misses its manifest, too; this ends its partition task
-        stamp, end = Stamp(*catalog.recorded.manifest), catalog.recorded.end_offset
+        stamp = Stamp(*catalog.recorded.manifest)
+        end = catalog.recorded.end_offset
         self._shared.health.on_failure(self, f"the manifest of {self.partition.tp} is missing or damaged, and is being rebuilt")
         if (old := catalog.current) is not None:
-            new = await self._with_sound_pages(old.starting_at(self.partition.log_start_offset))
+            new = await self._with_intact_pages(old.starting_at(self.partition.log_start_offset))
         elif (successor := await self._successor(stamp)) is not None:
             await catalog.record(stamp, successor)
             return
         else:
             old = Manifest(self.partition.tp.topic, stamp)
             new = old.starting_at(self.partition.log_start_offset)
-            new = await self._salvaged(new, range(end), stamp, self._is_of_log)
+            new = await self._salvaged(new, range(end), stamp, self._belongs_to_log)
             if new.start_offset < end:  # the end may be a gap
                 new = new.with_epochs([(catalog.recorded.last_epoch, end - 1)])
         catalog.orphans_after = stamp
@@ -84,12 +90,13 @@ class Rebuild(MaintenanceJob):
         Such a manifest exists if the metadata has lost its last entries.
         """
         catalog = self._catalog
-        keys = [found.key for found in await self._store.list(catalog.directory + MANIFESTS)]
+        keys = [listed.key for listed in await self._store.list(catalog.directory + MANIFESTS)]
         stamp = max(newest_manifests(keys).values(), default=NO_STAMP)
         if not recorded < stamp < (catalog.leader_epoch, 0):
             return None
         try:
-            newer, size = decode_head(await self._store.get(catalog.directory + manifest_name(stamp))), 0
+            newer = decode_head(await self._store.get(catalog.directory + manifest_name(stamp)))
+            size = 0
             for page in newer.pages:
                 size += size_of(PageEntries(page, await self._store.get(catalog.directory + page.name)).after(newer.start_offset))
         except (NoSuchObject, CorruptObject):
@@ -100,7 +107,7 @@ class Rebuild(MaintenanceJob):
             raise ObjectStoreError(f"the manifest of {self.partition.tp} was replaced by {stamp}, which differs from its log")
         return None
 
-    async def _with_sound_pages(self, old: Manifest) -> Manifest:
+    async def _with_intact_pages(self, old: Manifest) -> Manifest:
         """Return the manifest with each missing or damaged page replaced by new pages, which are made from the objects."""
         new = replace(old, pages=(), paged_size=0, segments=())
         for page in old.pages:
@@ -113,64 +120,70 @@ class Rebuild(MaintenanceJob):
                 new = await self._catalog.paged(new, count_min=1)
         return replace(old, pages=new.pages, paged_size=new.paged_size)
 
-    def _is_of_log(self, found: Packed) -> bool:
+    def _belongs_to_log(self, packed: Packed) -> bool:
         """Return whether an object belongs to the present log, as far as its last leader epoch shows.
 
         The upload of a former leader whose records an unclean election has dropped does not.
         """
-        if (last := found.segment.end_offset - 1) >= self.partition.tier.local_from:
-            return found.epochs[-1][0] == self.partition.reader.epoch_at(last)
-        return fits_record(self._catalog.recorded, found)
+        if (last_offset := packed.segment.end_offset - 1) >= self.partition.tier.local_from:
+            return packed.epochs[-1][0] == self.partition.reader.epoch_at(last_offset)
+        return fits_record(self._catalog.recorded, packed)
 
-    async def _salvaged(self, new: Manifest, bases: range, lost: Stamp, is_genuine: Callable[[Packed], bool]) -> Manifest:
-        """Extend the manifest `new` to the end of `bases` with the intact objects that begin in that range.
+    async def _salvaged(
+        self, manifest: Manifest, bases: range, lost_stamp: Stamp, is_genuine: Callable[[Packed], bool]
+    ) -> Manifest:
+        """Extend `manifest` to the end of `bases` with the intact objects that begin in that range.
 
-        Only objects older than `lost`, the stamp of the lost manifest or page, count. `_filled_to` covers the offsets between
+        Only objects older than `lost_stamp`, that of the lost manifest or page, count. `_filled_to` covers the offsets between
         them.
         """
-        if new.end_offset >= bases.stop:
-            return new
-        found = await salvage(
+        if manifest.end_offset >= bases.stop:
+            return manifest
+        objects = await salvage(
             self._store,
             self._catalog.directory,
-            new.end_offset,
+            manifest.end_offset,
             bases.stop,
             bases=bases,
-            is_candidate=lambda _, stamp: stamp < lost,
+            is_candidate=lambda _, stamp: stamp < lost_stamp,
             is_genuine=is_genuine,
             known=self._known,
             run=self._shared.thread.run,
         )
-        async for part in InParts(found, ADDED_AT_ONCE):
+        async for part in InParts(objects, ADDED_AT_ONCE):
             for packed in part:
-                new = await self._add(await self._filled_to(new, packed.segment.base_offset, packed.segment.newest_ms), packed)
-        return await self._filled_to(new, bases.stop, self._clock.wall_ms())
+                manifest = await self._add(
+                    await self._filled_to(manifest, packed.segment.base_offset, packed.segment.newest_ms), packed
+                )
+        return await self._filled_to(manifest, bases.stop, self._clock.wall_ms())
 
-    async def _filled_to(self, new: Manifest, end: Offset, newest_ms: int) -> Manifest:
-        """Extend the manifest `new` to `end` where no object was found: upload local records again, and add a gap for the rest.
+    async def _filled_to(self, manifest: Manifest, end: Offset, newest_ms: int) -> Manifest:
+        """Extend `manifest` to `end` where no object was found: upload local records again, and add a gap for the rest.
 
         Raises ObjectStoreError instead of adding a gap until `PATIENCE_INTERVALS` have passed.
         """
-        if new.end_offset < (lost_to := min(end, self.partition.tier.local_from)):
+        if manifest.end_offset < (lost_to := min(end, self.partition.tier.local_from)):
             patience_s = PATIENCE_INTERVALS * self._shared.config.remote_check_interval_ms / 1000
-            self._patient_until = min(self._patient_until, self._begun_at + patience_s)
-            if self._begun_at < self._patient_until:
+            self._gaps_allowed_at = min(self._gaps_allowed_at, self._begun_at + patience_s)
+            if self._begun_at < self._gaps_allowed_at:
                 raise ObjectStoreError(
-                    f"the manifest of {self.partition.tp} and the object with offset {new.end_offset} are missing or damaged"
+                    f"the manifest of {self.partition.tp} and the object with offset {manifest.end_offset} are missing or damaged"
                 )
-            new = await self._add(new, entry_only(gap(new.end_offset, lost_to, self._catalog.new_stamp(), newest_ms)))
-            new = replace(new, waiting_from=lost_to)  # no replay of delayed records can pass a gap
-        while new.end_offset < end:
-            stamp, bytes_max = self._catalog.new_stamp(), self._shared.config.remote_object_bytes
-            if (
-                packed := await pack_local(self._shared, self.partition, new.end_offset, end, stamp=stamp, bytes_max=bytes_max)
-            ) is None:
+            manifest = await self._add(
+                manifest, entry_only(gap(manifest.end_offset, lost_to, self._catalog.new_stamp(), newest_ms))
+            )
+            manifest = replace(manifest, waiting_from=lost_to)  # no replay of delayed records can pass a gap
+        while manifest.end_offset < end:
+            stamp = self._catalog.new_stamp()
+            bytes_max = self._shared.config.remote_object_bytes
+            packed = await pack_local(self._shared, self.partition, manifest.end_offset, end, stamp=stamp, bytes_max=bytes_max)
+            if packed is None:
                 raise Outdated
             await self._catalog.put(packed.segment.name, packed.data)
-            new = await self._add(new, packed)
-        return new
+            manifest = await self._add(manifest, packed)
+        return manifest
 
-    async def _add(self, new: Manifest, packed: Packed) -> Manifest:
+    async def _add(self, manifest: Manifest, packed: Packed) -> Manifest:
         """Append an object to the manifest, and upload a page if one is full. The first object may begin below the log start."""
-        new = extended(replace(new, end_offset=packed.segment.base_offset), packed)
-        return await self._catalog.paged(new, count_min=self._shared.config.remote_page_objects)
+        manifest = extended(replace(manifest, end_offset=packed.segment.base_offset), packed)
+        return await self._catalog.paged(manifest, count_min=self._shared.config.remote_page_objects)

@@ -30,7 +30,8 @@ async def repair(catalog: Catalog, shared: Shared, segment: RemoteSegment) -> li
     start = max(segment.base_offset, partition.log_start_offset)
     if start > max(segment.base_offset, catalog.required().start_offset):  # the manifest must drop the deleted records first
         raise Outdated
-    if (cached := await shared.cache.copy_of(catalog.directory + segment.name)) and cached.segment.size == segment.size:
+    cached = await shared.cache.copy_of(catalog.directory + segment.name)
+    if cached and cached.segment.size == segment.size:
         await catalog.exchange([segment], [cached])
         return []
     if (local_from := max(start, partition.tier.local_from)) < segment.end_offset:
@@ -43,35 +44,38 @@ async def repair(catalog: Catalog, shared: Shared, segment: RemoteSegment) -> li
         segment = rest
     if start >= segment.end_offset:
         return []
-    store, manifest = shared.bucket.store, catalog.required()
-    others = await substitutes(store, catalog.directory, manifest, segment, end=maxsize, run=shared.thread.run)
+    store = shared.bucket.store
+    manifest = catalog.required()
+    candidates = await substitutes(store, catalog.directory, manifest, segment, end=maxsize, run=shared.thread.run)
     try:
-        found = await each(partial(_fitted, catalog, shared, segment, start), others)
+        replacements = await each(partial(_fitted, catalog, shared, segment, start), candidates)
     except CorruptObject as error:
         raise Outdated from error
-    entries = _with_gaps(found, segment, start)
-    if found:
+    entries = _with_gaps(replacements, segment, start)
+    if replacements:
         await catalog.exchange([segment], entries)
-    return [span(one.segment) for one in entries if one.segment.is_gap]
+    return [span(entry.segment) for entry in entries if entry.segment.is_gap]
 
 
-async def _fitted(catalog: Catalog, shared: Shared, lost: RemoteSegment, start: Offset, found: Packed) -> Packed:
+async def _fitted(catalog: Catalog, shared: Shared, lost: RemoteSegment, start: Offset, substitute: Packed) -> Packed:
     """Return a new object with those records of a substitute that the `lost` segment needs.
 
     It is a copy, because an inventory may have taken the substitute for an orphan already. No inventory does that within a gap,
     so there a substitute that fits exactly is returned itself.
     """
-    own = found.segment
-    needed = max(start, own.base_offset), min(lost.end_offset, own.end_offset)
-    if lost.is_gap and needed == span(own):
-        return found
-    return await shared.thread.run(partial(sliced, own, await shared.bucket.store.get(catalog.directory + own.name), *needed))
+    segment = substitute.segment
+    needed = max(start, segment.base_offset), min(lost.end_offset, segment.end_offset)
+    if lost.is_gap and needed == span(segment):
+        return substitute
+    return await shared.thread.run(
+        partial(sliced, segment, await shared.bucket.store.get(catalog.directory + segment.name), *needed)
+    )
 
 
-def _with_gaps(found: Sequence[Packed], lost: RemoteSegment, offset: Offset) -> list[Packed]:
+def _with_gaps(replacements: Sequence[Packed], lost: RemoteSegment, offset: Offset) -> list[Packed]:
     """Return the objects with gap entries around them, so that they cover all from `offset` to the end of `lost`."""
     entries = []
-    for packed in found:
+    for packed in replacements:
         if offset < packed.segment.base_offset:
             entries.append(entry_only(gap(offset, packed.segment.base_offset, lost.stamp, packed.segment.newest_ms)))
         entries.append(packed)

@@ -10,7 +10,8 @@ from quorumlog.wire.ids import Offset
 
 from ...leading.leading import Leading
 
-COMMIT_TIMEOUT_S, CHECK_S = 5.0, 0.01
+COMMIT_TIMEOUT_S = 5.0
+CHECK_S = 0.01
 
 
 class Rescue:
@@ -20,7 +21,9 @@ class Rescue:
     """
 
     def __init__(self, partition: Partition, start: Offset, leading: Leading) -> None:
-        self._partition, self._leading, self._stranded = partition, leading, Stranded(partition, start)
+        self._partition = partition
+        self._leading = leading
+        self._stranded = Stranded(partition, start)
         self._end: Offset | None = None
 
     async def run(self) -> Offset:
@@ -28,7 +31,9 @@ class Rescue:
 
         After a ClusterError, the next call continues the work.
         """
-        partition, leading, stranded = self._partition, self._leading, self._stranded
+        partition = self._partition
+        leading = self._leading
+        stranded = self._stranded
         while self._end is None:
             await leading.scans.repeat(partition, stranded.replay_next)
             if items := stranded.next_items():

@@ -14,7 +14,8 @@ from quorumlog.wire.ids import Offset
 
 from .bucket import each
 
-READ_AT_ONCE_MAX, READ_BYTES = 64, 64 << 20
+READ_AT_ONCE_MAX = 64
+READ_BYTES = 64 << 20
 Run = Callable[[Callable[[], Packed]], Awaitable[Packed]]
 
 
@@ -38,7 +39,8 @@ async def salvage(
     `is_candidate` gets the first offset and the stamp of an object before it is read, and `is_genuine` its description. `bases`
     limits the first offsets. `known` keeps what was read for the next attempt. Raises ObjectStoreError.
     """
-    wanted, described = bases or range(end), {} if known is None else known
+    wanted = bases or range(end)
+    described = {} if known is None else known
 
     async def read(listed: ObjectInfo) -> Packed | None:
         """Download and describe a listed object. Return None if it is no candidate, or is missing or damaged."""
@@ -54,25 +56,25 @@ async def salvage(
 
     async def measured(chosen: Packed) -> Packed | None:
         """Return a selected entry with exact sizes and times. That needs another read if it is only a prefix of its object."""
-        own = chosen.segment
-        if own == described[own.name].segment:
+        segment = chosen.segment
+        if segment == described[segment.name].segment:
             return chosen
         with suppress(NoSuchObject, CorruptObject):
-            data = await store.get(directory + own.name)
-            part = await run(partial(describe, data, own.base_offset, own.stamp, own.uploaded_ms, own.end_offset))
-            if start < part.segment.end_offset <= own.end_offset and part.epochs:
+            data = await store.get(directory + segment.name)
+            part = await run(partial(describe, data, segment.base_offset, segment.stamp, segment.uploaded_ms, segment.end_offset))
+            if start < part.segment.end_offset <= segment.end_offset and part.epochs:
                 return part
         return None
 
     chain, (first, stop) = Chain(end), (directory + segments_from(base) for base in (wanted.start, wanted.stop))
     async for page in store.list_pages(directory + SEGMENTS, after=first):
-        at_once = min(READ_AT_ONCE_MAX, 1 + READ_BYTES // max(1, *(one.size for one in page)))
-        for found in await each(read, (one for one in page if one.key < stop), at_once):
-            if found is not None and start < min(found.segment.end_offset, end) and is_genuine(prefix(found, end)):
-                chain.add(found)
+        at_once = min(READ_AT_ONCE_MAX, 1 + READ_BYTES // max(1, *(info.size for info in page)))
+        for packed in await each(read, (info for info in page if info.key < stop), at_once):
+            if packed is not None and start < min(packed.segment.end_offset, end) and is_genuine(prefix(packed, end)):
+                chain.add(packed)
         if page[-1].key >= stop:
             break
-    return [entry for one in chain.finish() if (entry := await measured(one))]
+    return [entry for selected in chain.finish() if (entry := await measured(selected))]
 
 
 async def substitutes(
@@ -85,10 +87,10 @@ async def substitutes(
     """
     lowest = 0 if lost.base_offset <= manifest.start_offset else lost.base_offset
 
-    def is_genuine(found: Packed) -> bool:
-        if found.segment.stamp == lost.stamp and not lost.is_gap:
-            return found.segment.crc == lost.crc
-        return fits(manifest, found, gap_end=lost.end_offset if lost.is_gap else None)
+    def is_genuine(packed: Packed) -> bool:
+        if packed.segment.stamp == lost.stamp and not lost.is_gap:
+            return packed.segment.crc == lost.crc
+        return fits(manifest, packed, gap_end=lost.end_offset if lost.is_gap else None)
 
     return await salvage(
         store,

@@ -49,10 +49,13 @@ class Scrub(MaintenanceJob):
 
     def __init__(self, catalog: Catalog, shared: Shared) -> None:
         super().__init__(catalog.partition, shared)
-        self._catalog, self._store = catalog, shared.bucket.store
+        self._catalog = catalog
+        self._store = shared.bucket.store
         self._round_ms = shared.config.remote_orphan_check_interval_ms
         self._stored: Findings | None = None  # as last read or stored; None until those of the previous leader are read
-        self._request_met, self._lost, self.suspected = 0, Ranges(), Ranges()
+        self._request_met = 0
+        self._lost = Ranges()
+        self.suspected = Ranges()
         self._pass: Pass | None = None
         self._next_at = self._clock.now() + self._round_ms / 1000
         self._turns_from_ms = self._clock.wall_ms() - self._round_ms  # the previous leader may have missed its last round
@@ -102,7 +105,8 @@ class Scrub(MaintenanceJob):
             self._shared.changes.note(self.partition)
 
     def due_at(self) -> float:
-        if (manifest := self._catalog.current) is None or manifest.stamp == NO_STAMP or self._catalog.is_unreadable:
+        manifest = self._catalog.current
+        if manifest is None or manifest.stamp == NO_STAMP or self._catalog.is_unreadable:
             return NEVER
         return 0.0 if self.suspected or self._pass or self.is_requested or self._stored != self._findings else self._next_at
 
@@ -112,8 +116,8 @@ class Scrub(MaintenanceJob):
             await self._read_findings()
         elif self.suspected:
             start, end = self.suspected.bounds[0]
-            await self._advance(short := Pass(start, end))
-            self.suspected = self.suspected.minus(start, short.offset)
+            await self._advance(suspect_pass := Pass(start, end))
+            self.suspected = self.suspected.minus(start, suspect_pass.offset)
         elif self.is_requested or self._pass or self._clock.now() >= self._next_at:
             await self._continue_pass()
         else:
@@ -128,7 +132,8 @@ class Scrub(MaintenanceJob):
             await self._catalog.load()  # only to check it
         await self._advance(self._pass)
         if self._pass.offset >= self._pass.end:
-            self._pass, self._request_met = None, request or self._request_met
+            self._pass = None
+            self._request_met = request or self._request_met
             await self._store_findings()
 
     def _new_pass(self, request: int) -> Pass:
@@ -136,28 +141,33 @@ class Scrub(MaintenanceJob):
 
         A lost object is read in each pass, because an operator may have put it back.
         """
-        end, from_ms, to_ms = self._catalog.recorded.end_offset, self._turns_from_ms, self._clock.wall_ms()
-        self._next_at, self._turns_from_ms = self._clock.now() + self._round_ms / 1000, to_ms
+        end = self._catalog.recorded.end_offset
+        from_ms = self._turns_from_ms
+        to_ms = self._clock.wall_ms()
+        self._next_at = self._clock.now() + self._round_ms / 1000
+        self._turns_from_ms = to_ms
         if request:
             self.damaged = 0
             return Pass(0, end, request=request)
         is_due = partial(
             has_its_turn, from_ms=from_ms, to_ms=to_ms, interval_ms=1000 * self._shared.config.remote_scrub_interval_s
         )
-        return Pass(0, end, lambda one: is_due(one.crc) or one.end_offset - 1 in self._lost)
+        return Pass(0, end, lambda segment: is_due(segment.crc) or segment.end_offset - 1 in self._lost)
 
     async def _advance(self, current: Pass) -> None:
         """Check the next few objects of a pass, within one page, and repair the damaged ones."""
         start = max(current.offset, self.partition.log_start_offset)
         page = [
-            one for one in await self._catalog.segments_after(self._catalog.required(), start) if one.base_offset < current.end
+            entry
+            for entry in await self._catalog.segments_after(self._catalog.required(), start)
+            if entry.base_offset < current.end
         ]
         chosen = _first(filter(current.wanted, page), self._shared.config.remote_object_bytes)
-        doubtful = [one for one, cause in zip(chosen, await each(self._damage_of, chosen), strict=True) if cause]
-        if doubtful:
-            self.suspect(*map(span, doubtful))
+        suspects = [entry for entry, cause in zip(chosen, await each(self._damage_of, chosen), strict=True) if cause]
+        if suspects:
+            self.suspect(*map(span, suspects))
             await self._shared.bucket.catch_up()  # a later leader may have merged them; this ends the partition task
-        for segment, cause in zip(doubtful, await each(self._damage_of, doubtful), strict=True):  # a download can be wrong, too
+        for segment, cause in zip(suspects, await each(self._damage_of, suspects), strict=True):  # a download can be wrong, too
             if cause and await self._catalog.has(segment):
                 await self._on_damaged(segment, cause)
             self.suspected = self.suspected.minus(*span(segment))
@@ -195,18 +205,22 @@ class Scrub(MaintenanceJob):
 
     async def _read_findings(self) -> None:
         """Load the findings of the previous leader, and queue its lost offsets for another check."""
-        found, request = Findings(), self.partition.config.quorumlog_scrub_request
+        findings = Findings()
+        request = self.partition.config.quorumlog_scrub_request
         if self._shared.leading.cluster.image.level < DISASTER_RECOVERY:
-            found = Findings(request if self._clock.wall_ms() - request > REQUEST_LASTS_MS else 0)
-        elif keys := [one.key for one in await self._store.list(self._catalog.directory + CHECKS) if parse_key(one.key)]:
+            findings = Findings(request if self._clock.wall_ms() - request > REQUEST_LASTS_MS else 0)
+        elif keys := [listed.key for listed in await self._store.list(self._catalog.directory + CHECKS) if parse_key(listed.key)]:
             with suppress(NoSuchObject, CorruptObject):
-                found = decode_findings(await self._store.get(max(keys)))
-        self._stored, self._request_met, self._lost = found, found.request_met, found.lost
-        self.suspected = self.suspected.plus(*found.lost)
+                findings = decode_findings(await self._store.get(max(keys)))
+        self._stored = findings
+        self._request_met = findings.request_met
+        self._lost = findings.lost
+        self.suspected = self.suspected.plus(*findings.lost)
 
     async def _store_findings(self) -> None:
         """Upload the findings for the next leader, if they have changed and the cluster has level 4."""
-        if (findings := self._findings) != self._stored and self._shared.leading.cluster.image.level >= DISASTER_RECOVERY:
+        findings = self._findings
+        if findings != self._stored and self._shared.leading.cluster.image.level >= DISASTER_RECOVERY:
             await self._catalog.put(f"{CHECKS}{self._catalog.new_stamp()}", findings.encode())
         self._stored = findings
 

@@ -19,7 +19,8 @@ from .catalog import Catalog, Outdated, Unreadable
 from .scrub import Scrub
 from .shared import Shared
 
-PREFETCH_BYTES, PREFETCH_OBJECTS = 32 << 20, 16
+PREFETCH_BYTES = 32 << 20
+PREFETCH_OBJECTS = 16
 
 
 class RemoteSource:
@@ -29,7 +30,10 @@ class RemoteSource:
     """
 
     def __init__(self, catalog: Catalog, scrub: Scrub, shared: Shared) -> None:
-        self._catalog, self._scrub, self._shared, self._tier = catalog, scrub, shared, catalog.partition.tier
+        self._catalog = catalog
+        self._scrub = scrub
+        self._shared = shared
+        self._tier = catalog.partition.tier
         self._loads: dict[Hashable, tuple[asyncio.Task[None], asyncio.Event]] = {}
 
     def close(self) -> None:
@@ -45,18 +49,19 @@ class RemoteSource:
         return self._load(self._catalog.directory + pages[0].name, partial(self._read_pages, pages))
 
     def find(self, segment: RemoteSegment, following: Iterable[RemoteSegment] = ()) -> Cached | CacheMiss:
-        cache, directory = self._shared.cache, self._catalog.directory
-        found = cache.find(directory + segment.name, segment, self._wake_readers)
+        cache = self._shared.cache
+        directory = self._catalog.directory
+        cached = cache.find(directory + segment.name, segment, self._wake_readers)
         room = min(PREFETCH_BYTES, cache.bytes_max // 4)
         for later in islice(following, PREFETCH_OBJECTS):
             if room <= 0 or later.base_offset >= self._tier.local_from or not cache.prefetch(directory + later.name, later):
                 break
             room -= later.size
-        return found
+        return cached
 
     def suspect_from(self) -> Offset:
-        doubted = self._scrub.suspected.minus(0, self._tier.local_from)
-        return 0 if self._catalog.is_unreadable else next((start for start, _ in doubted), maxsize)
+        suspected = self._scrub.suspected.minus(0, self._tier.local_from)
+        return 0 if self._catalog.is_unreadable else next((start for start, _ in suspected), maxsize)
 
     def release(self, segment: RemoteSegment, *, is_damaged: bool = False) -> None:
         self._shared.cache.release(self._catalog.directory + segment.name, is_damaged=is_damaged)
@@ -87,10 +92,10 @@ class RemoteSource:
 
     async def _read_pages(self, pages: Sequence[Page]) -> None:
         """Download and cache the first page, and learn the greatest timestamps of the others."""
-        held = self._tier.pages
-        needed = [pages[0], *(page for page in pages[1:] if held.max_timestamp(page) is None)]
-        found = await each(self._catalog.read_page, needed, len(needed))
-        for page, entries in zip(needed, found, strict=True):
+        page_cache = self._tier.pages
+        needed = [pages[0], *(page for page in pages[1:] if page_cache.max_timestamp(page) is None)]
+        loaded = await each(self._catalog.read_page, needed, len(needed))
+        for page, entries in zip(needed, loaded, strict=True):
             await self._shared.bucket.share_loop()
-            held.note(page, entries)
-        held.hold(pages[0], found[0])
+            page_cache.note(page, entries)
+        page_cache.hold(pages[0], loaded[0])

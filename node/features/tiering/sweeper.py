@@ -31,7 +31,9 @@ class Sweeper:
     """
 
     def __init__(self, bucket: Bucket, parts: Parts, health: Health) -> None:
-        self._bucket, self._cluster, self._health = bucket, parts.leading.cluster, health
+        self._bucket = bucket
+        self._cluster = parts.leading.cluster
+        self._health = health
         self._is_controller = parts.is_controller
         self._is_due = True
 
@@ -51,7 +53,8 @@ class Sweeper:
                 self._is_due = True
                 self._health.on_end(self)
             elif self._bucket.is_ours and (self._is_due or now() - swept_at >= sweep_interval_s):
-                self._is_due, swept_at = False, now()
+                self._is_due = False
+                swept_at = now()
                 try:
                     await self._sweep()
                     self._health.on_end(self)
@@ -79,7 +82,7 @@ class Sweeper:
         """
         count = 0
         async for listed in self._bucket.store.list_pages(folder):
-            parts = InParts((one.key for one in listed), PARSED_AT_ONCE)
+            parts = InParts((info.key for info in listed), PARSED_AT_ONCE)
             keys = [key async for part in parts for key in abandoned(part, self._cluster.image)]
             await self._bucket.delete(keys)
             count += len(keys)
@@ -100,6 +103,6 @@ class Sweeper:
         topic = image.topic(image.topic_names.get(topic_id, ""))
         if topic is None:
             return [topic_directory(topic_id)]
-        without = {str(number): number for number in topic.partitions if not has_manifest(image, topic_id, number)}
-        names = await self._bucket.store.folders(topic_directory(topic_id)) if without else ()
-        return [partition_directory(topic_id, without[name]) for name in names if name in without]
+        without_manifest = {str(number): number for number in topic.partitions if not has_manifest(image, topic_id, number)}
+        names = await self._bucket.store.folders(topic_directory(topic_id)) if without_manifest else ()
+        return [partition_directory(topic_id, without_manifest[name]) for name in names if name in without_manifest]

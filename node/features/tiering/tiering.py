@@ -44,8 +44,12 @@ class Tiering:
     """
 
     def __init__(self, parts: Parts, store: ObjectStore) -> None:
-        config, host, leading, controller = parts.config, parts.host, parts.leading, parts.controller
-        self._config, self._clock = config, leading.clock
+        config = parts.config
+        host = parts.host
+        leading = parts.leading
+        controller = parts.controller
+        self._config = config
+        self._clock = leading.clock
         self._tasks = tasks = Tasks(leading.tasks.on_fatal)
         self._workers = host.make_worker("uploads"), host.make_worker("downloads")
         uploads, downloads = (ColdReads([worker]) for worker in self._workers)
@@ -73,19 +77,22 @@ class Tiering:
         self._maintenance = MaintenanceScheduler(shared)
         self.backup_scrubs = leading.partition_tasks.register(self._new_backup_scrub, self._backups.led.get)
         self.led = leading.partition_tasks.register(
-            lambda one: LedLog(one, shared, self._on_end), lambda one: one.config.remote_storage_enable
+            lambda partition: LedLog(partition, shared, self._on_end), lambda partition: partition.config.remote_storage_enable
         )
         self._due: dict[LedLog, None] = {}  # in the order in which they will work
         self._working: dict[LedLog, tuple[asyncio.Task[None], int]] = {}  # with the bytes that each may hold
-        self._cluster, self._replicas = leading.cluster, leading.replicas
-        self._changes, self._schedule = parts.changes, PartitionSchedule(parts.changes)
+        self._cluster = leading.cluster
+        self._replicas = leading.replicas
+        self._changes = parts.changes
+        self._schedule = PartitionSchedule(parts.changes)
         self._watermarks = WatermarkWriter(self.bucket, parts, health, self._uploads)
         self.flushes = Flushes(leading, self.bucket, health, self._backups, self._watermarks, self._uploads, self._begin_wanted)
         leading.cluster.subscribe(self._sweeper.on_image)
         leading.cluster.subscribe(self._on_image)
 
     def start(self) -> None:
-        check_s, sweep_s = self._config.remote_check_interval_ms / 1000, self._config.remote_orphan_check_interval_ms / 1000
+        check_s = self._config.remote_check_interval_ms / 1000
+        sweep_s = self._config.remote_orphan_check_interval_ms / 1000
         self.cache.start()
         self._tasks.spawn(self.bucket.watch(check_s), "claim of the object store")
         self._tasks.spawn(self._sweeper.run(check_interval_s=check_s, sweep_interval_s=sweep_s), "orphans")
@@ -140,13 +147,13 @@ class Tiering:
     @property
     def lag_bytes(self) -> int:
         """The estimated bytes of committed records that the bucket lacks, for the partitions that this node leads."""
-        return sum(one.lag_bytes for one in self._all_led)
+        return sum(task.lag_bytes for task in self._all_led)
 
     @property
     def lag_s(self) -> float:
         """The longest time for which a committed record, or the metadata, has been waiting for its upload."""
         now = self._clock.now()
-        return max([self._backups.lag_s, *(one.lag_s(now) for one in self._all_led)])
+        return max([self._backups.lag_s, *(task.lag_s(now) for task in self._all_led)])
 
     @property
     def _all_led(self) -> list[LedLog | LedBackup]:
@@ -157,9 +164,10 @@ class Tiering:
 
     def _uploads(self) -> list[Upload]:
         """Return the upload tasks of the led partitions, without those that have yet to apply a new leader epoch of the image."""
-        image, uploads = self._cluster.image, list[Upload](self._all_led)
-        states = ((one, image.partition(*one.partition.tp)) for one in uploads)
-        return [one for one, state in states if state is not None and state.leader_epoch == one.partition.leader_epoch]
+        image = self._cluster.image
+        uploads = list[Upload](self._all_led)
+        states = ((upload, image.partition(*upload.partition.tp)) for upload in uploads)
+        return [upload for upload, state in states if state is not None and state.leader_epoch == upload.partition.leader_epoch]
 
     def _begin_wanted(self) -> None:
         """Begin the uploads that a flush waits for, without waiting for the next interval."""
@@ -171,11 +179,11 @@ class Tiering:
     def _new_backup_scrub(self, partition: Partition) -> BackupScrub:
         return BackupScrub(self._backups.led.take(partition), self.shared, self._maintenance.end)
 
-    def _on_downloaded(self, key: str, segment: RemoteSegment, is_sound: bool) -> None:
+    def _on_downloaded(self, key: str, segment: RemoteSegment, is_intact: bool) -> None:
         """Notify the partition's scrubber that the cache has found an object intact, or missing or damaged."""
         parsed = parse_key(key)
         if parsed and (log := self.led.get(self._replicas.by_id.get((parsed.topic_id, parsed.partition)))):
-            if is_sound:
+            if is_intact:
                 log.scrub.on_sound(segment)
             else:
                 log.scrub.suspect(span(segment))
@@ -203,7 +211,8 @@ class Tiering:
 
     def _visit(self, partition: Partition) -> None:
         """Queue the upload and the maintenance jobs of a partition if they are due, and postpone its next check if it is idle."""
-        now, maintenance_jobs = self._clock.now(), list[MaintenanceJob]()
+        now = self._clock.now()
+        maintenance_jobs = list[MaintenanceJob]()
         until_ms: float | None = NEVER
         if (log := self.led.get(partition)) is not None:
             self._check(log)
@@ -220,8 +229,8 @@ class Tiering:
         """Schedule a check of each partition whose remote log has changed in the metadata. Its local log may be unchanged."""
         if records is None:  # a snapshot
             self._schedule.review_all()
-        for one in records or ():
-            if isinstance(one, RemoteRecord) and (partition := self._replicas.by_id.get((one.topic_id, one.partition))):
+        for record in records or ():
+            if isinstance(record, RemoteRecord) and (partition := self._replicas.by_id.get((record.topic_id, record.partition))):
                 self._changes.note(partition)
 
     def _check(self, log: LedLog) -> None:
@@ -234,14 +243,14 @@ class Tiering:
         while self._due and len(self._working) < WORKING_MAX:
             log = next(iter(self._due))
             size = min(log.lag_bytes, OBJECTS_AT_ONCE * self._config.remote_object_bytes)
-            if self._working and size + sum(held for _, held in self._working.values()) > UPLOAD_BYTES_MAX:
+            if self._working and size + sum(reserved for _, reserved in self._working.values()) > UPLOAD_BYTES_MAX:
                 return
             del self._due[log]
             task = self._tasks.spawn(log.work(), f"tiering of {log.partition.tp}")
-            task.add_done_callback(partial(self._on_worked, log, log.partition.tier.upload_offset))
+            task.add_done_callback(partial(self._on_work_done, log, log.partition.tier.upload_offset))
             self._working[log] = task, size
 
-    def _on_worked(self, log: LedLog, offset_before: int, _task: asyncio.Task[None]) -> None:
+    def _on_work_done(self, log: LedLog, offset_before: int, _task: asyncio.Task[None]) -> None:
         """Release the slot of a partition whose work has ended, check it again if it made progress, and start the next."""
         del self._working[log]
         self._changes.note(log.partition)

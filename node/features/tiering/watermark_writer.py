@@ -40,9 +40,13 @@ class WatermarkWriter:
     """
 
     def __init__(self, bucket: Bucket, parts: Parts, health: Health, uploads: Callable[[], Sequence[Upload]]) -> None:
-        self._bucket, self._health, self._uploads = bucket, health, uploads
+        self._bucket = bucket
+        self._health = health
+        self._uploads = uploads
         self._clock = parts.leading.clock
-        self._cluster, self._replicas, self._new_uuid = parts.leading.cluster, parts.leading.replicas, parts.host.new_uuid
+        self._cluster = parts.leading.cluster
+        self._replicas = parts.leading.replicas
+        self._new_uuid = parts.host.new_uuid
         self._interval_s = max(parts.config.remote_upload_interval_ms / 1000, INTERVAL_MIN_S)
         self._known = UploadWatermarks()  # the stored watermarks, merged with what this node has learned since
         self._stored: dict[str, UploadWatermarks] = {}  # the objects in the bucket, by key
@@ -50,7 +54,7 @@ class WatermarkWriter:
         self._goals: dict[Upload, tuple[Goal, Decisions, int]] = {}
         self._outdated: set[Upload] = set()  # their upload watermarks need a new time, even without a new decision
         self._mirrored: set[str] = set()  # the topics that were mirrored at the last round
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def run(self) -> None:
         """Save the upload watermarks at each interval. Runs until cancelled."""
@@ -74,11 +78,13 @@ class WatermarkWriter:
         may_have_commits = TRANSACTIONS_TOPIC in image.topics or image.lineages or image.mirrored or self._mirrored
         if image.level < DISASTER_RECOVERY or not (may_have_commits or is_flush) or not self._bucket.is_ours:
             return
-        async with self._turn:
+        async with self._lock:
             if is_flush or self._mirrored.difference(image.mirrored):
                 self._outdated = set(self._uploads())
             self._mirrored = set(image.mirrored)
-            self._stored = {one.key: await self._read(one.key) for one in await self._bucket.store.list(WATERMARKS_FOLDER)}
+            self._stored = {
+                listed.key: await self._read(listed.key) for listed in await self._bucket.store.list(WATERMARKS_FOLDER)
+            }
             stored = reduce(UploadWatermarks.merged, self._stored.values(), UploadWatermarks())
             self._known = self._known.merged(stored).merged(UploadWatermarks(self._decided()))
             await self._advance()
@@ -106,55 +112,62 @@ class WatermarkWriter:
 
     async def _advance(self) -> None:
         """Raise the upload watermarks whose goals are reached, and set new goals for the partitions that are behind."""
-        self._collect()
+        self._collect_reached()
         decided = self._known.decided
-        behind = [one for one in self._uploads() if one not in self._goals and self._needs_goal(one)]
+        behind = [upload for upload in self._uploads() if upload not in self._goals and self._needs_goal(upload)]
         if behind or self._switched_off(decided):
             wall_ms = self._clock.wall_ms()
             await self._bucket.catch_up()  # a deposed leader may lack records of these transactions
             # A mirror can still copy commits of any time.
-            self._goals |= {one: (Goal(one), decided, 0 if one.partition.mirror else wall_ms) for one in behind}
+            self._goals |= {upload: (Goal(upload), decided, 0 if upload.partition.mirror else wall_ms) for upload in behind}
             self._outdated.difference_update(behind)
             self._known = self._known.merged(UploadWatermarks((), dict.fromkeys(self._switched_off(decided), decided)))
-            self._collect()
+            self._collect_reached()
 
     def _needs_goal(self, upload: Upload) -> bool:
         """Return whether a partition's upload watermark is behind the known decisions, or needs a new time."""
-        known, place = self._known, _place(upload)
-        needs_time = upload.partition.mirror is None and (upload in self._outdated or not known.times_ms.get(place))
-        return needs_time or known.reached.get(place) != known.decided
+        watermarks = self._known
+        partition = _partition_of(upload)
+        needs_time = upload.partition.mirror is None and (upload in self._outdated or not watermarks.times_ms.get(partition))
+        return needs_time or watermarks.reached.get(partition) != watermarks.decided
 
     def _switched_off(self, decided: Decisions) -> list[TopicIdPartition]:
         """Return the partitions whose uploads are switched off, and whose upload watermarks are behind `decided`.
 
         These watermarks advance without uploads. Otherwise old transactions would be in doubt when the uploads resume.
         """
-        image, older = self._cluster.image, [place for place, watermark in self._known.reached.items() if watermark != decided]
-        names = {topic_id: image.topic_names[topic_id] for topic_id, _ in older if topic_id in image.topic_names}
-        off = {topic_id for topic_id, name in names.items() if not is_uploaded(image, name, self._replicas.broker_defaults)}
-        return [place for place in older if place[0] in off]
+        image = self._cluster.image
+        behind = [partition for partition, watermark in self._known.reached.items() if watermark != decided]
+        names = {topic_id: image.topic_names[topic_id] for topic_id, _ in behind if topic_id in image.topic_names}
+        switched_off_ids = {
+            topic_id for topic_id, name in names.items() if not is_uploaded(image, name, self._replicas.broker_defaults)
+        }
+        return [partition for partition in behind if partition[0] in switched_off_ids]
 
-    def _collect(self) -> None:
+    def _collect_reached(self) -> None:
         """Raise the upload watermarks of the partitions that have reached their goals, and drop these goals.
 
         An upload with an error does not count during a stop: its last manifest may not be recorded, and a shorter one can replace
         it.
         """
-        goals = {one: self._goals[one] for one in self._uploads() if one in self._goals}
-        recorded = (one for one in goals if one.error is None or not self._bucket.is_stopping)
-        reached = {_place(one): goals[one][1] for one in recorded if goals[one][0].is_reached()}
-        self._goals = {one: goal for one, goal in goals.items() if _place(one) not in reached}
-        times_ms = {_place(one): wall_ms for one, (_, _, wall_ms) in goals.items() if _place(one) in reached}
+        goals = {upload: self._goals[upload] for upload in self._uploads() if upload in self._goals}
+        recorded = (upload for upload in goals if upload.error is None or not self._bucket.is_stopping)
+        reached = {_partition_of(upload): goals[upload][1] for upload in recorded if goals[upload][0].is_reached()}
+        self._goals = {upload: goal for upload, goal in goals.items() if _partition_of(upload) not in reached}
+        times_ms = {
+            _partition_of(upload): wall_ms for upload, (_, _, wall_ms) in goals.items() if _partition_of(upload) in reached
+        }
         self._known = self._known.merged(UploadWatermarks((), reached, times_ms))
 
     async def _replace_stored(self) -> None:
         """Upload all known watermarks as one new object, and delete the objects that were merged into it."""
         key = WATERMARKS_FOLDER + self._new_uuid().hex
         await self._bucket.store.put_verified(key, self._known.encode())
-        merged, self._stored = list(self._stored), {key: self._known}
+        merged = list(self._stored)
+        self._stored = {key: self._known}
         await self._bucket.delete(merged)
 
 
-def _place(upload: Upload) -> TopicIdPartition:
+def _partition_of(upload: Upload) -> TopicIdPartition:
     """Return the topic id and the partition number of an upload."""
     return upload.partition.topic_id, upload.partition.tp.partition
