@@ -106,17 +106,17 @@ class _Cleaning:
         for source in self.job.sources:
             if source.next_offset <= self.job.first_dirty:
                 continue
-            worked = 0
+            step_bytes = 0
             for header, batch in self._batches(source):
                 if header.next_offset > self.job.first_dirty and not self._map_batch(header, batch, transactions):
                     return
                 self.end_offset = max(self.end_offset, header.next_offset)
-                worked += header.size
-                if worked >= STEP_BYTES:
-                    yield worked
-                    worked = 0
+                step_bytes += header.size
+                if step_bytes >= STEP_BYTES:
+                    yield step_bytes
+                    step_bytes = 0
             self.end_offset = source.next_offset
-            yield worked
+            yield step_bytes
 
     def _map_batch(self, header: BatchHeader, batch: memoryview, transactions: CleanedTransactions) -> bool:
         """Store the keys of a batch in the map, with their offsets. Return False if they do not all fit."""
@@ -133,7 +133,9 @@ class _Cleaning:
             return True
         if transactions.is_aborted(header):
             return True
-        base, first_dirty, put = header.base_offset, self.job.first_dirty, self.seen.put
+        base = header.base_offset
+        first_dirty = self.job.first_dirty
+        put = self.seen.put
         for delta, key, _, _, _ in slices:
             offset = base + delta
             if key is None or offset < first_dirty:
@@ -152,38 +154,38 @@ class _Cleaning:
         Yields the bytes of each step, each new segment, and finally the totals.
         """
         job = self.job
-        keep = RecordFilter(job, self.seen, end_offset=self.end_offset)
+        record_filter = RecordFilter(job, self.seen, end_offset=self.end_offset)
         for group in grouped(job.sources, end_offset=self.end_offset, segment_bytes=job.segment_bytes):
-            yield from self._copy_group(group, keep)
+            yield from self._copy_group(group, record_filter)
         yield CleanedLog(
             self.end_offset,
-            keep.records_read,
-            keep.records_kept,
+            record_filter.records_read,
+            record_filter.records_kept,
             self.bytes_read,
             self.bytes_kept,
-            keep.unreadable,
-            keep.first_unreadable,
+            record_filter.unreadable,
+            record_filter.first_unreadable,
         )
 
-    def _copy_group(self, group: Sequence[Source], keep: RecordFilter) -> Iterator[Step]:
+    def _copy_group(self, group: Sequence[Source], record_filter: RecordFilter) -> Iterator[Step]:
         """Write the remaining records of consecutive segments to one new segment. Yields progress, and then that segment."""
         writer = _Writer(self.job, group, self.files)
         try:
-            worked = 0
+            step_bytes = 0
             for source in group:
                 for header, batch in self._batches(source):
-                    left = keep.left_of(header, batch, is_last=header.next_offset == group[-1].next_offset)
-                    worked += header.size
-                    if left is not None:
-                        worked += len(left)
-                        writer.add(left)
+                    remaining = record_filter.left_of(header, batch, is_last=header.next_offset == group[-1].next_offset)
+                    step_bytes += header.size
+                    if remaining is not None:
+                        step_bytes += len(remaining)
+                        writer.add(remaining)
                     elif header.is_control:
                         writer.markers_gone.append(header.base_offset)
-                    writer.is_changed |= left is not batch
-                    if worked >= STEP_BYTES:
-                        yield worked
-                        worked = 0
-            yield worked
+                    writer.is_changed |= remaining is not batch
+                    if step_bytes >= STEP_BYTES:
+                        yield step_bytes
+                        step_bytes = 0
+            yield step_bytes
             cleaned = writer.finish()
         finally:
             writer.close()
@@ -261,7 +263,8 @@ class _Writer:
         """Write the buffered batches to the file, and sync it after each `SYNC_BYTES`."""
         self._file.append(self._pending)
         self._unsynced_bytes += self._pending_bytes
-        self._pending, self._pending_bytes = [], 0
+        self._pending = []
+        self._pending_bytes = 0
         if self._unsynced_bytes >= SYNC_BYTES:
             self._file.sync()
             self._unsynced_bytes = 0

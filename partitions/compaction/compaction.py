@@ -41,7 +41,10 @@ class Compaction:
     """
 
     def __init__(self, status: Status, log: Log, replica: ReplicaCore, settings: PartitionSettings) -> None:
-        self._status, self._log, self._replica, self._settings = status, log, replica, settings
+        self._status = status
+        self._log = log
+        self._replica = replica
+        self._settings = settings
         self._request = 0  # the last request for which the active segment was rolled
         self._request_end = 0  # the log end offset at that time: the request concerns the records below it
         self._begun_to = 0  # the greatest end offset of a pass that this process has begun
@@ -71,7 +74,8 @@ class Compaction:
 
     def dirt(self, wall_ms: int) -> Dirt:
         """Measure how much of the log is clean, and how much can be compacted now."""
-        cleaned_to, limit = self._log.compaction.cleaned_to, min(self._limit, self._recent_from(wall_ms))
+        cleaned_to = self._log.compaction.cleaned_to
+        limit = min(self._limit, self._recent_from(wall_ms))
         return dirt_of(self._log.segments, self._log.config, cleaned_to=cleaned_to, limit=limit, wall_ms=wall_ms)
 
     def urgency(self, wall_ms: int) -> float:
@@ -83,7 +87,7 @@ class Compaction:
         if self._status.role is Role.OFFLINE or not self._is_possible or not config.is_compacted:
             return 0.0
         if self._is_requested:
-            self._close_active(wall_ms)
+            self._roll_for_request(wall_ms)
             return REQUESTED if self._limit >= self._request_end else 0.0
         dirt = self.dirt(wall_ms)
         return dirt.ratio + dirt.is_overdue if dirt.is_due(config) else 0.0
@@ -93,8 +97,8 @@ class Compaction:
         log = self._log
         if self._is_requested or not self._is_possible or self.dirt(wall_ms).end_offset < log.active.base_offset:
             return wall_ms  # closed segments may be too young, or not committed
-        dirty = (one for one in log.segments[:-1] if one.next_offset > self.cleaned_to)
-        return min((one.created_ms + log.config.max_compaction_lag_ms for one in dirty), default=NEVER)
+        dirty = (segment for segment in log.segments[:-1] if segment.next_offset > self.cleaned_to)
+        return min((segment.created_ms + log.config.max_compaction_lag_ms for segment in dirty), default=NEVER)
 
     @property
     def is_waiting(self) -> bool:
@@ -103,13 +107,17 @@ class Compaction:
 
     def begin(self, wall_ms: int, *, map_bytes: int, map_load: float) -> Cleaning:
         """Plan a pass: select the segments, and collect all that the cleaner needs to know about the log."""
-        log, config, limit = self._log, self._log.config, self._limit
+        log = self._log
+        config = self._log.config
+        limit = self._limit
         dirt = self.dirt(wall_ms)
         segments = tuple(segment for segment in log.segments[:-1] if segment.next_offset <= dirt.end_offset)
         self._begun_to = max(self._begun_to, dirt.end_offset)
         job = CleaningJob(
             directory=log.directory,
-            sources=tuple(Source(one.base_offset, one.next_offset, one.size, one.created_ms) for one in segments),
+            sources=tuple(
+                Source(segment.base_offset, segment.next_offset, segment.size, segment.created_ms) for segment in segments
+            ),
             first_dirty=dirt.first_dirty,
             has_gaps=log.has_gaps,
             now_ms=wall_ms,
@@ -135,7 +143,7 @@ class Compaction:
         """
         log = self._log
         old = [segment for segment in cleaning.segments if cleaned.base_offset <= segment.base_offset < cleaned.next_offset]
-        if not self._is_possible or log.truncations != cleaning.truncations or not _is_run(log.segments, old):
+        if not self._is_possible or log.truncations != cleaning.truncations or not _are_still_in_log(log.segments, old):
             return None
         if not cleaned.is_changed:
             return partial(log.disk.delete, f"{log.directory}/{cleaned_name(cleaned.base_offset)}")
@@ -185,15 +193,15 @@ class Compaction:
         """
         log = self._log
         lag_ms = 0 if self._is_requested else min(self._settings.upload_lag_ms, log.config.max_compaction_lag_ms)
-        recent = (one.base_offset for one in log.segments if 0 <= wall_ms - one.written_ms < lag_ms)
+        recent = (segment.base_offset for segment in log.segments if 0 <= wall_ms - segment.written_ms < lag_ms)
         return max(self.cleaned_to, next(recent, log.end_offset)) if lag_ms else log.end_offset
 
     def _is_current(self, cleaning: Cleaning, base_offset: Offset) -> bool:
         """Return whether the segment that begins at `base_offset` is still the one that the pass has read."""
         if self._log.truncations != cleaning.truncations:
             return False
-        held = [segment for segment in self._log.segments if segment.base_offset == base_offset]
-        return bool(held) and held[0] in cleaning.segments
+        matching = [segment for segment in self._log.segments if segment.base_offset == base_offset]
+        return bool(matching) and matching[0] in cleaning.segments
 
     @property
     def _limit(self) -> int:
@@ -214,14 +222,15 @@ class Compaction:
         request = self._log.config.quorumlog_compaction_request
         return request > 0 and request != self.request_met
 
-    def _close_active(self, wall_ms: int) -> None:
+    def _roll_for_request(self, wall_ms: int) -> None:
         """Roll the active segment once for each request, so that all records from before the request can be compacted."""
         request = self._log.config.quorumlog_compaction_request
         if self._request == request:
             return
         if self._log.active.size > 0:
             self._log.roll(wall_ms)
-        self._request, self._request_end = request, self._log.end_offset
+        self._request = request
+        self._request_end = self._log.end_offset
 
 
 def _last_batches(log: Log) -> list[ProducerEnd]:
@@ -232,9 +241,9 @@ def _last_batches(log: Log) -> list[ProducerEnd]:
     ]
 
 
-def _is_run(segments: Sequence[Segment], old: Sequence[Segment]) -> bool:
+def _are_still_in_log(segments: Sequence[Segment], old: Sequence[Segment]) -> bool:
     """Return whether the `old` segments are still consecutive members of `segments`, and none is the active one."""
     if not old or old[0] not in segments:
         return False
-    at = segments.index(old[0])
-    return list(segments[at : at + len(old)]) == list(old) and at + len(old) < len(segments)
+    index = segments.index(old[0])
+    return list(segments[index : index + len(old)]) == list(old) and index + len(old) < len(segments)

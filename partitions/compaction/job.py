@@ -141,7 +141,8 @@ def grouped(sources: Sequence[Source], *, end_offset: Offset, segment_bytes: int
         )
         if group and not fits:
             yield tuple(group)
-            group, size = [], 0
+            group = []
+            size = 0
         group.append(source)
         size += source.size
     if group:

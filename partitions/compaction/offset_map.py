@@ -36,13 +36,13 @@ class OffsetMap:
     def put(self, key: bytes, offset: Offset) -> bool:
         """Store `offset` as the last offset of the key. Return False if the key is new and the map is full."""
         first, second = _HALVES.unpack(blake2b(key, digest_size=HASH_BYTES).digest())
-        slot = self._find(first, second)
+        slot = self._find_slot(first, second)
         if not self._offsets[slot]:
             if self._count >= self._count_max:
                 if self._slots >= self._slots_max:
                     return False
                 self._grow()
-                slot = self._find(first, second)
+                slot = self._find_slot(first, second)
             self._firsts[slot], self._seconds[slot] = first, second
             self._count += 1
         self._offsets[slot] = offset + 1
@@ -51,13 +51,13 @@ class OffsetMap:
     def get(self, key: bytes) -> int:
         """Return the last offset of the key, or -1 if it is not in the map."""
         first, second = _HALVES.unpack(blake2b(key, digest_size=HASH_BYTES).digest())
-        return self._offsets[self._find(first, second)] - 1
+        return self._offsets[self._find_slot(first, second)] - 1
 
     def widen(self) -> None:
         """Double the size limit, for a first batch whose keys do not fit. Otherwise compaction could make no progress."""
         self._slots_max *= 2
 
-    def _find(self, first: int, second: int) -> int:
+    def _find_slot(self, first: int, second: int) -> int:
         """Return the slot of the hash with these two halves, or the empty slot in which it belongs."""
         firsts, seconds, offsets, slots = self._firsts, self._seconds, self._offsets, self._slots
         slot = first % slots
@@ -81,7 +81,7 @@ class OffsetMap:
         self._make(min(self._slots * GROWTH, self._slots_max))
         for first, second, offset in zip(firsts, seconds, offsets, strict=True):
             if offset:
-                slot = self._find(first, second)
+                slot = self._find_slot(first, second)
                 self._firsts[slot], self._seconds[slot], self._offsets[slot] = first, second, offset
 
 

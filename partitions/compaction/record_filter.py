@@ -36,11 +36,11 @@ class RecordFilter:
 
     def __init__(self, job: CleaningJob, seen: OffsetMap, *, end_offset: Offset) -> None:
         self._job = job
-        self._seen = seen
+        self._last_offsets = seen
         self._end_offset = end_offset  # the map covers only the records below this offset
         self.transactions = CleanedTransactions(job.aborted)
         self._epoch_starts = frozenset(job.epoch_starts)
-        self._producers = {one.producer_id: one for one in job.producers}
+        self._producers = {producer.producer_id: producer for producer in job.producers}
         self.records_read = 0
         self.records_kept = 0
         self.unreadable = 0  # batches that are kept because their records cannot be read
@@ -65,14 +65,14 @@ class RecordFilter:
             self.first_unreadable = self.first_unreadable if self.unreadable else header.base_offset
             self.unreadable += 1
             return batch
-        kept, is_idle_mark = self._kept(header, slices)
+        kept, is_idle_marker = self._kept(header, slices)
         self.records_read += len(slices)
         self.records_kept += len(kept)
         if not kept:
             if not is_last and not self._is_needed(header):
                 return None
             return batch if header.is_control or not slices else emptied(header)
-        has_deletions = is_idle_mark or (not header.is_control and not all(has_value for _, _, has_value, _, _ in kept))
+        has_deletions = is_idle_marker or (not header.is_control and not all(has_value for _, _, has_value, _, _ in kept))
         if has_deletions and header.delete_horizon_ms == NO_TIMESTAMP:
             return _with_horizon(header, data, kept, self._job.now_ms + self._job.delete_retention_ms)
         if len(kept) == len(slices):
@@ -93,19 +93,21 @@ class RecordFilter:
 
     def _kept(self, header: BatchHeader, slices: list[Slice]) -> tuple[list[Slice], bool]:
         """Return the records of a batch that stay, and whether it is the marker of a transaction without remaining records."""
-        is_over = NO_TIMESTAMP < header.delete_horizon_ms <= self._job.now_ms
+        is_past_horizon = NO_TIMESTAMP < header.delete_horizon_ms <= self._job.now_ms
         if header.is_control:
             is_idle = self.transactions.is_idle(header, slices[0][1] if slices else None)
-            return ([] if is_idle and is_over else slices), is_idle
+            return ([] if is_idle and is_past_horizon else slices), is_idle
         if self.transactions.is_aborted(header):
             return [], False
-        base, end, get = header.base_offset, self._end_offset, self._seen.get
+        base = header.base_offset
+        end = self._end_offset
+        last_offset_of = self._last_offsets.get
         kept = []
-        for one in slices:
-            delta, key, has_value, _, _ = one
+        for record in slices:
+            delta, key, has_value, _, _ = record
             offset = base + delta
-            if offset >= end or (key is not None and (has_value or not is_over) and offset >= get(key)):
-                kept.append(one)
+            if offset >= end or (key is not None and (has_value or not is_past_horizon) and offset >= last_offset_of(key)):
+                kept.append(record)
         return kept, False
 
     def _is_needed(self, header: BatchHeader) -> bool:

@@ -14,7 +14,7 @@ from quorumlog.wire.batches import BatchHeader
 from ..producers.aborted import AbortedTransaction
 
 ABORT = 0
-_MARK = struct.Struct(">hh")  # version, type: the key of a marker
+_MARKER_KEY = struct.Struct(">hh")  # version, type: the key of a marker
 
 
 class CleanedTransactions:
@@ -25,9 +25,9 @@ class CleanedTransactions:
 
     def __init__(self, aborted: Sequence[AbortedTransaction]) -> None:
         # Aborted transactions that the read has not reached.
-        self._coming = deque(sorted(aborted, key=lambda one: (one.first_offset, one.producer_id)))
+        self._upcoming = deque(sorted(aborted, key=lambda transaction: (transaction.first_offset, transaction.producer_id)))
         self._open: dict[int, AbortedTransaction] = {}  # aborted transactions that the read is within, by producer id
-        self._seen: dict[int, None] = {}  # the producers of these of which a batch was read
+        self._aborted_with_batches: dict[int, None] = {}  # the producers in `_open` of which a batch was read
         self._committed: dict[int, None] = {}  # producers with a batch of a committed transaction whose marker is not read yet
 
     def is_aborted(self, header: BatchHeader) -> bool:
@@ -36,7 +36,7 @@ class CleanedTransactions:
         if not header.is_transactional:
             return False
         if header.producer_id in self._open:
-            self._seen[header.producer_id] = None
+            self._aborted_with_batches[header.producer_id] = None
             return True
         self._committed[header.producer_id] = None
         return False
@@ -48,13 +48,13 @@ class CleanedTransactions:
         """
         self._advance(header)
         producer_id = header.producer_id
-        if key is None or len(key) < _MARK.size:  # emptied by another broker: Kafka does that, we do not
+        if key is None or len(key) < _MARKER_KEY.size:  # emptied by another broker: Kafka does that, we do not
             self._open.pop(producer_id, None)
             return True
-        if _MARK.unpack_from(key)[1] != ABORT:
+        if _MARKER_KEY.unpack_from(key)[1] != ABORT:
             return self._committed.pop(producer_id, False) is False
         is_known = self._open.pop(producer_id, None) is not None
-        return not is_known or self._seen.pop(producer_id, False) is False
+        return not is_known or self._aborted_with_batches.pop(producer_id, False) is False
 
     def on_unreadable(self, header: BatchHeader) -> None:
         """Account for a batch whose records cannot be read: it is kept, so the marker of its transaction must be kept, too.
@@ -68,7 +68,7 @@ class CleanedTransactions:
 
     def _advance(self, header: BatchHeader) -> None:
         """Open the aborted transactions that begin at or before the end of this batch."""
-        while self._coming and self._coming[0].first_offset <= header.last_offset:
-            aborted = self._coming.popleft()
+        while self._upcoming and self._upcoming[0].first_offset <= header.last_offset:
+            aborted = self._upcoming.popleft()
             if aborted.last_offset >= header.base_offset:  # otherwise it ended before the dirty part, where the first read begins
                 self._open[aborted.producer_id] = aborted
