@@ -115,7 +115,8 @@ class Dedup:
         if pairs:
             ordered = sorted(pairs.union(self.ids.since(0)[1]), key=lambda pair: pair[1])
             forget_saved(self._store, self._keys)
-            self._chunks, self._saved_to = deque(), 0
+            self._chunks = deque()
+            self._saved_to = 0
             self.ids.forget_from(0)
             self.ids.learn(ordered, wall_ms)
 
@@ -153,7 +154,8 @@ def adapted(
 
     Switching it off deletes the stored ids. After it is switched on, only later records are remembered.
     """
-    window_ms, ids_max = config.quorumlog_dedup_window_ms, config.quorumlog_dedup_ids_max
+    window_ms = config.quorumlog_dedup_window_ms
+    ids_max = config.quorumlog_dedup_ids_max
     if window_ms <= 0 or is_internal(tp.topic):
         if held is not None:
             forget_saved(store, keys)
@@ -186,19 +188,22 @@ def events_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> Events:
         raise BatchError(f"{header.record_count} records in a batch; at most {RECORDS_MAX} are read")
     data = bytes(decompress(header.compression, memoryview(batch)[HEADER_SIZE : header.size], bytes_max=bytes_max))
     marked = marked_records(data, header) if EVENT_ID in data else []
-    ids, unscoped = [hashed(event_id) if event_id else None for _, event_id, _, _ in marked], {}
+    ids = [hashed(event_id) if event_id else None for _, event_id, _, _ in marked]
+    unscoped = {}
     if marked and EVENT_SCOPE in data:
         for index, (_, scope, _, _) in enumerate(marked_records(data, header, EVENT_SCOPE)):
-            if scope and (plain := ids[index]):
-                ids[index] = one = scoped(plain, scope)
-                unscoped[one] = plain
+            if scope and (plain_id := ids[index]):
+                ids[index] = scoped_id = scoped(plain_id, scope)
+                unscoped[scoped_id] = plain_id
     return Events(data, marked, ids, unscoped)
 
 
 def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int) -> list[Pair]:
     """Return the hashed event ids of a stored batch, with their offsets. Raises BatchError."""
     events = events_of(batch, header, bytes_max)
-    return [(one, header.base_offset + record[0]) for record, one in zip(events.marked, events.ids, strict=True) if one]
+    return [
+        (event_id, header.base_offset + record[0]) for record, event_id in zip(events.marked, events.ids, strict=True) if event_id
+    ]
 
 
 def _range(keys: Keys) -> tuple[bytes, bytes]:
@@ -210,7 +215,7 @@ def _encoded(marks: Sequence[Mark], pairs: Sequence[Pair]) -> bytes:
     """Serialize a chunk of event ids."""
     parts = [_HEAD.pack(VERSION, len(marks), len(pairs))]
     parts += (_MARK.pack(mark.first_offset, mark.begun_ms, mark.last_ms) for mark in marks)
-    parts += (one for one, _ in pairs)
+    parts += (event_id for event_id, _ in pairs)
     parts.append(struct.pack(f">{len(pairs)}q", *(offset for _, offset in pairs)))
     return b"".join(parts)
 
@@ -223,5 +228,5 @@ def _decoded(value: bytes) -> tuple[list[Mark], list[Pair]]:
     end = position + id_count * ID_BYTES
     offsets = struct.unpack_from(f">{id_count}q", value, end)
     return marks, [
-        (value[at : at + ID_BYTES], offset) for at, offset in zip(range(position, end, ID_BYTES), offsets, strict=True)
+        (value[start : start + ID_BYTES], offset) for start, offset in zip(range(position, end, ID_BYTES), offsets, strict=True)
     ]

@@ -76,20 +76,21 @@ class EventIds:
 
     def resize(self, *, window_ms: int, ids_max: int) -> None:
         """Change the window and the capacity, and forget the ids that exceed them."""
-        self._window_ms, self._ids_max = window_ms, ids_max
+        self._window_ms = window_ms
+        self._ids_max = ids_max
         self.expire(self.now_ms)
         self._make_room()
 
     def known(self, ids: Sequence[bytes], wall_ms: int) -> dict[bytes, int]:
         """Return the offset of each of these hashed ids that was seen within the window."""
         self.expire(wall_ms)
-        found: dict[bytes, int] = {}
+        offsets: dict[bytes, int] = {}
         for generation in self._generations:
-            held = generation.ids
-            found.update([(one, held[one]) for one in ids if one in held])
-        if self._generations and min(found.values(), default=self.floor) < self.floor:
-            return {one: offset for one, offset in found.items() if offset >= self.floor}
-        return found
+            remembered = generation.ids
+            offsets.update([(event_id, remembered[event_id]) for event_id in ids if event_id in remembered])
+        if self._generations and min(offsets.values(), default=self.floor) < self.floor:
+            return {event_id: offset for event_id, offset in offsets.items() if offset >= self.floor}
+        return offsets
 
     def learn(self, pairs: Sequence[Pair], wall_ms: int) -> None:
         """Remember the hashed ids and the offsets of records that were just appended to the log."""
@@ -111,9 +112,9 @@ class EventIds:
         while generations and generations[-1].last_offset >= offset:
             ids = generations[-1].ids
             while ids:
-                one, at = ids.popitem()
-                if at < offset:
-                    ids[one] = generations[-1].last_offset = at
+                event_id, record_offset = ids.popitem()
+                if record_offset < offset:
+                    ids[event_id] = generations[-1].last_offset = record_offset
                     break
             else:
                 generations.pop()
@@ -125,7 +126,8 @@ class EventIds:
     def expire(self, wall_ms: int) -> None:
         """Forget the ids that are older than the window."""
         self.now_ms = max(self.now_ms, wall_ms)
-        marks, oldest_ms = self._marks, self.now_ms - self._window_ms
+        marks = self._marks
+        oldest_ms = self.now_ms - self._window_ms
         while marks and marks[0].last_ms < oldest_ms:
             marks.popleft()
             self._raise_floor(marks[0].first_offset if marks else self._end)
@@ -171,15 +173,16 @@ class EventIds:
 
     def _add(self, pairs: Sequence[Pair], now_ms: int) -> None:
         """Insert ids into the newest generation, and begin a new one whenever that is full or too old."""
-        room, lasts_ms = max(1, self._ids_max // GENERATIONS), self._window_ms // GENERATIONS
-        for start in range(0, len(pairs), room):
-            piece = pairs[start : start + room]
+        generation_ids_max = max(1, self._ids_max // GENERATIONS)
+        generation_ms = self._window_ms // GENERATIONS
+        for start in range(0, len(pairs), generation_ids_max):
+            piece = pairs[start : start + generation_ids_max]
             newest = self._generations[-1] if self._generations else None
-            if newest is None or now_ms - newest.begun_ms > lasts_ms or len(newest.ids) + len(piece) > room:
+            if newest is None or now_ms - newest.begun_ms > generation_ms or len(newest.ids) + len(piece) > generation_ids_max:
                 newest = _Generation(now_ms, piece[-1][1], {})
                 self._generations.append(newest)
-            for one, _ in piece:  # otherwise it would keep its old position in the dictionary's order
-                newest.ids.pop(one, None)
+            for event_id, _ in piece:  # otherwise it would keep its old position in the dictionary's order
+                newest.ids.pop(event_id, None)
             newest.ids.update(piece)
             newest.last_offset = piece[-1][1]
         self._end = pairs[-1][1] + 1

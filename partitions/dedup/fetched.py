@@ -32,11 +32,11 @@ def fetched_ids(data: memoryview, bytes_max: int) -> FetchedIds:
 
     Safe to call from any thread. A batch that cannot be read has no ids, as in `Dedup.learn`.
     """
-    found: FetchedIds = {}
+    ids_by_position: FetchedIds = {}
     with suppress(BatchError):  # the append refuses what is no batch
         for position, header in iterate_headers(data):
             if header.compression and may_have_ids(header):
-                found[position] = []
+                ids_by_position[position] = []
                 with suppress(BatchError):
-                    found[position] = ids_in(data[position:], header, bytes_max)
-    return found
+                    ids_by_position[position] = ids_in(data[position:], header, bytes_max)
+    return ids_by_position

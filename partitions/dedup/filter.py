@@ -45,27 +45,27 @@ def sift(
     marked, ids = events.marked, events.ids
     if not any(ids):
         return Sifted(batch, header, [])
-    known = _known(events, dedup, wall_ms)
+    offsets_by_id = _find_originals(events, dedup, wall_ms)
     kept: list[Marked] = []
     learned: list[Pair] = []
     originals: list[int] = []
-    for record, one in zip(marked, ids, strict=True):
-        if one is None:
+    for record, event_id in zip(marked, ids, strict=True):
+        if event_id is None:
             kept.append(record)
-        elif one in known:
-            originals.append(known[one])
+        elif event_id in offsets_by_id:
+            originals.append(offsets_by_id[event_id])
         else:
-            known[one] = end_offset + record[0]
-            learned.append((one, known[one]))
+            offsets_by_id[event_id] = end_offset + record[0]
+            learned.append((event_id, offsets_by_id[event_id]))
             kept.append(record)
     if not originals:
         return Sifted(batch, header, learned)
     dedup.dropped += len(originals)
     if not kept:
-        left = emptied(header)
-        return Sifted(left, read_header(left), [], Originals(originals[0], max(originals)))
-    left = _without(header, events.data, kept, config)
-    return Sifted(left, read_header(left), learned)
+        remaining = emptied(header)
+        return Sifted(remaining, read_header(remaining), [], Originals(originals[0], max(originals)))
+    remaining = _with_only(header, events.data, kept, config)
+    return Sifted(remaining, read_header(remaining), learned)
 
 
 def originals_of_repeat(events: Events, dedup: Dedup, known: ProducerBatch, wall_ms: int) -> Originals:
@@ -73,28 +73,32 @@ def originals_of_repeat(events: Events, dedup: Dedup, known: ProducerBatch, wall
 
     They are those of `known`, its first copy, or those of the originals if it had only duplicates.
     """
-    place = Originals(known.first_offset, known.last_offset)
-    ids = [one for one in events.ids if one is not None]
-    originals = _known(events, dedup, wall_ms)
-    is_known = 0 < len(events.ids) == len(ids) and all(one in originals for one in ids)
-    if not is_known or any(place.first <= one <= place.last for one in originals.values()):
-        return place
-    return Originals(originals[ids[0]], max(place.last, *originals.values()))
+    first_copy = Originals(known.first_offset, known.last_offset)
+    ids = [event_id for event_id in events.ids if event_id is not None]
+    originals = _find_originals(events, dedup, wall_ms)
+    is_known = 0 < len(events.ids) == len(ids) and all(event_id in originals for event_id in ids)
+    if not is_known or any(first_copy.first <= offset <= first_copy.last for offset in originals.values()):
+        return first_copy
+    return Originals(originals[ids[0]], max(first_copy.last, *originals.values()))
 
 
-def _known(events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, int]:
+def _find_originals(events: Events, dedup: Dedup, wall_ms: int) -> dict[bytes, int]:
     """Return the offset of the original for each event id of the batch that was seen before.
 
     An original without a scope counts for each scope, because an older gateway may have sent it.
     """
-    known = dedup.ids.known([one for one in events.ids if one is not None], wall_ms)
+    originals = dedup.ids.known([event_id for event_id in events.ids if event_id is not None], wall_ms)
     if not events.unscoped:
-        return known
-    shared = dedup.ids.known([*events.unscoped.values()], wall_ms)
-    return {one: shared[plain] for one, plain in events.unscoped.items() if plain in shared} | known
+        return originals
+    unscoped_originals = dedup.ids.known([*events.unscoped.values()], wall_ms)
+    return {
+        scoped_id: unscoped_originals[plain_id]
+        for scoped_id, plain_id in events.unscoped.items()
+        if plain_id in unscoped_originals
+    } | originals
 
 
-def _without(header: BatchHeader, data: bytes, kept: list[Marked], config: TopicConfig) -> bytes:
+def _with_only(header: BatchHeader, data: bytes, kept: list[Marked], config: TopicConfig) -> bytes:
     """Rebuild a batch with only the `kept` records."""
     wanted = wanted_compression(config)
     return rebuilt(
