@@ -37,8 +37,11 @@ CANCELLATION = -1  # as the due time of an item: it cancels records
 NO_TRANSACTION = -1
 FLOOR_BYTES_MAX = HEADER_SIZE + 24
 ITEMS_BYTES_MAX = 1 << 31  # the leader has limited them
-_KEY, _HEAD, _ITEM = struct.Struct(">hh"), struct.Struct(">qB"), struct.Struct(">qqHI")
-_OFFSET, _OUTCOME = struct.Struct(">q"), struct.Struct(">q?")
+_KEY = struct.Struct(">hh")
+_HEAD = struct.Struct(">qB")
+_ITEM = struct.Struct(">qqHI")
+_OFFSET = struct.Struct(">q")
+_OUTCOME = struct.Struct(">q?")
 _TARGET = struct.Struct(">iqq")
 
 
@@ -125,7 +128,7 @@ def build_entry(entry: Entry, wall_ms: int, compression: Compression = Compressi
     if entry.kind in (Kind.PARKED, Kind.MOVED):
         value = _HEAD.pack(entry.producer_id, compression) + compress(compression, _packed(entry.items))
     else:
-        value = b"".join([*map(_OFFSET.pack, entry.offsets), *(_OUTCOME.pack(*one) for one in entry.outcomes)])
+        value = b"".join([*map(_OFFSET.pack, entry.offsets), *(_OUTCOME.pack(*outcome) for outcome in entry.outcomes)])
     return build_batch([Record(timestamp=wall_ms, key=_KEY.pack(VERSION, entry.kind), value=value)], is_control=True)
 
 
@@ -135,7 +138,8 @@ def read_entry(batch: Buffer) -> Entry:
     check_crc(memoryview(batch)[: header.size], header)
     try:
         ((key, value),) = keys_and_values(batch, header, decompressed_bytes_max=header.size)
-        kind, value = Kind(_KEY.unpack(key or b"")[1]), value or b""
+        kind = Kind(_KEY.unpack(key or b"")[1])
+        value = value or b""
         if kind in (Kind.PARKED, Kind.MOVED):
             producer_id, compression = _HEAD.unpack_from(value)
             data = decompress(compression, memoryview(value)[_HEAD.size :], bytes_max=ITEMS_BYTES_MAX)
@@ -157,7 +161,7 @@ def floor_in(batch: Buffer) -> Offset | None:
 
 
 def encode_targets(targets: Iterable[Target]) -> bytes:
-    return b"".join([_TARGET.pack(*one) for one in targets])
+    return b"".join([_TARGET.pack(*target) for target in targets])
 
 
 def decode_targets(data: bytes) -> list[Target]:
@@ -166,12 +170,15 @@ def decode_targets(data: bytes) -> list[Target]:
 
 def _packed(items: Iterable[Item]) -> bytes:
     """Serialize the items of an entry, without compression."""
-    return b"".join([_ITEM.pack(origin, due_ms, len(name), len(body)) + name + body for origin, due_ms, name, body in items])
+    return b"".join(
+        [_ITEM.pack(origin, due_ms, len(record_id), len(body)) + record_id + body for origin, due_ms, record_id, body in items]
+    )
 
 
 def _unpacked(data: bytes) -> list[Item]:
     """Parse the decompressed items of an entry."""
-    items, position = [], 0
+    items = []
+    position = 0
     while position < len(data):
         origin, due_ms, id_size, body_size = _ITEM.unpack_from(data, position)
         body_at = position + _ITEM.size + id_size

@@ -30,9 +30,9 @@ DELAYED_MAX = 20_000  # in one batch: each replica applies them in one step
 SECONDS = range(10**9, 10**11)  # from 2001 on, in seconds; as milliseconds they are before 1974
 SHOWN_BYTES = 40
 _AT, _AFTER, _ID, _CANCEL, _UNTIL = (
-    one.encode() for one in (DELIVER_AT, DELIVER_AFTER, DELIVER_ID, DELIVER_CANCEL, DELAYED_UNTIL)
+    name.encode() for name in (DELIVER_AT, DELIVER_AFTER, DELIVER_ID, DELIVER_CANCEL, DELAYED_UNTIL)
 )
-_OURS = frozenset({_AT, _AFTER, _ID, _CANCEL, _UNTIL})
+_DELAY_HEADERS = frozenset({_AT, _AFTER, _ID, _CANCEL, _UNTIL})
 _OFFSET_ID = OFFSET_ID.encode()
 _PREFIX = b"deliver-"
 _NUMBER = re.compile(rb"[0-9]{1,18}")
@@ -74,14 +74,14 @@ class Split:
         A due time in the past becomes the present.
         """
         return [
-            Item(base_offset + delta, at_ms if at_ms == CANCELLATION else max(at_ms, now_ms + after_ms), name, body)
-            for delta, at_ms, after_ms, name, body, _ in self.requests
+            Item(base_offset + delta, at_ms if at_ms == CANCELLATION else max(at_ms, now_ms + after_ms), record_id, body)
+            for delta, at_ms, after_ms, record_id, body, _ in self.requests
         ]
 
     @property
     def keyed(self) -> list[tuple[bytes, bytes]]:
         """The distinct pairs of id and record key of the cancellations that have a key."""
-        return list(dict.fromkeys((one.id, one.key) for one in self.requests if one.key))
+        return list(dict.fromkeys((request.id, request.key) for request in self.requests if request.key))
 
     def with_targets(self, targets: Sequence[Target], *, are_cancelled: bool) -> "Split":
         """Return a copy with the records that a search of all partitions has found for its cancellations.
@@ -89,9 +89,11 @@ class Split:
         Unless they `are_cancelled` already, the first cancellation with a key stores them. Ids that are offsets are blanked: the
         search has resolved them, and here they could name a record with another key.
         """
-        requests = [one._replace(id=_OFFSET_ID) if one.key and is_offset(one.id) else one for one in self.requests]
+        requests = [
+            request._replace(id=_OFFSET_ID) if request.key and is_offset(request.id) else request for request in self.requests
+        ]
         if not are_cancelled:
-            first = next(index for index, one in enumerate(requests) if one.key)
+            first = next(index for index, request in enumerate(requests) if request.key)
             requests[first] = requests[first]._replace(body=encode_targets(targets))
         return replace(self, requests=requests, targets=targets)
 
@@ -101,9 +103,10 @@ class Split:
         A cancellation with the id or the key of a delayed record of the batch is left out, because that record may be the
         replacement of what it cancels.
         """
-        delayed = [one for one in self.requests if one.at_ms != CANCELLATION]
-        ids, keys = {one.id for one in delayed}, {key_of(one) or None for one in delayed}
-        kept = [one for one in self.requests if one.id not in ids and one.key not in keys]
+        delayed = [request for request in self.requests if request.at_ms != CANCELLATION]
+        ids = {request.id for request in delayed}
+        keys = {key_of(request) or None for request in delayed}
+        kept = [request for request in self.requests if request.id not in ids and request.key not in keys]
         header = read_header(self.rest)._replace(producer_id=NO_PRODUCER, producer_epoch=-1, base_sequence=NO_SEQUENCE)
         return replace(self, requests=kept, rest=emptied(header))
 
@@ -124,7 +127,9 @@ def split(tp: TopicPartition, data: bytes, header: BatchHeader, config: TopicCon
     Return None if it has neither. `data` is the decompressed payload. Raises BatchError, and ClusterError for invalid headers or
     too many delayed records.
     """
-    requests, kept, errors = list[Request](), list[tuple[int, int]](), list[RecordError]()
+    requests = list[Request]()
+    kept = list[tuple[int, int]]()
+    errors = list[RecordError]()
     for delta, _, start, end in marked_records(data, header):
         try:
             request = _request(data, start, delta, config.quorumlog_delay_max_ms, wall_ms)
@@ -152,7 +157,9 @@ def delivered_batch(items: Sequence[Item], config: TopicConfig, wall_ms: int) ->
         until = b"%d" % item.due_ms
         fields = b"".join((b"\x00\x00", signed_varint(delta), item.body, _UNTIL_KEY, signed_varint(len(until)), until))
         pieces += (signed_varint(len(fields)), fields)
-    data, count, compression = b"".join(pieces), len(items), wanted_compression(config)
+    data = b"".join(pieces)
+    count = len(items)
+    compression = wanted_compression(config)
     level = None if compression is None else level_of(compression, config)
     if compression is None:  # a single record may have passed the limit only because its producer had compressed it
         compression = Compression.GZIP if HEADER_SIZE + len(data) > config.max_message_bytes else Compression.NONE
@@ -172,7 +179,8 @@ def _rest(data: bytes, header: BatchHeader, kept: list[tuple[int, int]], config:
     if not kept:
         return emptied(header)
     newest = newest_timestamp(header, data, (start for start, _ in kept))
-    records, wanted = b"".join([data[start:end] for start, end in kept]), wanted_compression(config)
+    records = b"".join([data[start:end] for start, end in kept])
+    wanted = wanted_compression(config)
     level = None if wanted is None else level_of(wanted, config)
     rest = rebuilt(header, records, record_count=len(kept), newest_timestamp=newest, level=level)
     assert read_header(rest).last_offset_delta == header.last_offset_delta
@@ -187,34 +195,38 @@ def _request(data: bytes, start: int, delta: int, delay_max_ms: int, wall_ms: in
     body_at = varint(data, varint(data, varint(data, start)[1] + 1)[1])[1]  # after length, attributes, time and offset
     headers_at = _skip(data, _skip(data, body_at))
     count, position = varint(data, headers_at)
-    ours, others, repeated = dict[bytes, bytes](), list[bytes](), b""
+    delay_headers = dict[bytes, bytes]()
+    kept_headers = list[bytes]()
+    repeated = b""
     for _ in range(count):
         size, name_at = varint(data, position)
         name = data[name_at : name_at + size].lower()
         size, value_at = varint(data, name_at + size)
         end = value_at + max(0, size)
-        if name in _OURS and name != _UNTIL:
-            repeated = name if name in ours else repeated
-            ours[name] = data[value_at:end]
-        if name == _ID or name not in _OURS:
-            others.append(data[position:end])
+        if name in _DELAY_HEADERS and name != _UNTIL:
+            repeated = name if name in delay_headers else repeated
+            delay_headers[name] = data[value_at:end]
+        if name == _ID or name not in _DELAY_HEADERS:
+            kept_headers.append(data[position:end])
         position = end
-    chosen = [name.decode() for name in (_AT, _AFTER, _CANCEL) if name in ours]
+    chosen = [name.decode() for name in (_AT, _AFTER, _CANCEL) if name in delay_headers]
     if not chosen:
         return None
     if len(chosen) > 1:
         raise ValueError(f"The headers {' and '.join(chosen)} exclude each other.")
     if repeated:
         raise ValueError(f"The header {repeated.decode()} occurs more than once.")
-    if _CANCEL in ours:
-        name, key = _id(DELIVER_CANCEL, ours[_CANCEL]), data[varint(data, body_at)[1] : _skip(data, body_at)]
+    if _CANCEL in delay_headers:
+        name = _id(DELIVER_CANCEL, delay_headers[_CANCEL])
+        key = data[varint(data, body_at)[1] : _skip(data, body_at)]
         is_placeholder = key == name and is_offset(name)  # earlier versions of `quorumlog delays cancel` send this key
         return Request(delta, CANCELLATION, 0, name, b"", b"" if is_placeholder else key)
-    at_ms, after_ms = (_time(ours[_AT]), 0) if _AT in ours else (0, _delay(ours[_AFTER]))
+    at_ms, after_ms = (_time(delay_headers[_AT]), 0) if _AT in delay_headers else (0, _delay(delay_headers[_AFTER]))
     if (delay_ms := max(after_ms, at_ms - wall_ms)) > delay_max_ms:
         raise ValueError(f"The header {chosen[0]} requests a delay of {delay_ms} ms; {DELAY_MAX} is {delay_max_ms}.")
-    body = b"".join([data[body_at:headers_at], signed_varint(len(others) + 1), *others])  # the last one is added when due
-    return Request(delta, at_ms, after_ms, _id(DELIVER_ID, ours[_ID]) if _ID in ours else b"", body)
+    # The count includes `delayed-until`, which is added at the delivery.
+    body = b"".join([data[body_at:headers_at], signed_varint(len(kept_headers) + 1), *kept_headers])
+    return Request(delta, at_ms, after_ms, _id(DELIVER_ID, delay_headers[_ID]) if _ID in delay_headers else b"", body)
 
 
 def _skip(data: bytes, position: int) -> int:

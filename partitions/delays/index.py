@@ -28,7 +28,8 @@ class EntryIndex:
     """
 
     def __init__(self, store: KVStore, keys: Keys, *, is_blank: bool = False) -> None:
-        self._store, self._keys = store, keys
+        self._store = store
+        self._keys = keys
         self.newest = NOTHING if is_blank else self._find_newest(OFFSET_MAX)
         """The offset of the last entry, or -1. For a log without entries, nothing else is ever read."""
         self.floors_learned = 0  # counts the FLOOR entries since the start, so that a schedule notices a new one
@@ -44,8 +45,8 @@ class EntryIndex:
 
     def floor(self, end: Offset) -> Offset:
         """Return the floor that the last FLOOR entry below `end` states, or 0. No entry below the floor has a waiting record."""
-        found = self._store.floor(self._keys.floor(end - 1), self._keys.floor(0)) if end > 0 else None
-        return 0 if found is None else int.from_bytes(found[1], "big")
+        row = self._store.floor(self._keys.floor(end - 1), self._keys.floor(0)) if end > 0 else None
+        return 0 if row is None else int.from_bytes(row[1], "big")
 
     def kept_from(self, committed_end: Offset) -> Offset:
         """Return the offset of the first entry that may still have a waiting record, or else `committed_end`.
@@ -92,15 +93,16 @@ class EntryIndex:
 
     def _find_newest(self, below: Offset) -> Offset:
         """Return the offset of the last entry before the offset `below`, or -1."""
-        found = self._store.floor(self._keys.entry(below - 1), self._keys.entry(0)) if below > 0 else None
-        return NOTHING if found is None else self._keys.number_of(found[0])
+        row = self._store.floor(self._keys.entry(below - 1), self._keys.entry(0)) if below > 0 else None
+        return NOTHING if row is None else self._keys.number_of(row[0])
 
 
 def without_entries(buffers: Sequence[Buffer]) -> list[Buffer]:
     """Return the batches as a consumer gets them: each entry of delayed records is replaced with an empty ordinary batch."""
     shown: list[Buffer] = []
     for buffer in buffers:
-        view, start = memoryview(buffer), 0
+        view = memoryview(buffer)
+        start = 0
         try:
             for position, header in iterate_headers(view):
                 if is_entry(header):

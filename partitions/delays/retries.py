@@ -45,30 +45,34 @@ class Retries:
         self._forget(now)
         if not self._awaited:
             return False
-        names = (one.id for one in split.requests if one.key or one.at_ms != CANCELLATION)
-        turns = [self._awaited[tp, name].turn for name in names if (tp, name) in self._awaited]
-        return bool(turns) and all(min(turns) < one.turn for one in self._retried(tp, header, split).values())
+        record_ids = (request.id for request in split.requests if request.key or request.at_ms != CANCELLATION)
+        turns = [self._awaited[tp, record_id].turn for record_id in record_ids if (tp, record_id) in self._awaited]
+        return bool(turns) and all(min(turns) < awaited.turn for awaited in self._retried(tp, header, split).values())
 
     def expect(self, tp: TopicPartition, header: BatchHeader, split: Split, now: float) -> None:
         """Note that the cancellations of this batch were refused, so that their retry is expected for `AWAITED_S`."""
-        for name, one in self._retried(tp, header, split).items():
-            self._awaited[tp, name] = one._replace(until=now + AWAITED_S)
-            self._awaited.move_to_end((tp, name))
+        for record_id, awaited in self._retried(tp, header, split).items():
+            self._awaited[tp, record_id] = awaited._replace(until=now + AWAITED_S)
+            self._awaited.move_to_end((tp, record_id))
         new = Awaited(next(self._turns), header.max_timestamp, now + AWAITED_S)
-        for name, _ in split.keyed:
-            if not is_offset(name):  # an offset names no later record
-                self._awaited.setdefault((tp, name), new)
+        for record_id, _ in split.keyed:
+            if not is_offset(record_id):  # an offset names no later record
+                self._awaited.setdefault((tp, record_id), new)
         self._forget(now)
 
     def end(self, tp: TopicPartition, header: BatchHeader, split: Split) -> None:
         """Stop expecting the cancellations that this batch retries, because it was appended or refused for good."""
-        for name in self._retried(tp, header, split):
-            del self._awaited[tp, name]
+        for record_id in self._retried(tp, header, split):
+            del self._awaited[tp, record_id]
 
     def _retried(self, tp: TopicPartition, header: BatchHeader, split: Split) -> dict[bytes, Awaited]:
         """Return the expected cancellations of which this batch is a retry, by id."""
-        found = ((name, self._awaited.get((tp, name))) for name, _ in split.keyed)
-        return {name: one for name, one in found if one is not None and header.base_timestamp <= one.timestamp}
+        candidates = ((record_id, self._awaited.get((tp, record_id))) for record_id, _ in split.keyed)
+        return {
+            record_id: awaited
+            for record_id, awaited in candidates
+            if awaited is not None and header.base_timestamp <= awaited.timestamp
+        }
 
     def _forget(self, now: float) -> None:
         """Drop the expected retries that have timed out, and the oldest ones beyond `AWAITED_MAX`."""

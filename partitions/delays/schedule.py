@@ -59,14 +59,17 @@ class Schedule:
 
     def __init__(self, partition: Partition, table: Table | None = None) -> None:
         """Create the schedule. It reuses the `table` of the previous epoch, if given, which knows where its deleted keys end."""
-        log, self._status, self._appender = partition.log, partition.status, partition.appender
-        self._log, self._entries = log, log.derived.entries
+        log = partition.log
+        self._status = partition.status
+        self._appender = partition.appender
+        self._log = log
+        self._entries = log.derived.entries
         self.table = table or Table(log.store, log.keys.prefix)
         self.wanted_start = 0  # a deletion or a requested compaction waits until the entries below this offset are not needed
         self._request = -1  # the last compaction for which `wanted_start` was raised
         self._checked: object = None  # the state of the log in which the table was last found to belong to it
         self._floor = 0  # in that state
-        self._coming: list[Offset] = []  # the next entries to apply, last first
+        self._next_entries: list[Offset] = []  # the next entries to apply, last first
         self._open_below = 0  # the held entries below this offset belong to transactions that were open
         self._open: dict[int, Offset] = {}  # these, by producer id
         self._targets: dict[Offset, list[Target]] = {}  # of committed entries that are held; empty once they are cancelled
@@ -80,12 +83,13 @@ class Schedule:
         log is damaged.
         """
         self._check_table()
-        log, table = self._log, self.table
-        if not self._coming:
-            self._coming = list(islice(self._entries.offsets(table.position.offset), 32))[::-1]
-        if not self._coming:
+        log = self._log
+        table = self.table
+        if not self._next_entries:
+            self._next_entries = list(islice(self._entries.offsets(table.position.offset), 32))[::-1]
+        if not self._next_entries:
             return self._drop_missed()
-        offset = self._coming[-1]
+        offset = self._next_entries[-1]
         if offset >= end:
             return False
         entry = self._read(offset, prefetched, read_entry)
@@ -102,7 +106,7 @@ class Schedule:
         else:  # a failover has separated it from its batch. The next offset may be another entry
             table.skip(Position(offset + 1, offset + 1, log.epochs.epoch_at(offset + 1)))
         if table.position.offset > offset:
-            self._coming.pop()
+            self._next_entries.pop()
         return True
 
     def _counts(self, offset: Offset, prefetched: Prefetched) -> bool | CacheMiss:
@@ -131,11 +135,15 @@ class Schedule:
 
     def _check_table(self) -> None:
         """Reset the table for a new replay if the log has lost the entries that it was made from, or all of them are obsolete."""
-        log, table = self._log, self.table
+        log = self._log
+        table = self.table
         state = log.truncations, log.start_offset, self._entries.floors_learned
         if state == self._checked:
             return
-        self._checked, self._coming, self._open_below, self._open = state, [], 0, {}
+        self._checked = state
+        self._next_entries = []
+        self._open_below = 0
+        self._open = {}
         self._floor = floor = max(log.start_offset, self._entries.floor(log.end_offset))
         offset, seen, epoch = table.position
         is_in_log = seen < log.start_offset or (seen < log.end_offset and log.epochs.epoch_at(seen) == epoch)
@@ -151,7 +159,7 @@ class Schedule:
         if oldest is None or oldest >= self._floor:
             return False
         self.table.reset(self._position(self._floor))
-        self._coming = []
+        self._next_entries = []
         return True
 
     def _position(self, offset: Offset) -> Position:
@@ -170,7 +178,7 @@ class Schedule:
         due_ms = self.table.next_due_ms()
         if due_ms is None or due_ms > due_by_ms:
             return None
-        items = _some(self.table.by_time(until_ms=due_by_ms), min(STEP_BYTES_MAX, self._log.config.max_message_bytes))
+        items = _first_batch_of(self.table.by_time(until_ms=due_by_ms), min(STEP_BYTES_MAX, self._log.config.max_message_bytes))
         return Decision(Entry(Kind.DELIVERED, offsets=[item.origin for item in items]), items)
 
     def append(self, decision: Decision, *, now: float, wall_ms: int) -> Appended:
@@ -199,17 +207,22 @@ class Schedule:
 
     def _settlement(self) -> Entry | None:
         """Return the next entry for transactions that have ended: CANCELLED for what a commit cancels, then SETTLED; or None."""
-        log, outcomes, count = self._log, list[tuple[Offset, bool]](), 0
+        log = self._log
+        outcomes = list[tuple[Offset, bool]]()
+        count = 0
         first_offset = log.producers.transactions.first_offset
-        if any(first_offset(producer_id) != opened for producer_id, opened in self._open.items()):
-            self._open_below, self._open = 0, {}
+        if any(first_offset(producer_id) != opened_at for producer_id, opened_at in self._open.items()):
+            self._open_below = 0
+            self._open = {}
         for location, producer_id in self.table.held(self._open_below):
-            opened = first_offset(producer_id)
-            if opened is not None and opened <= location + 1:
+            opened_at = first_offset(producer_id)
+            if opened_at is not None and opened_at <= location + 1:
                 if not outcomes and not self._targets:  # a large open transaction is not read again for each decision
-                    self._open_below, self._open[producer_id] = location + 1, opened
+                    self._open_below, self._open[producer_id] = location + 1, opened_at
                 continue
-            is_commit = all(one.producer_id != producer_id for one in log.aborted.between(location + 1, location + 2))
+            is_commit = all(
+                transaction.producer_id != producer_id for transaction in log.aborted.between(location + 1, location + 2)
+            )
             if is_commit and (victims := self.table.victims_of(location)):
                 return Entry(Kind.CANCELLED, offsets=victims)
             if is_commit and self._waits_for_targets(location):
@@ -224,17 +237,23 @@ class Schedule:
 
         MOVED copies old waiting records to the end of the log, and FLOOR then declares their old entries obsolete.
         """
-        log, table, end = self._log, self.table, self._log.end_offset
-        kept, oldest = self._entries.kept_from(end), table.oldest()
-        if kept == end:
+        log = self._log
+        table = self.table
+        end = self._log.end_offset
+        kept_from = self._entries.kept_from(end)
+        oldest = table.oldest()
+        if kept_from == end:
             return None
         if is_compaction_requested and self._request != log.config.quorumlog_compaction_request:
-            self._request, self.wanted_start = log.config.quorumlog_compaction_request, end  # it concerns no later record
+            self._request = log.config.quorumlog_compaction_request
+            self.wanted_start = end  # it concerns no later record
         floor = end if oldest is None else oldest
-        if kept < floor and (kept < self.wanted_start <= floor or log.segment_at(kept) is not log.segment_at(floor)):
+        if kept_from < floor and (
+            kept_from < self.wanted_start <= floor or log.segment_at(kept_from) is not log.segment_at(floor)
+        ):
             return Decision(Entry(Kind.FLOOR, offsets=[floor]))
-        goal = min(max(self.wanted_start, self._overdue_end(floor, wall_ms)), next(table.held(), (end,))[0])
-        items = _some(table.by_location(goal), STEP_BYTES_MAX) if floor < goal else []
+        move_below = min(max(self.wanted_start, self._overdue_end(floor, wall_ms)), next(table.held(), (end,))[0])
+        items = _first_batch_of(table.by_location(move_below), STEP_BYTES_MAX) if floor < move_below else []
         return Decision(Entry(Kind.MOVED, items)) if items else None
 
     def _overdue_end(self, oldest: Offset, wall_ms: int) -> Offset:
@@ -243,10 +262,16 @@ class Schedule:
 
     def next_move_ms(self) -> float:
         """Return the time after which the oldest waiting records should be copied to the log's end, to free their segment."""
-        log, config, size = self._log, self._log.config, self.table.size + RECORD_OVERHEAD * self.table.count
-        if (oldest := self.table.oldest()) is None or (segment := log.segment_at(oldest)) is log.active:
+        log = self._log
+        config = self._log.config
+        size = self.table.size + RECORD_OVERHEAD * self.table.count
+        oldest = self.table.oldest()
+        if oldest is None or (segment := log.segment_at(oldest)) is log.active:
             return NEVER
-        if sum(one.size for one in log.segments if one.base_offset >= segment.base_offset) > segment.size + GARBAGE_RATIO * size:
+        if (
+            sum(later.size for later in log.segments if later.base_offset >= segment.base_offset)
+            > segment.size + GARBAGE_RATIO * size
+        ):
             return 0
         compacted_ms = segment.created_ms + config.max_compaction_lag_ms if config.is_compacted else NEVER
         expired_ms = kept_until_ms(segment, config) if config.is_deleting else NEVER
@@ -254,9 +279,10 @@ class Schedule:
         return max(min(compacted_ms, expired_ms), affordable_ms)
 
 
-def _some(items: Iterable[Item], bytes_max: int) -> list[Item]:
+def _first_batch_of(items: Iterable[Item], bytes_max: int) -> list[Item]:
     """Return the first items that fit into one batch of `bytes_max`; at least one, if there is any."""
-    chosen, size = list[Item](), RECORD_OVERHEAD
+    chosen = list[Item]()
+    size = RECORD_OVERHEAD
     for item in islice(items, STEP_RECORDS_MAX):
         size += RECORD_OVERHEAD + len(item.id) + len(item.body)
         if chosen and size > bytes_max:

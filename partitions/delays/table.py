@@ -26,7 +26,8 @@ from quorumlog.wire.ids import LeaderEpoch, Offset
 from .entries import CANCELLATION, NO_TRANSACTION, Entry, Item, Kind, Target, decode_targets
 
 CANCELLED_AT_ONCE_MAX = 1_000
-_STATE, _RECORD = struct.Struct(">qqiqqq"), struct.Struct(">qqH")
+_STATE = struct.Struct(">qqiqqq")
+_RECORD = struct.Struct(">qqH")
 _ONE, _TWO = struct.Struct(">q"), struct.Struct(">qq")
 _LAST = b"\xff"  # above every number in a key
 _OFFSET_ID = OFFSET_ID.encode()
@@ -50,7 +51,9 @@ class Queue:
     """
 
     def __init__(self, store: KVStore, prefix: bytes) -> None:
-        self._store, self._prefix, self._end = store, prefix, prefix + _LAST
+        self._store = store
+        self._prefix = prefix
+        self._end = prefix + _LAST
         self._lowest = prefix  # no key is below it
         self._is_exact = False  # it is the first key, or the end
 
@@ -68,7 +71,8 @@ class Queue:
     def first(self) -> int | None:
         """Return the leading number of the lowest key, or None if the queue is empty."""
         if not self._is_exact:
-            self._lowest, self._is_exact = next(self._store.scan(self._lowest, self._end), (self._end,))[0], True
+            self._lowest = next(self._store.scan(self._lowest, self._end), (self._end,))[0]
+            self._is_exact = True
         return None if self._lowest == self._end else int(_ONE.unpack_from(self._lowest, len(self._prefix))[0])
 
     def scan(self, start: bytes = b"", end: bytes = _LAST) -> Iterator[tuple[bytes, bytes]]:
@@ -84,7 +88,8 @@ class Table:
     """
 
     def __init__(self, store: KVStore, prefix: bytes) -> None:
-        self._store, self._prefix = store, prefix + b"y"
+        self._store = store
+        self._prefix = prefix + b"y"
         stored = store.get(self._prefix + b"s")
         *position, self.begun_at, self.count, self.size = (0, -1, -1, 0, 0, 0) if stored is None else _STATE.unpack(stored)
         self.position = Position(*position)
@@ -98,7 +103,9 @@ class Table:
 
     def oldest(self) -> Offset | None:
         """Return the offset of the first log entry that is still needed, or None if nothing waits."""
-        return min((one for one in (self._by_location.first(), self._held.first()) if one is not None), default=None)
+        return min(
+            (location for location in (self._by_location.first(), self._held.first()) if location is not None), default=None
+        )
 
     def by_time(self, after: tuple[int, Offset] = (0, -1), until_ms: int = 1 << 62) -> Iterator[Item]:
         """Yield the records that are due by `until_ms`, in the order of delivery.
@@ -132,7 +139,7 @@ class Table:
         One call returns at most `CANCELLED_AT_ONCE_MAX`.
         """
         start = self._prefix + b"c" + _ONE.pack(location)
-        cancels = ((_ONE.unpack(key[len(start) :])[0], name) for key, name in self._store.scan(start, start + _LAST))
+        cancels = ((_ONE.unpack(key[len(start) :])[0], record_id) for key, record_id in self._store.scan(start, start + _LAST))
         return self._victims(cancels, CANCELLED_AT_ONCE_MAX)
 
     def targets_of(self, location: Offset) -> list[Target]:
@@ -150,7 +157,7 @@ class Table:
         It stops counting at about `most`.
         """
         cancels = _cancels(items)
-        earlier = self._victims(((origin, name) for name, origin in cancels.items()), most)
+        earlier = self._victims(((origin, record_id) for record_id, origin in cancels.items()), most)
         return len(earlier) + sum(item.due_ms != CANCELLATION and _is_cancelled(item, cancels) for item in items)
 
     # --- changing
@@ -161,7 +168,9 @@ class Table:
         if self.count or self._held.first() is not None:  # each deleted range slows down later reads of the store
             batch.delete_range(self._prefix, self._prefix + _LAST)
             self._make_queues()
-        self.begun_at, self.count, self.size = position.offset, 0, 0
+        self.begun_at = position.offset
+        self.count = 0
+        self.size = 0
         self._save(batch, position)
 
     def skip(self, position: Position) -> None:
@@ -200,7 +209,7 @@ class Table:
         Return False, without adding any, if only some of its cancellations are done.
         """
         cancels = _cancels(entry.items)
-        victims = self._victims(((origin, name) for name, origin in cancels.items()), CANCELLED_AT_ONCE_MAX)
+        victims = self._victims(((origin, record_id) for record_id, origin in cancels.items()), CANCELLED_AT_ONCE_MAX)
         self._remove(batch, victims)
         if len(victims) == CANCELLED_AT_ONCE_MAX:
             return False
@@ -240,14 +249,14 @@ class Table:
 
     def _add(self, batch: WriteBatch, item: Item, location: Offset, *, is_held: bool = False) -> None:
         """Insert a record and its index keys. A record that `is_held` by a transaction is not queued for delivery yet."""
-        origin, due_ms, name, body = item
-        value = _RECORD.pack(due_ms, location, len(name)) + name + body
+        origin, due_ms, record_id, body = item
+        value = _RECORD.pack(due_ms, location, len(record_id)) + record_id + body
         batch.put(self._records + _ONE.pack(origin), value)
         self._by_location.put(batch, _TWO.pack(location, origin))
         if not is_held:
             self._by_time.put(batch, _TWO.pack(due_ms, origin))
-        if name:
-            batch.put(self._named(name) + _ONE.pack(origin), b"")
+        if record_id:
+            batch.put(self._named(record_id) + _ONE.pack(origin), b"")
         self.count, self.size = self.count + 1, self.size + len(value)
 
     def _remove(self, batch: WriteBatch, origins: Iterable[Offset]) -> None:
@@ -284,23 +293,23 @@ class Table:
 
         A cancellation concerns only the records that were produced before it.
         """
-        found: dict[Offset, None] = {}
-        for before, name in cancels:
-            for origin in islice(self._origins_of(name), most):
-                if origin < before:
-                    found[origin] = None
-                if len(found) == most:
-                    return list(found)
-        return list(found)
+        victims: dict[Offset, None] = {}
+        for cancel_origin, record_id in cancels:
+            for origin in islice(self._origins_of(record_id), most):
+                if origin < cancel_origin:
+                    victims[origin] = None
+                if len(victims) == most:
+                    return list(victims)
+        return list(victims)
 
-    def _origins_of(self, name: bytes, after: Offset = -1) -> Iterator[Offset]:
+    def _origins_of(self, record_id: bytes, after: Offset = -1) -> Iterator[Offset]:
         """Yield the origins above `after` of the waiting records with this id, which may also name a record by its offset."""
-        if name.startswith(_OFFSET_ID):
-            origin = int(name[1:]) if name[1:].isdigit() and len(name) < 20 else -1
+        if record_id.startswith(_OFFSET_ID):
+            origin = int(record_id[1:]) if record_id[1:].isdigit() and len(record_id) < 20 else -1
             if origin > after and self._store.get(self._records + _ONE.pack(origin)) is not None:
                 yield origin
             return
-        start = self._named(name)
+        start = self._named(record_id)
         for key, _ in self._store.scan(start + _ONE.pack(after + 1), start + _LAST):
             yield _ONE.unpack_from(key, len(start))[0]
 
@@ -308,9 +317,9 @@ class Table:
         """Return the origins of the waiting records in the log entry at `location`."""
         return [_TWO.unpack(tail)[1] for tail, _ in self._by_location.scan(_ONE.pack(location), _ONE.pack(location + 1))]
 
-    def _named(self, name: bytes) -> bytes:
+    def _named(self, record_id: bytes) -> bytes:
         """Return the prefix of the index keys of the records with this id."""
-        return b"%bn%c%b" % (self._prefix, len(name), name)
+        return b"%bn%c%b" % (self._prefix, len(record_id), record_id)
 
     def _item(self, origin: Offset) -> Item:
         """Load the waiting record with this origin, which must exist."""
